@@ -1,4 +1,4 @@
-//! Workers as batch jobs of Slurm, through its own programs `sbatch`, `squeue` and `scancel`.
+//! Workers as Slurm batch jobs, through Slurm's own programs `sbatch`, `squeue` and `scancel`.
 //!
 //! A job has the name of its worker, so nothing has to be remembered: another process finds the same jobs. The worker is
 //! started by `exec srun`, because Slurm then signals it as soon as the job is preempted, not only when its grace period

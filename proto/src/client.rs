@@ -208,7 +208,7 @@ impl LeaderClient {
             if start.elapsed() >= SILENCE_LOGGED && !std::mem::replace(&mut is_logged, true) {
                 let left = PATIENCE.saturating_sub(start.elapsed()).as_secs();
                 tracing::warn!(
-                    "no leader answers (tried {}); trying for {left} s more",
+                    "no leader is answering (tried {}); trying for {left} s more",
                     missed.coordinators
                 );
             }
@@ -294,7 +294,7 @@ impl LeaderClient {
         if let Some(since) = silent_since {
             tracing::info!(
                 seconds = since.elapsed().as_secs_f32(),
-                "a coordinator answers again"
+                "a coordinator is answering again"
             );
         }
     }
@@ -320,7 +320,7 @@ impl LeaderClient {
                 Some(at) if at != called && state.hints < HINTS_MAX => {
                     state.hints += 1;
                     state.at = at;
-                    tracing::debug!(leader, "switches to the leader");
+                    tracing::debug!(leader, "switching to the leader");
                     true
                 }
                 _ => {

@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Maximum time until an idle line notices a change.
 const POLL: Duration = Duration::from_millis(50);
 
-/// A fault of a line.
+/// A fault on a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// Nothing passes and no error is reported, as with a pulled cable.
@@ -101,7 +101,7 @@ impl Lines {
         started
     }
 
-    /// Disturbs all lines of a party, or only those between it and `other`.
+    /// Disrupts all lines of a party, or only those between it and `other`.
     pub fn trouble(&self, party: &str, other: Option<&str>, trouble: Trouble) {
         let entry = (party.to_string(), other.map(String::from), trouble);
         self.shared.state().troubles.push(entry);
@@ -309,7 +309,7 @@ mod tests {
         let lines = Lines::default();
         let line = lines.to("b");
         let wait = Duration::from_millis(300);
-        // The party does not listen yet.
+        // The party is not listening yet.
         let mut early = TcpStream::connect(line.address()).unwrap();
         assert!(exchange(&mut early, 1).is_err());
         line.leads_to(Some(echo()));

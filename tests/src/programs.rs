@@ -44,7 +44,7 @@ pub fn program(name: &str) -> PathBuf {
     } else {
         this.parent()
     };
-    let path = folder.expect("the test lies in a folder").join(name);
+    let path = folder.expect("the test is in a folder").join(name);
     assert!(
         path.is_file(),
         "there is no {}; build it with `cargo build --bins`, which `make test` does automatically",
@@ -144,7 +144,7 @@ impl Running {
         });
         let (stdout, stderr) = (self.stdout(), self.stderr());
         let Some(status) = status else {
-            panic!("{} takes longer than {limit:?}; its stderr:\n{stderr}", self.what);
+            panic!("{} took longer than {limit:?}; its stderr:\n{stderr}", self.what);
         };
         ProgramOutput {
             what: self.what.clone(),

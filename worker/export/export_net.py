@@ -120,7 +120,7 @@ def without_paths(bytes_):
 
 
 def with_constants_in_order(code):
-    """Sorts the constants of each class, because their order changes with every start of Python."""
+    """Sorts the constants of each class, because their order changes every time Python starts."""
     lines = itertools.groupby(code.splitlines(keepends=True), lambda line: " : Final[" in line)
     return "".join("".join(sorted(group) if constants else group) for constants, group in lines)
 
@@ -171,7 +171,7 @@ def from_torchvision(name, channels, classes, kwargs):
 
 
 def from_file(where, channels, classes, kwargs):
-    """Creates a net with a function of a Python file; `where` is FILE:FUNCTION."""
+    """Creates a net with a function from a Python file; `where` is FILE:FUNCTION."""
     file, _, function = where.rpartition(":")
     spec = importlib.util.spec_from_file_location("net_to_export", file) if file else None
     if spec is None:

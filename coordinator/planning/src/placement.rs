@@ -109,7 +109,7 @@ pub enum Busy {
 }
 
 impl Busy {
-    /// `profile`: whether the task is one.
+    /// `profile` says whether the task is a profile.
     pub fn of(profile: bool) -> Busy {
         if profile { Busy::Profile } else { Busy::Work }
     }

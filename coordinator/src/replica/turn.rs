@@ -24,8 +24,8 @@ pub struct Turn {
     pub reads: Vec<(u64, u64)>,
 }
 
-/// One committed entry with data, or a snapshot that stands for many. The replica itself applies changes of
-/// members.
+/// One committed entry with data, or a snapshot that stands for many. The replica itself applies membership
+/// changes.
 #[derive(Debug)]
 pub enum Committed {
     /// Proposed data.

@@ -5,7 +5,7 @@ use super::dice::Dice;
 use crate::replica::PeerId;
 use std::collections::BTreeMap;
 
-/// Keep-alive gives a connection up after this long without traffic.
+/// Keep-alive gives up on a connection after this long without traffic.
 const NOTICED_MS: u64 = 15_000;
 /// Once a connection has been given up, an attempt to open a new one fails after this time.
 const CONNECT_LIMIT_MS: u64 = 3_000;

@@ -38,7 +38,7 @@ pub struct PoolView {
     pub hours_max: Option<f64>,
     /// Why no worker is started.
     pub paused: Option<String>,
-    /// Why queued workers get no machine, in the words of the place.
+    /// Why queued workers get no machine, as reported by the system that runs them.
     pub obstacle: Option<String>,
 }
 

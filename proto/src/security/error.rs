@@ -18,7 +18,7 @@ pub enum CredentialsError {
     Unreadable {
         /// The unreadable file.
         path: PathBuf,
-        /// Error of the operating system.
+        /// Error from the operating system.
         error: std::io::Error,
     },
     /// Other users can read or change a secret.

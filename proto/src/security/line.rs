@@ -45,7 +45,7 @@ pub enum LineError {
     Tls {
         /// The folder with the credentials.
         folder: String,
-        /// Error of the TLS library.
+        /// Error from the TLS library.
         error: tonic::transport::Error,
     },
 }

@@ -25,7 +25,7 @@ pub struct Embedding {
     pub code: u16,
     /// Length of a format's vector.
     pub dimensions: u16,
-    /// Maximum number of training images. The first images of the split are used, which are a representative sample.
+    /// Maximum number of training images. The first images of the split are used; they are a representative sample.
     pub images: u32,
     /// Number of images whose codes make up a format's vector: validation images, or training images if there are none.
     pub probes: u32,

@@ -4,7 +4,7 @@
 //! - `commits`: commits of three coordinators and of three etcd members in turn, on the same disk and with new data
 //!   directories in each round. Each of many proposers waits for its commit before it requests the next one.
 //!   A commit is a small entry that passes through gRPC, leader, log, followers and state.
-//! - `kills`: the time from the kill of a leader to the next commit.
+//! - `kills`: the time from killing a leader to the next commit.
 //! - `dispatch`: a thousand simulated workers take tasks from three coordinators; see [`dispatch`].
 //! - `idle`: how long workers are idle during a search; see [`idle`].
 //! - `redone`: how much training is repeated after a worker is killed; see [`redone`].
@@ -139,7 +139,7 @@ async fn kills(bench: &Bench) -> anyhow::Result<Vec<Table>> {
         }
     }
     let mut table = comparison(&format!(
-        "From the kill of a leader to the next commit, {kills} kills, s"
+        "From killing a leader to the next commit, {kills} kills, s"
     ));
     for (name, share) in [("median", 0.5), ("longest", 1.0)] {
         for (at, ..) in &arms[..2] {

@@ -1,10 +1,10 @@
 //! `make bench-pretrained PHOTOS=folder`: how well pretrained nets read stored formats, compared with JPEG and WebP files.
 //!
-//! The folder holds colour photographs in one folder for each class. They are imported at 128×128 pixels, as a user would do it.
-//! Then they are stored in twelve formats, which nets read as small pictures and as coefficients. They are also stored as files, in
-//! full size and in the sizes of those pictures.
+//! The folder holds colour photographs in one folder for each class. They are imported at 128×128 pixels, as a user would do
+//! it. Then they are stored in twelve formats, which nets read as small pictures and as coefficients. They are also stored
+//! as files, at full size and at the sizes of those pictures.
 //!
-//! - `frozen`: the unchanged nets. *Same answer* is the share of photographs for which a net chooses the same of its own
+//! - `frozen`: the unchanged nets. *Same answer* is the share of photographs for which a net chooses the same one of its own
 //!   1,000 classes as for the full pixels; this needs no labels. *Probe* is the accuracy of a linear classifier on the
 //!   net's features, over random halves of the photographs.
 //! - `tuned`: the accuracy after training the whole net, over seeds. This takes most of the time.

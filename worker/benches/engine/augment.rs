@@ -32,7 +32,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
         "ours ÷ one draw",
     ];
     let mut table = Table::new(title, head);
-    // Time for each side in each round.
+    // Time for each implementation in each round.
     let seconds = bench.quick_or(0.1, 0.5);
     for (name, strength) in AUGMENTATIONS {
         bench.progress(&format!("augment: {name}"));

@@ -195,7 +195,7 @@ fn damaged_files_are_refused_by_name_with_the_reason() {
     assert!(refusal(folder.path(), |_| {}).contains("keep only one of them"));
 }
 
-/// Puts an EMNIST dataset of this many letters into a folder, packed and unpacked. Labels begin at 1.
+/// Puts an EMNIST dataset of this many letters into a folder, compressed and uncompressed. Labels begin at 1.
 fn emnist(folder: &Path, name: &str, letters: u8) {
     let count = u32::from(letters) * 5;
     let pixels: Vec<u8> = (0..count * 64).map(|i| (i / 64 * 3 + i % 61) as u8).collect();

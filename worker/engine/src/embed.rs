@@ -10,7 +10,7 @@
 //!
 //! The two formats of a step are drawn from all formats used in training: the family first, so that large
 //! blocks with their many keeps are not drawn more often than small ones. The net is fully convolutional, its
-//! input is standardised by frequency, and its norms use the statistics of the batch, during training and
+//! input is standardised by frequency, and its normalisation layers use the statistics of the batch, during training and
 //! afterwards. It can therefore read formats that it never saw in training, each on its own scale.
 
 mod checkpoint;

@@ -73,7 +73,7 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
             .iter()
             .flat_map(|bytes| (0..EACH).map(|_| open(bytes)))
             .collect();
-        // They vanish while their body arrives, or while their answer is computed.
+        // They vanish while their body is arriving, or while their answer is being computed.
         for _ in 0..EACH {
             drop(open(&declared(1000, "{")));
             drop(open(&good));
@@ -90,13 +90,13 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
     let (_, memory) = host.usage();
     assert!(
         memory < memory_before + MEMORY_MAX,
-        "{memory} KiB, before {memory_before}"
+        "{memory} KiB, up from {memory_before}"
     );
     let begin = Instant::now();
     while host.usage().0 > files_before {
         assert!(
             begin.elapsed() < DELAY_MAX,
-            "{} files, before {files_before}",
+            "{} files, up from {files_before}",
             host.usage().0
         );
         std::thread::sleep(Duration::from_millis(50));

@@ -73,7 +73,7 @@ fn sending_only_the_missing_components_gives_the_same_answers_as_sending_all() {
     let (_, again) = ask("tiny", &[&whole], "");
     assert_eq!(output(&again, "probabilities"), output(&ended, "probabilities"));
 
-    // What does not fit together is refused.
+    // Parts that do not match are refused.
     let (_, begun) = ask("tiny", &[&begin], "");
     let doubts = format!(r#""doubts": {}"#, begun["parameters"]["doubts"]);
     for (file, parameters) in [

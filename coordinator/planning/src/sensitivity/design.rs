@@ -130,7 +130,7 @@ fn one_at_a_time(
     }
 }
 
-/// The part of the candidates that gives the most precise estimates, densest first.
+/// The subset of the candidates that gives the most precise estimates, densest first.
 fn factorial(model: &Model, candidates: &[Format], trainings: usize, seed: u64) -> Vec<Format> {
     let rows = model.rows(candidates);
     let mut best = (f64::NEG_INFINITY, Vec::new());
@@ -189,7 +189,7 @@ impl Information<'_> {
         Information { rows, inverse, gains }
     }
 
-    /// Adds a row if `sign` is 1, or removes it if `sign` is −1, with the formula of Sherman and Morrison.
+    /// Adds a row if `sign` is 1, or removes it if `sign` is −1, with the Sherman–Morrison formula.
     fn change(&mut self, row: usize, sign: f64) {
         let direction = &self.inverse * self.rows.row(row).transpose();
         let scale = sign / (1.0 + sign * self.gains[row]).max(RIDGE);

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The profile that counts if `AWS_PROFILE` is not set.
+/// The profile that is used if `AWS_PROFILE` is not set.
 pub(super) const DEFAULT: &str = "default";
 
-/// The variables of the two files and their places below the home folder.
+/// The variables that name the two files, and their default paths in the home folder.
 pub(super) const FILES: [(&str, &str); 2] = [
     ("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials"),
     ("AWS_CONFIG_FILE", ".aws/config"),

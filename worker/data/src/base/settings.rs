@@ -81,8 +81,8 @@ pub(super) fn from_env() -> Vec<Setting> {
 pub(super) struct Settings {
     /// By variable. No value is empty.
     values: BTreeMap<String, String>,
-    /// Where the credentials come from, as shown in messages. `None` if only the machine's service can give
-    /// some.
+    /// Where the credentials come from, as shown in messages. `None` if only the machine's metadata service
+    /// can provide them.
     pub credentials: Option<String>,
     /// `None` for Amazon's own store.
     pub endpoint: Option<Url>,
@@ -200,7 +200,7 @@ impl Settings {
         Ok(self.has_all(&KEYS).then_some(name))
     }
 
-    /// Finds out where the credentials come from. `None` if no setting says so.
+    /// Finds out where the credentials come from. `None` if no setting names a source.
     fn find_credentials(&self, profile: Option<String>) -> Result<Option<String>, String> {
         if self.flag(SKIP_SIGNATURE)? {
             return Ok(Some(SKIP_SIGNATURE.into()));

@@ -28,9 +28,9 @@ pub(super) struct Draw {
     pub(super) cutout: Window,
     /// Added to every pixel value.
     pub(super) brightness: f64,
-    /// Factor on differences from the mean luma.
+    /// Factor applied to differences from the mean luma.
     pub(super) contrast: f64,
-    /// Factor on chroma.
+    /// Factor applied to chroma.
     pub(super) chroma: f64,
 }
 

@@ -241,7 +241,7 @@ fn reach<'a>(
     place: u64,
 ) -> Result<&'a Loaded, EngineError> {
     if at.as_ref().is_some_and(|at| !at.places.contains(&place)) {
-        // Frees the memory of the last window before the next one needs it.
+        // Frees the memory of the previous window before the next one needs it.
         *at = None;
     }
     match at {

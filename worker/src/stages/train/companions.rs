@@ -1,6 +1,6 @@
 //! Trainings on several devices. The runner computes on the first device. For every other device it starts a
 //! companion: the same program with the same arguments, which loads the same images and trains the same net on its
-//! share of each batch. Only the runner follows the observer and writes to the base.
+//! share of each batch. Only the runner obeys the observer and writes to the base.
 //!
 //! ```text
 //!     runner ─▶ companion    one line: its part. When stdin closes, the companion ends, even in the middle of a step.
@@ -84,7 +84,7 @@ const MEETING: &str = "meeting";
 /// The processes on all devices but the first, which end when this is dropped.
 struct Companions {
     children: Vec<Child>,
-    /// Reports with the place of the companion; `None` if it is gone.
+    /// Reports, each with the index of its companion; `None` if it is gone.
     reports: Receiver<(usize, Option<Report>)>,
     dismissed: Arc<AtomicBool>,
 }

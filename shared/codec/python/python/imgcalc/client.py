@@ -129,7 +129,7 @@ class Client:
                 why = str(error)
             raise BuildError(why) from None
         except OSError as error:
-            raise BuildError(f"the server of `imgcalc web` does not answer: {error}") from error
+            raise BuildError(f"the server of `imgcalc web` is not answering: {error}") from error
 
 
 class Build:
@@ -186,7 +186,7 @@ class Build:
                 return _frame(tasks)
 
     def best(self, *, time: str | None = None, space: str | None = None, energy: str | None = None, min_accuracy: str | float | None = None) -> dict:
-        """The most accurate format within budgets as for `imgcalc explore`: time="50us", space="300B", min_accuracy="85%".
+        """The most accurate format within budgets, as in `imgcalc explore`: time="50us", space="300B", min_accuracy="85%".
 
         `imgcalc.Dataset(…, format=build.best(time="50us")["format"])` reads the images in that format.
         """
@@ -240,7 +240,7 @@ class Build:
         self._client._post(self._path("cancel"))
 
     def refine(self, bucket: int | None = None) -> None:
-        """Trains further formats of a bucket, by default of the one where measurements can improve the answer most."""
+        """Trains further formats of a bucket, by default the one where measurements can improve the answer most."""
         self._client._post(self._path("refine"), {"bucket": bucket})
 
     def extend(self, **budget: float) -> None:
