@@ -1,4 +1,4 @@
-# Every command of the project. Each sets up what it needs.
+# All of the project's commands. Each one sets up what it needs.
 
 DEMO := target/demo
 
@@ -8,8 +8,8 @@ help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
-	@echo "make test            set up and run every test; JOBS=n at once"
-	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (about a minute each), IMGCALC_TEST_SEED=s replays"
+	@echo "make test            set up and run every test; JOBS=n runs n in parallel"
+	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (about a minute each), IMGCALC_TEST_SEED=s replays a run"
 	@echo "make fuzz            search for bytes that break the readers; MINUTES=n for each target, TARGET=name JOBS=n MERGE=1"
 	@echo "make lint            check formatting and run clippy and hadolint"
 	@echo "make simulate        run a group on simulated disks, networks and clocks; FROM=seed SEEDS=n"
@@ -56,10 +56,10 @@ demo: build
 # The seed is fixed, so that a test that passed once also passes the next time. `make faults` and `make simulate` try other seeds.
 test: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
 test: export PROPTEST_RNG_SEED := $(IMGCALC_TEST_SEED)
-# Lets Python keep compiled packages. Otherwise, servers and scripts take twice as long to start.
+# Lets Python cache its bytecode. Otherwise, servers and scripts take twice as long to start.
 test: export PYTHONDONTWRITEBYTECODE :=
 test: setup-test
-# Many tests wait most of the time, so more of them run at once than there are cores.
+# Many tests spend most of their time waiting, so run more of them in parallel than there are cores.
 	.deps/nextest/cargo-nextest nextest run --workspace --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc))))
 
 faults: setup-test
@@ -83,7 +83,7 @@ lint: setup
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check
 
-# Each benchmark writes its tables into a file beside it, benches/NAME.md of its crate.
+# Each benchmark writes its tables to a file next to it: benches/NAME.md in its crate.
 BENCHES := cluster codec engine ledger log papers plan pretrained search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
@@ -102,7 +102,7 @@ bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
 bench-pretrained: set-up-pytorch set-up-pretrained set-up-python-package
 bench-engine bench-storage: $(if $(PHOTOS),,set-up-photos)
-# Makes the allocator reuse freed memory, in our programs and in those compared with them. Otherwise page faults would dominate the times.
+# Makes the allocator reuse freed memory, in our programs and the baselines, so that page faults do not dominate the times.
 bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476736
 
 bench-accuracy:

@@ -18,6 +18,6 @@ fn main() {
         );
         std::process::exit(1);
     };
-    // The real folder, not one with links: libtorch looks for its other libraries next to its own file.
+    // Use the real folder, not one that contains symlinks: libtorch looks for its other libraries next to its own file.
     println!("cargo:rustc-link-arg=-Wl,-rpath,{}", folder.display());
 }

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: imgcalc
-description: Coordinators of Image Calculator, and workers that come and go with the work
+description: Image Calculator coordinators, and workers that scale with the workload
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Starts workers of `imgcalc scale` on EC2, one per spot instance.
+"""Starts workers for `imgcalc scale` on EC2, one per spot instance.
 
 In pools.toml:
 
     command = ["./ec2.py", "workers"]
 
-The argument is the name of a launch template. It sets the image (which contains imgcalc-worker and its credentials), the
-instance type, the network and the role. Instances shut themselves down when the worker ends, and that terminates them. Needs
-boto3, which reads the region and the keys as the AWS command line does.
+The argument is the name of a launch template, which sets the image (which contains imgcalc-worker and its credentials), the
+instance type, the network and the role. Instances shut themselves down when the worker exits, which terminates them. Needs
+boto3, which reads the region and the keys in the same way as the AWS CLI.
 """
 
 import boto3

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Starts workers of `imgcalc scale` on OpenPBS or PBS Professional, one per job.
+"""Starts workers for `imgcalc scale` on OpenPBS or PBS Professional, one per job.
 
 In pools.toml:
 
@@ -19,7 +19,7 @@ import tempfile
 import verbs
 
 STATES = {"Q": "queued", "H": "queued", "W": "queued", "T": "queued", "S": "queued", "R": "running", "E": "running"}
-# Exit statuses of `qstat` if some of the jobs have ended.
+# Exit statuses of `qstat` when some of the jobs have ended.
 ENDED = (35, 153)
 
 

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Starts workers of `imgcalc scale` through SkyPilot, one per cluster.
+"""Starts workers for `imgcalc scale` through SkyPilot, one per cluster.
 
 In pools.toml:
 
     command = ["./skypilot.py", "worker.yaml"]
 
-The argument is a file with a SkyPilot task. Its `resources` say which machine to use, and its `setup` installs imgcalc-worker and its
-credentials. `run` is set here. SkyPilot deletes the machine when the worker ends.
+The argument is a SkyPilot task file. Its `resources` select the machine, and its `setup` installs imgcalc-worker and the
+worker's credentials. This script sets `run`. SkyPilot deletes the machine when the worker exits.
 """
 
 import sky

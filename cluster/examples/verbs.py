@@ -1,4 +1,4 @@
-"""What the examples in this folder have in common: `imgcalc scale` calls each of them in three ways. SETTING comes from pools.toml.
+"""Code shared by the examples in this folder. `imgcalc scale` calls each in three ways; SETTING comes from pools.toml.
 
     SETTING start NAME ARGUMENT…
     SETTING list
@@ -10,10 +10,10 @@ import sys
 
 
 def run(start, workers, stop):
-    """Does what the command line says.
+    """Runs the verb given on the command line.
 
     `start` gets the setting, the name of a worker and its shell command. `workers` yields the name and the state of each
-    worker, and why it is in this state. `stop` gets a name.
+    worker, and the reason for that state. `stop` gets a name.
     """
     setting, verb, *rest = sys.argv[1:]
     if verb == "start":

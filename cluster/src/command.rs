@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, Write};
 use std::process::{Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-/// A program that takes longer is killed.
+/// A program that runs for longer than this is killed.
 const LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(10);
 
@@ -15,7 +15,7 @@ pub(crate) fn run(command: &mut Command, input: &str) -> Result<String, ClusterE
     run_fully(command, input).map(|(output, _)| output)
 }
 
-/// Like [`run`], but also returns what the program has written to stderr.
+/// Like [`run`], but also returns what the program wrote to stderr.
 pub(crate) fn run_fully(command: &mut Command, input: &str) -> Result<(String, String), ClusterError> {
     let name = command.get_program().to_string_lossy().into_owned();
     let failed = |reason: String| ClusterError::Command {
@@ -26,7 +26,7 @@ pub(crate) fn run_fully(command: &mut Command, input: &str) -> Result<(String, S
     match status {
         Some(status) if status.success() => Ok((output, error)),
         Some(status) => Err(failed(format!("{status}: {}", error.trim()))),
-        None => Err(failed(format!("no answer within {} s", LIMIT.as_secs()))),
+        None => Err(failed(format!("timed out after {} s", LIMIT.as_secs()))),
     }
 }
 
@@ -90,7 +90,7 @@ mod tests {
     fn a_process_that_a_program_leaves_behind_is_not_waited_for() {
         let shell = |script: &str| run(Command::new("sh").args(["-c", script]), "");
         let process = shell("sleep 60 & echo $!").unwrap();
-        // It is still running, since it can be killed.
+        // Killing it succeeds only if it is still running.
         shell(&format!("kill {process}")).unwrap();
     }
 

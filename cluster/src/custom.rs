@@ -1,21 +1,21 @@
-//! Workers that are started by a program the user supplies: in clouds, on other batch systems, anywhere.
+//! Workers started by a user-supplied program: in a cloud, on another batch system or anywhere else.
 //!
 //! The program is called in three ways:
 //!
 //! ```text
 //! PROGRAM start NAME ARGUMENT…   starts `imgcalc-worker ARGUMENT…` under this name
 //! PROGRAM list                   prints a line for each worker: NAME STATE [REASON], where STATE is
-//!                                queued, running, ended or preempted; a worker that stays missing has ended
-//! PROGRAM stop NAME              ends a worker, or withdraws one that is queued
+//!                                queued, running, ended or preempted; a worker that remains unlisted has ended
+//! PROGRAM stop NAME              stops a worker, or withdraws one that is queued
 //! ```
 //!
-//! An exit status other than 0 is a failure, and the error output says why. A call that takes longer than 2 minutes fails.
+//! A non-zero exit status means failure, with the reason on stderr. A call that takes longer than 2 minutes fails.
 
 use crate::command::{quoted, run};
 use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
 use std::process::Command;
 
-/// Runs workers through a program that the user supplies. They outlive this value.
+/// Runs workers through a user-supplied program. They keep running when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Custom {
     /// The program and its first arguments.
@@ -33,7 +33,7 @@ impl Custom {
         run(command.args(words).args(arguments), "")
     }
 
-    /// Reads a line of `list`.
+    /// Parses a line of output from `list`.
     fn listed<'a>(&self, line: &'a str) -> Result<Listed, ClusterError> {
         // Columns may be aligned with several spaces.
         let split = |text: &'a str| text.split_once(char::is_whitespace).unwrap_or((text, ""));
@@ -83,7 +83,7 @@ impl Provider for Custom {
     }
 
     fn withdraw(&mut self, name: &str) -> Result<(), ClusterError> {
-        // If it has just started, the worker hands its task back.
+        // If the worker has just started, it hands its task back.
         self.stop(name)
     }
 

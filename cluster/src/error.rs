@@ -1,4 +1,4 @@
-//! Errors of programs that start workers.
+//! Errors that can occur when starting workers.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 pub enum ClusterError {
     /// The worker program was not found.
     #[error(
-        "there is no imgcalc-worker beside {} or in PATH; build it with `make setup` and \
+        "there is no imgcalc-worker next to {} or in PATH; build it with `make setup` and \
          `cargo build --release -p imgcalc-worker`, or set {variable} to its path",
         .beside.display(), variable = crate::PROGRAM_VARIABLE
     )]
@@ -16,8 +16,8 @@ pub enum ClusterError {
         /// The program that searched for it.
         beside: PathBuf,
     },
-    /// The environment variable names a file that does not exist.
-    #[error("{variable} names {}, which is not a file", .path.display(), variable = crate::PROGRAM_VARIABLE)]
+    /// The environment variable points to a file that does not exist.
+    #[error("{variable} points to {}, which is not a file", .path.display(), variable = crate::PROGRAM_VARIABLE)]
     BadVariable {
         /// Value of the variable.
         path: PathBuf,
@@ -32,7 +32,7 @@ pub enum ClusterError {
         /// Exit status, with the error output.
         reason: String,
     },
-    /// The log file of a worker could not be written.
+    /// A worker's log file could not be written.
     #[error("cannot write the log {}: {error}", .path.display())]
     Log {
         /// The log file.

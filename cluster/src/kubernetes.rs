@@ -1,7 +1,7 @@
 //! Workers as Kubernetes Jobs, through `kubectl`, which knows how to log in to every cluster.
 //!
 //! The user decides what a pod looks like: a `PodTemplate` in the cluster defines it, and the worker's arguments are added
-//! to its first container. A Job has the name of its worker, so nothing has to be remembered.
+//! to its first container. A Job is named after its worker, so no state has to be stored.
 
 use crate::command::run;
 use crate::provider::KEPT;
@@ -9,13 +9,13 @@ use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
 use serde_json::{Value, json};
 use std::process::Command;
 
-/// Label of all Jobs that are started here.
+/// Label on all Jobs started by this module.
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// Variable with the name of the node. Pods on one node would disturb each other's measurements, so the coordinators
-/// must know which ones share it.
+/// Environment variable holding the node name. Pods on the same node would skew each other's measurements, so the
+/// coordinators must know which pods share a node.
 const NODE: &str = "IMGCALC_NODE";
 
-/// Runs workers as pods. They outlive this value.
+/// Runs workers as pods. They keep running when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Kubernetes {
     template: String,
@@ -35,7 +35,7 @@ impl Kubernetes {
         command
     }
 
-    /// The Job of a worker. The template is read each time, so that changes apply to the next worker.
+    /// The Job for a worker. The template is read each time, so that changes apply to the next worker.
     fn job(&self, worker: &Worker) -> Result<Value, ClusterError> {
         let mut get = self.kubectl(&["get", "podtemplate", &self.template, "--output=json"]);
         job(worker, read(&run(&mut get, "")?)?)
@@ -85,8 +85,8 @@ fn read(text: &str) -> Result<Value, ClusterError> {
     })
 }
 
-/// Adds a worker's arguments to a `PodTemplate`. The Job gets the labels of the template, such as the one with which
-/// Kueue queues it.
+/// Adds a worker's arguments to a `PodTemplate`. The Job gets the template's labels, such as the one that selects
+/// its Kueue queue.
 fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
     let mut labels = template["metadata"]["labels"].take();
     let mut pod = template["template"].take();
@@ -96,7 +96,7 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
             reason: "the template has no container".into(),
         });
     };
-    // Kubernetes would replace `$(NAME)`, even if it comes from a path.
+    // Kubernetes would expand `$(NAME)`, even inside a path.
     let arguments = worker
         .all_arguments()
         .into_iter()
@@ -158,7 +158,7 @@ fn listed_job(job: &Value, pods: &[&Value]) -> Listed {
     Listed { name, state }
 }
 
-/// Why a pod has not started, in the words of Kubernetes; empty if it gives no reason.
+/// Why a pod has not started, as reported by Kubernetes; empty if no reason is given.
 fn obstacle(pod: &Value) -> String {
     let waiting = &pod["status"]["containerStatuses"][0]["state"]["waiting"];
     let unscheduled = condition(pod, "PodScheduled").filter(|condition| condition["status"] == "False");

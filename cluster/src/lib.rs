@@ -1,5 +1,5 @@
-//! Starts workers on machines. A [`Place`] says where, its [`Provider`] starts, lists and stops workers
-//! there, and a [`Pool`] keeps them running. A [`Scaler`] says how many are needed.
+//! Starts workers on machines. A [`Place`] specifies where, its [`Provider`] starts, lists and stops workers
+//! there, and a [`Pool`] keeps them running. A [`Scaler`] decides how many are needed.
 //!
 //! This crate only runs the worker as a separate program and never links it, so programs that start workers
 //! do not need libtorch.

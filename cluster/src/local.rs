@@ -1,6 +1,6 @@
 //! Workers on this machine.
 //!
-//! The stdin of each worker is a pipe from this program. It closes when this program ends for any reason, and
+//! The stdin of each worker is a pipe from this program. It closes when this program exits for any reason, and
 //! the worker exits when its stdin closes. Workers are therefore never left behind.
 
 use crate::command::quoted;
@@ -46,7 +46,7 @@ impl Provider for Local {
             // Idle threads would otherwise spin and take CPU time from the other workers.
             .env("OMP_WAIT_POLICY", "PASSIVE")
             .env("OMP_NUM_THREADS", &threads)
-            // It names the credentials of this program, which is a client. Workers get theirs as an argument.
+            // This variable points to this program's client credentials. Workers get theirs as an argument.
             .env_remove("IMGCALC_CREDENTIALS")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -87,7 +87,7 @@ impl Provider for Local {
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {
-        // After a process has ended, another one may get its id.
+        // Once a process has exited, its id may be reused.
         if let Some((child, _)) = self.children.get_mut(name)
             && matches!(child.try_wait(), Ok(None))
         {
@@ -97,7 +97,7 @@ impl Provider for Local {
     }
 
     fn withdraw(&mut self, _: &str) -> Result<(), ClusterError> {
-        // Processes start at once.
+        // Processes start immediately, so they are never queued.
         Ok(())
     }
 

@@ -10,7 +10,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
-/// Workers that were started together. If they run on this machine, they end when the pool is dropped.
+/// Workers that were started together. If they run on this machine, they are killed when the pool is dropped.
 pub struct Pool {
     provider: Box<dyn Provider>,
     members: Vec<Member>,
@@ -43,7 +43,7 @@ enum State {
 }
 
 impl Pool {
-    /// Starts all workers. If one cannot be started, returns the error; those on this machine are then killed.
+    /// Starts all workers. If one cannot be started, returns the error and kills any that are on this machine.
     pub fn start(provider: Box<dyn Provider>, workers: Vec<Worker>) -> Result<Pool, ClusterError> {
         let member = |worker| Member {
             worker,
@@ -62,7 +62,7 @@ impl Pool {
 
     /// Checks the workers and restarts those that have ended. Does not block; call it about once per second.
     pub fn check(&mut self) -> Vec<Report> {
-        // If the provider does not answer, the workers may still be running.
+        // If the provider is not responding, the workers may still be running.
         let Ok(listed) = self.provider.list() else {
             return Vec::new();
         };
@@ -75,7 +75,7 @@ impl Pool {
                         Some(listed) => match &listed.state {
                             WorkerState::Queued(_) | WorkerState::Running => continue,
                             WorkerState::Ended(how) => how.clone(),
-                            WorkerState::Preempted => "the machine was taken away".to_string(),
+                            WorkerState::Preempted => "the machine was pre-empted".to_string(),
                         },
                         None => "it is no longer listed".to_string(),
                     };

@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Environment variable with the path of the worker program.
+/// Environment variable holding the path of the worker program.
 pub const PROGRAM_VARIABLE: &str = "IMGCALC_WORKER";
 
 const NAME: &str = "imgcalc-worker";

@@ -1,4 +1,4 @@
-//! The common interface of all places where workers can run.
+//! The interface shared by all providers, which start, list and stop workers.
 
 use crate::ClusterError;
 use crate::custom::Custom;
@@ -8,7 +8,7 @@ use crate::slurm::Slurm;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Ended workers stay listed for this long, unless the place itself decides how long.
+/// Workers that have ended stay listed for this long, unless the cluster has its own retention period.
 pub(crate) const KEPT: Duration = Duration::from_secs(600);
 
 /// A place where workers can run.
@@ -28,9 +28,9 @@ pub enum Place {
     },
     /// Nodes of a Kubernetes cluster. Workers are Jobs, which outlive this program.
     Kubernetes {
-        /// Name of the `PodTemplate` from which their pods are made.
+        /// Name of the `PodTemplate` from which their pods are created.
         template: String,
-        /// `None` means the one that `kubectl` uses.
+        /// `None` means `kubectl`'s current namespace.
         namespace: Option<String>,
     },
     /// Wherever the user's program starts workers. They outlive this program.
@@ -41,7 +41,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// The place in one word.
+    /// A one-word name for this place.
     pub fn name(&self) -> &'static str {
         match self {
             Place::Local { .. } => "local",
@@ -64,7 +64,7 @@ impl Place {
     }
 }
 
-/// Settings of a worker to start.
+/// Settings for starting a worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Worker {
     /// Unique among the workers of its coordinators, which know the worker by this name.
@@ -73,7 +73,7 @@ pub struct Worker {
     pub coordinators: String,
     /// Maximum number of threads.
     pub threads: u16,
-    /// Further arguments for the worker program.
+    /// Additional arguments for the worker program.
     pub arguments: Vec<String>,
 }
 
@@ -105,12 +105,12 @@ pub struct Listed {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerState {
-    /// Waits for a machine, with the reason if the place gives one; otherwise the text is empty.
+    /// Waiting for a machine. The text is the reason, or empty if the provider gives none.
     Queued(String),
     Running,
     /// How the worker ended, with the location of its log.
     Ended(String),
-    /// The machine was taken away or failed, which says nothing about the worker.
+    /// The machine was pre-empted or failed; the worker is not at fault.
     Preempted,
 }
 
@@ -119,21 +119,21 @@ pub enum WorkerState {
 /// A call may run a program and take about a second, but it never waits for a worker: a worker may be queued
 /// for hours, and it may take a while to stop. Only [`Provider::list`] shows what happened to it.
 pub trait Provider: Send {
-    /// Requests a worker. Only at [`Place::Local`] can the name of an ended worker be reused.
+    /// Requests a worker. Only [`Place::Local`] allows the name of a worker that has ended to be reused.
     fn start(&mut self, worker: &Worker) -> Result<(), ClusterError>;
 
-    /// Lists all workers that run or wait for a machine, and those that ended recently. A worker that stays
-    /// missing has ended; the list of a cloud may lag behind. After an error, the state of all workers is unknown.
+    /// Lists all workers that are running or waiting for a machine, and those that ended recently. A cloud's list may
+    /// lag, but a worker that remains unlisted has ended. After an error, the state of all workers is unknown.
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError>;
 
-    /// Cancels a worker that waits for a machine, or asks a running one to stop. Does nothing if it has
+    /// Cancels a worker that is waiting for a machine, or asks a running one to stop. Does nothing if it has
     /// already ended.
     fn stop(&mut self, name: &str) -> Result<(), ClusterError>;
 
     /// Cancels a worker that was listed as queued.
     fn withdraw(&mut self, name: &str) -> Result<(), ClusterError>;
 
-    /// Shows what starting this worker would do, and what the place says about it. Starts nothing.
+    /// Shows what starting this worker would do, and how the cluster would respond. Starts nothing.
     fn preview(&self, worker: &Worker) -> Result<String, ClusterError>;
 }
 

@@ -1,21 +1,21 @@
-//! How many workers a pool needs: the rule alone, without clock or I/O.
+//! How many workers a pool needs: pure logic, with no clock or I/O.
 //!
-//! Workers are started for waiting tasks and to reach the minimum. Only workers that still wait for a machine are withdrawn.
-//! Running ones end by themselves when they have been idle for a while, so no decision made here can interrupt work.
+//! Workers are started for waiting tasks and to reach the minimum. Only workers still waiting for a machine are withdrawn.
+//! Running workers exit on their own after being idle for a while, so no decision made here can interrupt work.
 
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// Number of consecutive checks, 5 s apart, that must find too many workers before any is withdrawn. A withdrawn worker loses its
-/// place in the queue, so this takes longer than a busy worker can count as soon free, which is twice [`READY_AFTER`].
+/// Number of consecutive checks, 5 s apart, that must find a surplus before a worker is withdrawn and loses its queue
+/// position. They span more than twice [`READY_AFTER`], the longest that a busy worker can be treated as about to be free.
 const LOOKS: u32 = 30;
-/// Time until a new worker can take a task: an estimate for all places.
+/// Time until a new worker can take a task: one estimate for all providers.
 pub const READY_AFTER: Duration = Duration::from_secs(60);
 /// A worker needs at least this long for a task.
 const TASK_MIN: Duration = Duration::from_secs(1);
-/// Pauses after 1, 2, … failures in a row. If a worker fails after the last pause too, no more are started.
+/// Pauses after 1, 2, … failures in a row. If a worker fails after the last pause too, no more workers are started.
 const PAUSES: [Duration; 4] = [
     Duration::from_secs(5),
     Duration::from_secs(30),
@@ -23,44 +23,44 @@ const PAUSES: [Duration; 4] = [
     Duration::from_secs(600),
 ];
 
-/// Numbers of workers that a pool may have.
+/// Limits on the number of workers in a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Kept even without work.
+    /// This many are kept even when there is no work.
     pub min: usize,
     pub max: usize,
-    /// At most this many wait for a machine at the same time.
+    /// At most this many may be waiting for a machine at the same time.
     pub queued: usize,
 }
 
-/// What was seen of a pool at one moment.
+/// A snapshot of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     /// Workers that hold a task.
     pub busy: usize,
     /// Registered workers without a task, except those that cannot work at present.
     pub idle: usize,
-    /// Workers that run on a machine but have not registered yet.
+    /// Workers that are running on a machine but have not registered yet.
     pub starting: usize,
-    /// Workers that wait for a machine.
+    /// Workers that are waiting for a machine.
     pub queued: usize,
-    /// Workers that waiting tasks need: see [`workers_for`].
+    /// Workers needed for the waiting tasks: see [`workers_for`].
     pub needed: usize,
 }
 
-/// What to do now. At most one of the numbers is not 0.
+/// What to do now. At most one of the numbers is non-zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
     /// Number of workers to start.
     pub start: usize,
-    /// Number of workers to withdraw, among those that wait for a machine.
+    /// Number of queued workers to withdraw.
     pub withdraw: usize,
 }
 
-/// Number of workers that waiting tasks need in addition to the busy ones. `tasks` says how long each task takes, and
-/// `free_in` when each busy worker that suits them will be free. What is unknown counts as a long time.
+/// Number of workers needed for the waiting tasks, in addition to the busy workers. `tasks` holds each task's duration,
+/// and `free_in` the time until each suitable busy worker is free. Unknown durations are assumed to be long.
 ///
-/// A task needs no other worker if a busy one can take it before a new one would be ready, and short tasks share a worker.
+/// A task needs no extra worker if a busy one can take it before a new one would be ready, and short tasks share a worker.
 pub fn workers_for(tasks: &[Option<Duration>], free_in: &[Option<Duration>]) -> usize {
     let known = |time: &Option<Duration>| time.unwrap_or(Duration::MAX);
     let mut free_in: BinaryHeap<Reverse<Duration>> = free_in.iter().map(known).map(Reverse).collect();
@@ -75,7 +75,7 @@ pub fn workers_for(tasks: &[Option<Duration>], free_in: &[Option<Duration>]) -> 
     left.as_nanos().div_ceil(READY_AFTER.as_nanos()) as usize
 }
 
-/// Decides for one pool. Its state only makes it more cautious, so losing it does no harm.
+/// Makes the scaling decisions for one pool. Its state only makes it more cautious, so losing the state does no harm.
 #[derive(Clone, Debug, Default)]
 pub struct Scaler {
     /// Number of consecutive checks that found too many workers.
@@ -88,7 +88,7 @@ pub struct Scaler {
 }
 
 impl Scaler {
-    /// `now` is the time since any fixed moment.
+    /// `now` is the time since an arbitrary fixed instant.
     pub fn decide(&mut self, limits: Limits, seen: Seen, now: Duration) -> Decision {
         let there = seen.busy + seen.idle + seen.starting + seen.queued;
         let wanted = (seen.busy + seen.needed).clamp(limits.min, limits.max.max(limits.min));
@@ -109,7 +109,7 @@ impl Scaler {
         }
     }
 
-    /// Notes that a worker ended before it registered. Pre-emption does not count as a failure.
+    /// Records that a worker exited before it registered. Pre-emption does not count as a failure.
     pub fn failed(&mut self, now: Duration) {
         // Workers that were started together fail together.
         if now >= self.pause_until {
@@ -118,7 +118,7 @@ impl Scaler {
         }
     }
 
-    /// Notes that the place refused to start a worker. It may be full, so this never stops the pool.
+    /// Records that the provider refused to start a worker. The cluster may just be full, so this never stops the pool.
     pub fn refused(&mut self, now: Duration) {
         self.pause(self.refusals, now);
         self.refusals += 1;
@@ -128,7 +128,7 @@ impl Scaler {
         self.pause_until = now + PAUSES[earlier.min(PAUSES.len() - 1)];
     }
 
-    /// Notes that a worker has registered.
+    /// Records that a worker has registered.
     pub fn succeeded(&mut self) {
         self.failures = 0;
         self.refusals = 0;
@@ -140,7 +140,7 @@ impl Scaler {
         self.is_stopped() || now < self.pause_until
     }
 
-    /// Whether workers failed so many times in a row that trying again makes no sense.
+    /// Whether workers have failed so many times in a row that there is no point in trying again.
     pub fn is_stopped(&self) -> bool {
         self.failures > PAUSES.len()
     }
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(scaler.decide(LIMITS, seen, 10 * now).start, 0);
         scaler.succeeded();
         assert_eq!(scaler.decide(LIMITS, seen, now).start, 1);
-        // A place that is full for a long time does not stop the pool.
+        // A cluster that is full for a long time does not stop the pool.
         for _ in 0..9 {
             scaler.refused(now);
             assert_eq!(scaler.decide(LIMITS, seen, now).start, 0);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     proptest! {
-        /// A cluster with delays, in which tasks appear and workers end when they are idle.
+        /// A cluster with delays, in which tasks appear and workers exit when they are idle.
         #[test]
         fn a_pool_stays_within_its_limits_serves_all_tasks_and_shrinks_again(
             steps in prop::collection::vec((0..5usize, 0..4u32), 10..60),

@@ -1,7 +1,7 @@
 //! Workers as Slurm batch jobs, through Slurm's own programs `sbatch`, `squeue` and `scancel`.
 //!
-//! A job has the name of its worker, so nothing has to be remembered: another process finds the same jobs. The worker is
-//! started by `exec srun`, because Slurm then signals it as soon as the job is preempted, not only when its grace period
+//! A job is named after its worker, so no state has to be stored: another process finds the same jobs. The worker is
+//! started by `exec srun`, because Slurm then signals it as soon as the job is pre-empted, rather than when its grace period
 //! is over.
 
 use crate::command::{quoted, run, run_fully};
@@ -9,7 +9,7 @@ use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Runs workers on the nodes of a Slurm cluster. They outlive this value.
+/// Runs workers on the nodes of a Slurm cluster. They keep running when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Slurm {
     program: PathBuf,
@@ -26,7 +26,7 @@ impl Slurm {
         }
     }
 
-    /// The job of a worker: a script for the standard input of `sbatch`.
+    /// The job script for a worker, which is passed to `sbatch` on stdin.
     fn script(&self, worker: &Worker) -> String {
         let program = quoted(&self.program.display().to_string());
         let arguments = worker.all_arguments();
@@ -48,10 +48,10 @@ impl Slurm {
             error,
         })?;
         let mut command = Command::new("sbatch");
-        // A job that is queued again waits for two minutes; a new worker does not.
+        // A requeued job waits for two minutes; a new worker does not.
         command.args(["--no-requeue", "--parsable", "--job-name", &worker.name]);
         command.arg("--output").arg(log).args(&self.arguments).args(more);
-        // `sbatch --test-only` answers on stderr.
+        // `sbatch --test-only` writes its result to stderr.
         run_fully(&mut command, &self.script(worker)).map(|(output, error)| output + &error)
     }
 }
@@ -63,7 +63,7 @@ impl Provider for Slurm {
 
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError> {
         let mut command = Command::new("squeue");
-        // Ended jobs stay listed for a few minutes.
+        // Finished jobs stay listed for a few minutes.
         let listed = run(
             command.args(["--me", "--noheader", "--states=all", "--format=%j|%T|%r"]),
             "",
@@ -90,7 +90,7 @@ impl Provider for Slurm {
     }
 }
 
-/// Reads a line of `squeue`: name, state and reason.
+/// Parses a line of output from `squeue`: name, state and reason.
 fn listed_job(line: &str, logs: &Path) -> Option<Listed> {
     let (rest, reason) = line.trim().rsplit_once('|')?;
     let (name, state) = rest.rsplit_once('|')?;

@@ -1,8 +1,8 @@
 //! `make bench-log`: compares appends to the durable log with one write and one sync of the same bytes to a
 //! preallocated file.
 //!
-//! Both take turns, so that other load on the machine affects both. The files are in `target/bench`, so the
-//! disk of that folder is measured.
+//! The two take turns, so that other load on the machine affects both. The files are in `target/bench`, so the
+//! benchmark measures the disk that holds that folder.
 
 use anyhow::Context;
 use imgcalc_bench::{Bench, Figures, Table, wall};

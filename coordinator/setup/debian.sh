@@ -1,4 +1,4 @@
-# Functions for set-up scripts: download and unpack Debian packages without installing them.
+# Functions for setup scripts: download and unpack Debian packages without installing them.
 #
 #   debian_done FOLDER WANT         whether FOLDER is complete and has the stamp WANT
 #   debian_begin ELSEWHERE          sets $unpacked, a folder that is deleted when the script ends; ELSEWHERE says what to do

@@ -31,4 +31,4 @@ cat >"$dest/bin/protoc" <<END
 LD_LIBRARY_PATH="$dest/lib\${LD_LIBRARY_PATH:+:\$LD_LIBRARY_PATH}" exec "$dest/lib/protoc" "\$@"
 END
 chmod 755 "$dest/bin/protoc"
-"$dest/bin/protoc" --version >/dev/null || fail "the fetched protoc does not start"
+"$dest/bin/protoc" --version >/dev/null || fail "the fetched protoc failed to start"

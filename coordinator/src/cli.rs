@@ -74,7 +74,7 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Run a whole build on this machine, or continue it.
+    /// Run a whole build on this machine, or continue one.
     Build(build::Args),
     /// Run one coordinator of a group.
     Serve(serve::Args),
@@ -86,11 +86,11 @@ enum Verb {
     Explore(explore::Args),
     /// Train formats in one bucket of a build, to replace predicted accuracies with measured ones.
     Refine(refine::Args),
-    /// Continue the search of a build with a larger budget.
+    /// Continue a build's search with a larger budget.
     Extend(extend::Args),
-    /// Train the net for a format completely, and write it to a package that `imgcalc-host` serves.
+    /// Fully train the net for a format, and write it to a package that `imgcalc-host` can serve.
     Deploy(deploy::Args),
-    /// Ask a running `imgcalc-host` for the classes of images.
+    /// Classify images with a running `imgcalc-host`.
     Classify(classify::Args),
     /// Write the report of a build: one HTML file with plots.
     Report(report::Args),
@@ -98,8 +98,8 @@ enum Verb {
     Ls(ls::Args),
     /// Show the progress of a build.
     Status(status::Args),
-    /// Explain why a trial was started, continued, stopped or copied, a net trained or left out, or a format
-    /// recommended; or what matters in a format, after a sensitivity analysis.
+    /// Explain why a trial was started, continued, stopped or copied, why a net was trained or left out, or why a
+    /// format was recommended. After a sensitivity analysis, explain what matters in a format.
     Explain(explain::Args),
     /// Print the log of a build.
     Logs(logs::Args),
@@ -111,38 +111,38 @@ enum Verb {
     Cancel(control::Args),
     /// Change the priority of a build.
     Priority(control::PriorityArgs),
-    /// Retry tasks that a build has given up on; links that started from other weights because of them are trained again.
+    /// Retry tasks that a build has given up on; links that had to start from other weights are retrained.
     Retry(control::RetryArgs),
-    /// Show how much space everything takes, in the data directory and in bases.
+    /// Show how much space is used in the data directory and in bases.
     Df(df::Args),
-    /// Remove builds, datasets, nets or weights, and delete what only they need.
+    /// Remove builds, datasets, nets or weights, and delete the data that only they need.
     Rm(rm::Args),
-    /// Delete what nothing needs: old versions of datasets, and what interrupted work left behind.
+    /// Delete unused data: old versions of datasets, and leftovers from interrupted work.
     Gc(gc::Args),
     /// Show or change the coordinators of a group.
     Peers(peers::Args),
-    /// Start workers while tasks wait for them: on this machine, on Slurm, on Kubernetes, or through your own program.
+    /// Start workers when tasks are waiting: on this machine, on Slurm, on Kubernetes, or through your own program.
     Scale(scale::Args),
     /// List the pools that `imgcalc scale` serves.
     Pools(pools::Args),
     /// List workers, or shut one down cleanly.
     Workers(workers::Args),
-    /// Show builds, formats and workers on a page in the browser, and start builds from there.
+    /// Show builds, formats and workers in the browser, and start builds from there.
     Web(web::Args),
     /// Export the measured profile of a build for use elsewhere.
     Profile(profile::Args),
     /// Create a development CA and credentials for coordinators, workers and clients.
     ///
     /// The private key of the CA is stored unencrypted in DIR/ca. This is fine for development, and for
-    /// groups whose DIR stays on one trusted machine. Any other CA works as well: a certificate must name its
-    /// role as a URI among the subject alternative names (imgcalc://role/peer, imgcalc://role/worker or
-    /// imgcalc://role/client) and, for peers, also their host names.
+    /// groups whose DIR stays on one trusted machine. You can also use any other CA. Each certificate's subject
+    /// alternative names must include its role as a URI (imgcalc://role/peer, imgcalc://role/worker or
+    /// imgcalc://role/client) and, for a peer, its host names.
     Certs(certs::Args),
     /// Import, check and inspect datasets.
     Data(data::Args),
     /// List the available nets, or add one to a base.
     Nets(nets::Args),
-    /// List the weights in a base that trainings can start from, or add some.
+    /// List the weights in a base that trainings can start from, or add new ones.
     Weights(weights::Args),
     /// Encode images to a storage format, one .ic file each.
     Encode(encode::Args),

@@ -3,7 +3,7 @@
 //! A [`Core`] lives for one term of leadership. It starts from the replicated state. Everything else it knows
 //! (workers, last reports, back-offs) is soft state that a new leader learns again. It has no clock and no
 //! sockets, and the only files it writes are the logs of builds. Requests and the time go in; commands to
-//! propose, and the answers that wait for them, come out.
+//! propose, and the answers that are waiting for them, come out.
 
 mod agenda;
 mod attempts;
@@ -35,7 +35,7 @@ pub struct LeaseTerms {
     pub lease: Duration,
     /// An attempt is taken away this long after its lease has expired.
     pub grace: Duration,
-    /// Longest time between two reports of a worker.
+    /// Longest time between two reports from a worker.
     pub heartbeat: Duration,
     /// How long a worker keeps working while it cannot reach any coordinator.
     pub orphan: Duration,

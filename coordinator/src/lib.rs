@@ -1,12 +1,12 @@
 //! The coordinator plans and assigns work and keeps every result. This crate also holds the command line.
 //!
-//! - [`ledger`]: the durable state: commands in, effects out. It never plans.
+//! - [`ledger`]: the durable state (commands in, effects out). It never plans.
 //! - [`replica`]: one copy of the replicated log: consensus and disk. It never interprets an entry.
-//! - [`leader`]: the decisions of the leading peer: leases, plans, placement. No clock, no sockets.
-//! - [`peer`]: one coordinator: connects replica, ledger and leader to time, disk and network.
+//! - [`leader`]: the leader's decisions on leases, plans and placement. No clock, no sockets.
+//! - [`peer`]: one coordinator. It connects the replica, ledger and leader to the clock, disk and network.
 //! - [`view`]: builds, workers and members as users see them.
 //! - [`report`]: the results of a build as one HTML file with plots. Pure: it neither fetches nor writes.
-//! - [`server`]: gRPC in front of a peer. It decides nothing.
+//! - [`server`]: a peer's gRPC front end. It makes no decisions.
 //! - [`cli`]: the subcommands of `imgcalc`.
 
 pub mod ledger;

@@ -1,7 +1,7 @@
 //! One coordinator: a peer that holds a copy of the ledger, alone or in a group.
 //!
-//! [`Peer`] is the handle for the server and the command line. Behind it runs one task, [`drive`], which owns
-//! a [`node::Node`]. It takes all waiting requests and messages, lets the node decide, writes the resulting
+//! [`Peer`] is the handle that the server and the command line use. Behind it runs one task, [`drive`], which owns
+//! a [`node::Node`]. It takes all pending requests and messages, lets the node decide, writes the resulting
 //! commands with a single sync (group commit), and only then answers. If the log cannot be written, the peer
 //! stops, acknowledges nothing more, and reports the reason: nothing acknowledged is lost.
 
@@ -41,7 +41,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Number of requests and messages in the queue before senders must wait.
+/// Number of requests and messages that can be queued before senders have to wait.
 const QUEUE_MAX: usize = 4096;
 
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ pub enum StartError {
     /// The data directory belongs to another peer or group.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The peer cannot continue from its log.
+    /// The peer cannot recover from its log.
     #[error(transparent)]
     Node(#[from] NodeError),
 }
@@ -80,7 +80,7 @@ pub(crate) fn log_folder(data_dir: &Path) -> PathBuf {
     data_dir.join("logs")
 }
 
-/// Reads the state from a data directory that no running peer has open. For a peer that is alone this is the
+/// Reads the state from a data directory that no running peer has open. For a standalone peer this is the
 /// whole state; for a member of a group, it is what this peer knows to be committed.
 pub(crate) fn read_state(data_dir: &Path) -> Result<State, NodeError> {
     let recovered = Log::read(&FolderDisk::at(ledger_folder(data_dir)))?;
@@ -107,8 +107,8 @@ pub(crate) fn read_state(data_dir: &Path) -> Result<State, NodeError> {
     Ok(state)
 }
 
-/// Index of the last entry in a log that is known to be committed. If the peer has been alone since the snapshot, that is
-/// the last entry that it has written; `u64::MAX` stands for that one.
+/// Index of the last entry in a log that is known to be committed. If the peer has been the only voter since the
+/// snapshot, everything that it has written is committed, and the result is `u64::MAX`.
 fn last_committed(log: &Recovered, peer: &Identity) -> Result<u64, LogError> {
     let members = match &log.snapshot {
         Some(snapshot) => replica::Members::read(&snapshot.members)?,
@@ -148,7 +148,7 @@ impl Peer {
         &self.options
     }
 
-    /// Waits until the peer stops by itself. Returns the reason.
+    /// Waits until the peer stops on its own. Returns the reason.
     pub async fn stopped(&self) -> String {
         let mut stopped = self.stopped.clone();
         let why = stopped.wait_for(Option::is_some).await;
@@ -157,7 +157,7 @@ impl Peer {
             .unwrap_or_else(|| "the coordinator is gone".into())
     }
 
-    /// Hands leadership over if another peer can take it, writes what is left, and shuts down.
+    /// Hands over leadership if another peer can take it, flushes pending writes, and shuts down.
     pub async fn close(&self) {
         let (reply, done) = oneshot::channel();
         if self.inputs.send(Input::Close(reply)).await.is_ok() {
@@ -165,7 +165,7 @@ impl Peer {
         }
     }
 
-    /// Waits until this peer leads and can answer.
+    /// Waits until this peer is the leader and can serve requests.
     pub async fn leads(&self) -> Result<(), LeaderError> {
         loop {
             match self.overview().await {
@@ -191,7 +191,7 @@ impl Peer {
         answer.await.map_err(|_| self.gone_error())
     }
 
-    /// Changes the members of the group.
+    /// Changes the group's membership.
     pub async fn change(&self, change: Change) -> Result<(), LeaderError> {
         self.put(|reply| Input::Change { change, reply }).await
     }
@@ -209,7 +209,7 @@ impl Peer {
         .await
     }
 
-    /// Removes builds that are not running, with the results that no other build uses. A dry run changes nothing.
+    /// Removes builds that are not running, along with the results that no other build uses. A dry run changes nothing.
     pub async fn remove(&self, builds: Vec<BuildId>, dry_run: bool) -> Result<Removal, LeaderError> {
         self.ask(|reply| Request::Remove {
             builds,
@@ -224,7 +224,7 @@ impl Peer {
         self.ask(|reply| Request::Needs { reply }).await
     }
 
-    /// Changes the phase or the priority of a build; `None` keeps them.
+    /// Changes the phase or the priority of a build; `None` leaves the value unchanged.
     pub async fn direct(
         &self,
         build: BuildId,
@@ -250,8 +250,8 @@ impl Peer {
         .await
     }
 
-    /// Gives quarantined tasks a new failure budget: those whose id starts with `task`, or all except
-    /// measurements of formats once trainings have begun. Returns their number.
+    /// Gives quarantined tasks a new failure budget: those whose id starts with `task`, or else all of them (except
+    /// format measurements once training has begun). Returns how many were retried.
     pub async fn retry(&self, build: BuildId, task: Option<String>) -> Result<usize, LeaderError> {
         self.ask(|reply| Request::Retry { build, task, reply }).await
     }
@@ -266,12 +266,12 @@ impl Peer {
         self.ask(|reply| Request::Overview { reply }).await
     }
 
-    /// What monitoring sees.
+    /// Metrics for monitoring.
     pub(crate) async fn metrics(&self) -> Result<Metrics, LeaderError> {
         self.ask(|reply| Request::Metrics { reply }).await
     }
 
-    /// Reports the pools of a scaler, and workers that have certainly ended. Returns how much work is waiting.
+    /// Reports a scaler's pools and the workers that are known to have exited. Returns how much work is waiting.
     pub async fn scale(
         &self,
         scaler: u64,
@@ -291,12 +291,12 @@ impl Peer {
         self.ask(|reply| Request::View { build, reply }).await
     }
 
-    /// The log lines of a build so far, and a channel for new ones.
+    /// A build's log lines so far, and a channel for new ones.
     pub(crate) async fn logs(&self, build: BuildId) -> Result<Lines, LeaderError> {
         self.ask(|reply| Request::Logs { build, reply }).await
     }
 
-    /// The log lines of a build that this coordinator has written, whether it leads or not.
+    /// The log lines that this coordinator has written for a build, whether or not it is the leader.
     pub(crate) fn logs_here(&self, build: &BuildId) -> Vec<String> {
         log_lines(&log_folder(&self.options.data_dir), build).unwrap_or_default()
     }
@@ -310,7 +310,7 @@ impl Peer {
         self.ask(|reply| Request::Register { worker, reply }).await
     }
 
-    /// Asks for work for a worker, and waits at most `wait` for it.
+    /// Requests work on behalf of a worker, waiting for at most `wait`.
     pub async fn lease(
         &self,
         worker: WorkerId,
@@ -332,9 +332,9 @@ impl Peer {
         self.ask(|reply| Request::Progress { update, reply }).await
     }
 
-    /// Reports how much an attempt has read. Returns at once; the report is lost if this peer does not lead.
+    /// Reports how much an attempt has read. Returns immediately; the report is lost if this peer is not the leader.
     pub fn reads(&self, token: u64, reads: Reads) {
-        // If the queue is full, the next report brings the newer numbers.
+        // If the queue is full, the next report will carry newer numbers anyway.
         let _ = self
             .inputs
             .try_send(Input::Request(Request::Reads { token, reads }));
@@ -372,13 +372,13 @@ impl Peer {
         .await
     }
 
-    /// Forgets a worker that signs off. Its tasks can be leased again at once.
+    /// Forgets a worker that is signing off. Its tasks can be leased again immediately.
     pub async fn leave(&self, worker: WorkerId) -> Result<(), LeaderError> {
         self.ask(|reply| Request::Leave { worker, reply }).await
     }
 
-    /// Ends the attempts of a worker that is certainly gone, or of all workers if `worker` is `None`. Their
-    /// tasks can be leased again at once.
+    /// Ends the attempts of a worker that is known to be gone, or of all workers if `worker` is `None`. Their tasks
+    /// can be leased again immediately.
     pub async fn gone(&self, worker: Option<String>, failure: Failure) -> Result<(), LeaderError> {
         self.ask(|reply| Request::Gone {
             worker,

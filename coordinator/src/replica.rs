@@ -1,5 +1,5 @@
-//! One peer's copy of the replicated log: the core of raft and the durable log below it.
-//! It interprets no entries except changes of members.
+//! One peer's copy of the replicated log: the raft core and the durable log beneath it. The only entries that it
+//! interprets are membership changes.
 //!
 //! ```text
 //! propose · message · tick ─▶ Replica ─▶ turn(): log entries durable → messages out → entries committed
@@ -7,8 +7,8 @@
 //!
 //! It has no sockets and no clock: messages and ticks come in as calls, and messages go out as values, so
 //! that a simulator can drive many replicas in one thread. The crate `raft` provides the consensus. This module
-//! does what the crate leaves to its user: entries and votes are durable before the messages that promise
-//! them; snapshots are made on demand, and their delivery is always reported; a peer that applied its own
+//! does what the crate leaves to its user: entries and votes are made durable before the messages that depend on them
+//! are sent; snapshots are made on demand, and their delivery is always reported; a peer that has applied its own
 //! removal steps down; and everything from the network is checked.
 
 pub mod log;
@@ -39,11 +39,11 @@ use store::Store;
 
 /// Number of entries before a snapshot that stay in memory for peers that lag slightly.
 const ENTRIES_KEPT: u64 = 4096;
-/// Longest append message in bytes; a single entry may be longer.
+/// Maximum size of an append message, in bytes; a single entry may be longer.
 const APPEND_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of append messages in flight to one peer.
 const APPENDS_IN_FLIGHT_MAX: usize = 256;
-/// Maximum number of bytes of committed entries that are handed out for applying at once.
+/// Maximum number of bytes of committed entries that are handed out in one batch to be applied.
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
 /// See the module documentation.
@@ -61,7 +61,7 @@ pub struct Replica<D: Disk> {
 impl<D: Disk> Replica<D> {
     /// Opens the log on a disk. Every peer of a group gets the same `founders`, even if it
     /// joins later. Also returns the image to start from, if there is one. Entries committed
-    /// after it come with the first turns.
+    /// after it are returned by the first turns.
     pub fn open(
         disk: D,
         id: PeerId,
@@ -92,11 +92,11 @@ impl<D: Disk> Replica<D> {
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
             check_quorum: true,
             pre_vote: true,
-            // If this is on, raft 0.7 adds entries to a waiting empty append even if they do not follow it; the
-            // receiver then confirms entries that it does not have.
+            // If this is on, raft 0.7 adds entries to a queued empty append even if they are not contiguous with it;
+            // the receiver then acknowledges entries that it does not have.
             batch_append: false,
-            // Followers learn the commit index from the next append or heartbeat. They answer no reads, and
-            // telling them at once would double the number of messages.
+            // Followers learn the commit index from the next append or heartbeat. They do not serve reads, and
+            // telling them immediately would double the number of messages.
             skip_bcast_commit: true,
             ..raft::Config::default()
         };
@@ -129,7 +129,7 @@ impl<D: Disk> Replica<D> {
         &self.members
     }
 
-    /// Index of the last entry that was handed out for applying.
+    /// Index of the last entry that was handed out to be applied.
     pub fn applied(&self) -> u64 {
         self.applied
     }
@@ -150,7 +150,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Whether the last entry is of this term and every entry is applied. Only then is the state complete, so
+    /// Whether the last entry is from this term and every entry is applied. Only then is the state complete, so
     /// that a new leader can base decisions on it.
     pub fn is_settled(&self, term: u64) -> bool {
         let log = &self.node.raft.raft_log;
@@ -163,7 +163,7 @@ impl<D: Disk> Replica<D> {
         self.applied == self.node.raft.raft_log.last_index()
     }
 
-    /// For each peer: its id, its last entry that is known to be durable there, and whether it was heard from
+    /// For each peer: its id, the last entry known to be durable on it, and whether it was heard from
     /// recently. Empty on a follower.
     pub fn progress(&self) -> Vec<(PeerId, u64, bool)> {
         let status = self.node.status();
@@ -182,7 +182,7 @@ impl<D: Disk> Replica<D> {
     pub fn message(&mut self, message: Message) {
         // Raft rejects messages that do not fit its state. That is normal.
         if let Err(error) = self.node.step(message.0) {
-            tracing::debug!("a raft message is dropped: {error}");
+            tracing::debug!("dropped a raft message: {error}");
         }
     }
 
@@ -201,9 +201,9 @@ impl<D: Disk> Replica<D> {
         self.node.report_snapshot(peer, status);
     }
 
-    /// Proposes data. Returns the index that it gets if it is committed in this term.
+    /// Proposes data. Returns the index that the entry will have if it is committed in this term.
     pub fn propose(&mut self, data: Vec<u8>) -> Result<u64, NotTaken> {
-        // Raft's core would forward it to the leader.
+        // Otherwise the raft core would forward the proposal to the leader.
         if self.node.raft.state != StateRole::Leader {
             return Err(NotTaken);
         }
@@ -211,8 +211,8 @@ impl<D: Disk> Replica<D> {
         Ok(self.node.raft.raft_log.last_index())
     }
 
-    /// Proposes a change of members. Several steps happen at once, through a joint configuration. Only
-    /// one change can be under way.
+    /// Proposes a membership change. Multiple steps take effect together, through a joint configuration. Only one
+    /// change can be in progress at a time.
     pub fn change(&mut self, change: &Change) -> Result<u64, NotTaken> {
         // Raft would replace a second change with an empty entry.
         if self.node.raft.state != StateRole::Leader || self.node.raft.has_pending_conf() {
@@ -228,7 +228,7 @@ impl<D: Disk> Replica<D> {
         if taken { Ok(index) } else { Err(NotTaken) }
     }
 
-    /// Asks the other peers whether this one still leads. If it does, `context` appears in [`Turn::reads`].
+    /// Asks the other peers whether this one is still the leader. If so, `context` appears in [`Turn::reads`].
     pub fn read(&mut self, context: u64) {
         if self.node.raft.state != StateRole::Leader {
             return;
@@ -236,7 +236,7 @@ impl<D: Disk> Replica<D> {
         self.node.read_index(context.to_le_bytes().to_vec());
     }
 
-    /// Hands leadership to the most advanced of the other voters that were heard from recently, if there is one.
+    /// Hands leadership to the most up-to-date of the other voters that have been heard from recently, if any.
     pub fn hand_over(&mut self) {
         let others = self
             .progress()
@@ -247,7 +247,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Whether an image of the applied state is needed because a peer lags too far behind or the log has
+    /// Whether an image of the applied state is needed because a peer has fallen too far behind or the log has
     /// grown too long. The log may always grow by the size of the last image, so that writing images costs
     /// no more than writing the log.
     pub fn wants_image(&self, log_bytes_max: u64) -> bool {
@@ -267,7 +267,7 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Keeps a written image and drops the entries before it, unless the leader has sent a newer image meanwhile.
+    /// Keeps a written image and drops the entries before it, unless the leader has sent a newer one in the meantime.
     pub fn keep_image(&mut self, image: Image) -> Result<(), LogError> {
         let Image { file, snapshot } = image;
         if snapshot.get_metadata().index <= self.node.store().snapshot_index() {
@@ -278,7 +278,7 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Writes to disk what must be durable, then sends the messages that depend on it. Returns what was committed.
+    /// Persists everything that must be durable, then sends the messages that depend on it. Returns what was committed.
     pub fn turn(&mut self, send: &mut dyn FnMut(Message)) -> Result<Turn, LogError> {
         let mut turn = Turn::default();
         while self.node.has_ready() {
@@ -331,7 +331,7 @@ impl<D: Disk> Replica<D> {
         self.log.append(&[], Some(&self.hard_state))
     }
 
-    /// While members change, a leader writes the commit index to disk before it tells any other peer. A peer
+    /// During a membership change, a leader writes the commit index to disk before it tells any other peer. A peer
     /// that learns of its own removal shuts down for good. A leader that lost the commit index in a crash
     /// might need that peer's vote to learn it again.
     fn remember_changes(&mut self) -> Result<(), LogError> {
@@ -395,12 +395,12 @@ impl<D: Disk> Replica<D> {
         // A peer that joined late also applies changes from before it joined. They do not remove it: it was
         // not a member yet.
         if was_member && !self.members.contains(self.id) {
-            // Another leader writes the commit index to disk before it tells this peer about the commit. But
-            // if this peer was the leader, the others may not know yet, and may need its vote to find out. So it
-            // keeps running but does not stand for election.
+            // If another peer is the leader, it writes the commit index to disk before it tells this peer about the
+            // commit. But if this peer was itself the leader, the others may not know about the commit yet, and may
+            // need its vote to find out. So it keeps running but does not stand for election.
             let leader = self.node.raft.leader_id;
             self.removed = leader != raft::INVALID_ID && leader != self.id;
-            // Raft's core panics if a leader is not a member.
+            // The raft core panics if a leader is not a member.
             let term = self.node.raft.term;
             self.node.raft.become_follower(term, raft::INVALID_ID);
         }

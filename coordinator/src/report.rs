@@ -1,4 +1,4 @@
-//! The answer of a build as one self-contained HTML file with plots and tables, in light and dark colours.
+//! A build's answer as one self-contained HTML file with plots and tables, in light and dark colours.
 //!
 //! - [`text`]: formats numbers and escapes text. All external text passes through it.
 //! - [`scale`], [`plot`]: axes, ticks, marks, and labels that do not overlap. They know nothing about formats.
@@ -43,21 +43,21 @@ pub struct ReportFacts {
     pub name: String,
     /// Time at which the report was generated, formatted for display.
     pub generated_at: String,
-    /// Formats of the space that fit the images.
+    /// Formats in the design space that fit the images.
     pub feasible: u64,
-    /// Formats of the space that do not fit the images.
+    /// Formats in the design space that do not fit the images.
     pub infeasible: u64,
-    /// Finished trainings, including that of the baseline.
+    /// Finished trainings, including the baseline's.
     pub trainings: u64,
     /// Training cost of the build, in epochs on pixels.
     pub epochs: f64,
-    /// Training cost of every feasible format from scratch, in epochs on pixels.
+    /// Cost of training every feasible format from scratch, in epochs on pixels.
     pub epochs_brute_force: f64,
     /// Bytes of columns and pixels read by trainings.
     pub column_bytes: u64,
-    /// Bytes read by trainings on formats, with what they would have read without columns.
+    /// Bytes read by trainings on formats, and what they would have read without columns.
     pub bytes: BytesRead,
-    /// What a training starts from if it does not start from another format, in words, for example `scratch`.
+    /// Describes where a training starts when it has no parent format, for example `scratch`.
     pub start: String,
 }
 
@@ -108,7 +108,7 @@ fn head(answer: &Answer, facts: &ReportFacts) -> String {
     let doubt = match answer.doubtful() {
         (0, _) => String::new(),
         (doubtful, all) => format!(
-            " A ? marks doubtful times ({} of {}): other work ran while they were measured, so they may be too long.",
+            " A ? marks doubtful times ({} of {}): other work was running during the measurement, so they may be too high.",
             count(doubtful as u64),
             count(all as u64)
         ),
@@ -203,7 +203,7 @@ fn files_name(files: Files) -> String {
     }
 }
 
-/// How many times less a format costs than the baseline, as text.
+/// The factor by which a format is cheaper than the baseline, as text.
 fn less(baseline: Option<f64>, own: f64) -> String {
     baseline.map_or("–".to_string(), |baseline| ratio(baseline / own))
 }

@@ -1,4 +1,5 @@
-//! gRPC and metrics in front of a peer. The server decodes requests, asks the peer, and encodes the answers. Apart from checks, it decides nothing.
+//! The gRPC and metrics front end of a peer. The server decodes and validates requests, passes them to the peer,
+//! and encodes the replies. It makes no other decisions.
 
 pub mod auth;
 mod builds;
@@ -25,7 +26,7 @@ use tonic::Status;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-/// A dead connection is detected after the interval and the limit together: 15 s.
+/// A dead connection is detected after the interval plus the limit: 15 s.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEP_ALIVE_LIMIT: Duration = Duration::from_secs(10);
 
@@ -36,7 +37,7 @@ pub async fn listen(address: SocketAddr, credentials: Option<&Credentials>) -> a
     listener.with_context(|| format!("cannot listen on {address}"))
 }
 
-/// Serves in the background until the runtime ends. Returns the address at once.
+/// Serves in the background until the runtime shuts down. Returns the address immediately.
 pub async fn serve(peer: Peer, listener: TcpListener) -> anyhow::Result<SocketAddr> {
     let credentials = peer.options().credentials.clone();
     let address = listener.local_addr()?;
@@ -87,7 +88,7 @@ fn status(error: LeaderError) -> Status {
             }
             .to_string();
             let mut status = Status::unavailable(words);
-            // The header is sent even if no leader is known, with an empty value. It shows the client that
+            // The header is sent even if no leader is known, with an empty value. It tells the client that
             // this coordinator has answered.
             if let Ok(address) = leader.unwrap_or_default().parse() {
                 status.metadata_mut().insert(LEADER_KEY, address);

@@ -2,17 +2,17 @@
 //! on simulated disks, and workers, people and operators that follow their protocols.
 //!
 //! At first, faults of every kind occur (safety). Then all of them are healed, and every build must end
-//! (liveness). `oracle.rs` checks what must be true. A failing seed prints the line that replays it:
+//! (liveness). `oracle.rs` checks the invariants. A failing seed prints the command that replays it:
 //!
 //! ```text
 //! make simulate FROM=17 SEEDS=1
 //! ```
 //!
-//! Tests in `tests/faults.rs` check the oracle itself: they put faults into the code, and the oracle must
-//! find each with the right message.
+//! Tests in `tests/faults.rs` check the oracle itself: they inject faults into the code, and the oracle must
+//! report each one with the right message.
 //!
 //! There are also simulated days (`day.rs`): 24 hours at the real pace of the programs, with the default
-//! terms. No process ends, but the network stalls repeatedly. No worker may lose an attempt that it is
+//! lease terms. No process exits, but the network stalls repeatedly. No worker may lose an attempt that it is
 //! working on. To simulate 20 days:
 //!
 //! ```text
@@ -41,8 +41,8 @@ use pace::Pace;
 use std::time::Duration;
 use world::{Event, World};
 
-/// Longest simulated time from the end of all faults to the end of all builds, ms. A machine that fails tasks
-/// which succeed elsewhere gets no work for ten minutes.
+/// Longest simulated time from the end of all faults to the end of all builds, in ms. A machine that fails
+/// tasks that succeed elsewhere gets no work for ten minutes.
 const LIVENESS_MS_MAX: u64 = 1_200_000;
 
 /// The settings of a run, apart from its seed.
@@ -54,16 +54,16 @@ struct Options {
     pace: Pace,
     /// No random faults, and people only submit builds and read.
     calm: bool,
-    /// The only faults are failing attempts and peers that are cut off from each other. If false, the seed may still choose this.
+    /// Limits the faults to failed attempts and partitions between peers. If false, the seed may still choose this mode.
     peers_apart: bool,
-    /// Whether members change.
+    /// Whether the membership changes.
     members: bool,
     /// Whether builds search (for formats by embedding, for nets, for hyper-parameters) instead of training a chain.
     searches: bool,
     bugs: Bugs,
-    /// Deliberate fault: disks acknowledge syncs of files but do none.
+    /// Deliberate fault: disks acknowledge file syncs without performing them.
     disks_ignore_syncs: bool,
-    /// Deliberate fault: peers take attempts away as soon as the lease has expired.
+    /// Deliberate fault: peers revoke attempts as soon as the lease has expired.
     grace_forgotten: bool,
     /// Deliberate fault: when a worker asks for work, the leader treats all other workers as gone.
     workers_forgotten: bool,
@@ -105,10 +105,10 @@ impl Default for Options {
     }
 }
 
-/// Runs one seed to its end.
+/// Runs one seed to completion.
 ///
 /// # Panics
-/// If the oracle finds an error or the builds do not end.
+/// If the oracle finds an error or the builds do not finish.
 fn simulate(seed: u64, options: Options) -> Report {
     let mut world = World::new(seed, options);
     for peer in 1..=world.founders {
@@ -145,7 +145,7 @@ fn simulate(seed: u64, options: Options) -> Report {
         world.step();
         assert!(
             world.now < healed_at + LIVENESS_MS_MAX,
-            "all faults have ended, but the builds do not end: {}",
+            "all faults were healed, but the builds did not finish: {}",
             world.status()
         );
     }
@@ -158,7 +158,7 @@ fn simulate(seed: u64, options: Options) -> Report {
 }
 
 impl World {
-    /// Describes all peers and open calls, for the message of a failure.
+    /// Describes all peers and open calls, for use in a failure message.
     fn status(&mut self) -> String {
         let mut peers = Vec::new();
         for (id, peer) in &mut self.peers {

@@ -21,11 +21,11 @@ pub struct BuildView {
     pub id: BuildId,
     pub build: Build,
     pub phase: BuildPhase,
-    /// Time of the first submission, milliseconds since 1970.
+    /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
-    /// How tasks ended: those of its plan, and the one whose weights the build starts from, if there is one.
+    /// How tasks ended: those in the build's plan, and the task whose weights the build starts from, if any.
     pub results: BTreeMap<TaskId, Ended>,
-    /// Tasks of its plan that were leased or adopted.
+    /// Tasks in its plan that were leased or adopted.
     pub attempts: Vec<TaskAttempts>,
     pub running: Vec<RunningAttempt>,
 }
@@ -71,7 +71,7 @@ pub struct Overview {
     pub workers: Vec<WorkerView>,
     /// Pools whose scalers were heard from recently.
     pub pools: Vec<PoolView>,
-    /// The term of the leader that gave this view; 0 without a leader.
+    /// The term of the leader that produced this view; 0 without a leader.
     pub term: u64,
 }
 
@@ -80,7 +80,7 @@ pub struct Overview {
 pub struct Metrics {
     pub overview: Overview,
     pub waiting: Vec<Waiting>,
-    /// Number of failed attempts at all tasks.
+    /// Number of failed attempts across all tasks.
     pub failures: BTreeMap<FailureClass, usize>,
 }
 
@@ -91,23 +91,23 @@ pub struct BuildSummary {
     /// Name of the dataset.
     pub dataset: String,
     pub phase: BuildPhase,
-    /// Time of the first submission, milliseconds since 1970.
+    /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
-    /// Builds of higher priority get workers first.
+    /// Higher-priority builds get workers first.
     pub priority: i32,
-    /// Number of ended tasks.
+    /// Number of tasks that have ended.
     pub done: usize,
-    /// Expected number of all tasks. Some may not be planned yet.
+    /// Expected total number of tasks. Some may not be planned yet.
     pub expected: usize,
 }
 
-/// The members of the group, as one of them sees it.
+/// The members of the group, as seen by one of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
     pub group: String,
-    /// The peer that gave this view.
+    /// The peer that produced this view.
     pub answered_by: PeerId,
-    /// Whether a change of members is under way.
+    /// Whether a membership change is under way.
     pub changing: bool,
     pub members: Vec<MemberView>,
 }
@@ -120,7 +120,7 @@ pub struct MemberView {
     /// Whether it votes; otherwise it is a learner.
     pub votes: bool,
     pub leads: bool,
-    /// The last entry of the log that it is known to have; `None` unless the leader answered.
+    /// The last log entry that it is known to have; `None` unless the leader answered.
     pub entry: Option<u64>,
     /// Whether it was heard from recently; `None` unless the leader answered.
     pub heard: Option<bool>,
@@ -129,7 +129,7 @@ pub struct MemberView {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WorkerView {
     pub name: String,
-    /// Random number that changes when the worker is started again.
+    /// Random number that changes when the worker restarts.
     pub process: u32,
     pub machine: String,
     /// Hardware class; `None` until the worker has registered with a new leader.
@@ -142,7 +142,7 @@ pub struct WorkerView {
     pub draining: bool,
     /// What its attempts have read since it registered with this leader.
     pub reads: Reads,
-    /// What keeps it from some tasks, or from all.
+    /// Problems that prevent it from getting some or all tasks.
     pub troubles: Vec<Trouble>,
 }
 
@@ -152,9 +152,9 @@ pub struct Trouble {
     pub scope: Scope,
     /// The last failure, or why the machine gets no work.
     pub what: String,
-    /// Time when this trouble began, milliseconds since 1970.
+    /// Time when this trouble began, in milliseconds since 1970.
     pub since_ms: u64,
-    /// The worker gets none of these tasks before then, milliseconds since 1970.
+    /// The worker gets none of these tasks before this time, in milliseconds since 1970.
     pub until_ms: u64,
 }
 
@@ -185,7 +185,7 @@ impl WorkerView {
         }
     }
 
-    /// Whether its troubles leave it any task at this time. If bases are named, only their tasks count.
+    /// Whether it can get any task at this time despite its troubles. If bases are given, only their tasks are considered.
     pub fn can_work(&self, bases: &[&str], now_ms: u64) -> bool {
         let mut troubles = self.troubles.iter();
         let is_kept_from = |base: &&str| {
@@ -205,7 +205,7 @@ impl Trouble {
         self.scope == Scope::All && now_ms < self.until_ms
     }
 
-    /// Whether the worker gets no tasks of this base at this time.
+    /// Whether the worker gets no tasks for this base at this time.
     pub fn keeps_from_base(&self, base: &str, now_ms: u64) -> bool {
         let concerns = match &self.scope {
             Scope::All => true,
@@ -232,7 +232,7 @@ impl BuildView {
         BuildView::with_tasks(state, id, running, &plan.tasks)
     }
 
-    /// Like [`BuildView::of`], if the tasks are at hand. Planning them takes a while for a long search.
+    /// Like [`BuildView::of`], but with the tasks already planned. Planning them takes a while for a long search.
     pub fn with_tasks(
         state: &State,
         id: &BuildId,
@@ -288,8 +288,8 @@ impl BuildView {
 }
 
 impl Overview {
-    /// The builds of the ledger; only a live coordinator knows workers and pools. `known` returns the number of
-    /// ended tasks of a build and its expected total, if at hand. Otherwise they are derived from its plan,
+    /// The builds in the ledger; only a live coordinator knows about workers and pools. `known` returns a build's
+    /// number of ended tasks and expected total, if available. Otherwise they are derived from its plan,
     /// which takes a while for a build with a thousand trainings.
     pub fn of(state: &State, known: impl Fn(&BuildId) -> Option<(usize, usize)>) -> Overview {
         let mut builds: Vec<BuildSummary> = state

@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// Images of the first row group.
+/// Number of images in the first row group.
 const FIRST: u32 = 1024;
-/// Unusable files between these images.
+/// Number of unusable files among these images.
 const BAD: u32 = 4;
 const IMAGES: u32 = 1100;
 
@@ -105,16 +105,16 @@ fn an_import_continues_after_kill_and_ctrl_c_and_gives_the_same_dataset() {
     killed.wait().unwrap();
     assert_eq!(dataset::names(&base).unwrap(), [""; 0], "nothing is visible yet");
 
-    // Ctrl-C, as soon as the import reports that it continues.
+    // Send Ctrl-C as soon as the import reports that it is resuming.
     let mut stopped = start(&source, &url);
     let mut log = Vec::new();
     let mut stderr = stopped.stderr.take().unwrap();
-    while !String::from_utf8_lossy(&log).contains("continues where an earlier run stopped") {
+    while !String::from_utf8_lossy(&log).contains("continuing where an earlier run stopped") {
         let mut bytes = [0; 256];
         let length = stderr.read(&mut bytes).unwrap();
         assert!(
             length > 0,
-            "the import does not continue: {}",
+            "the import did not resume: {}",
             String::from_utf8_lossy(&log)
         );
         log.extend_from_slice(&bytes[..length]);
@@ -213,7 +213,7 @@ fn a_record_is_ignored_if_it_is_damaged_or_the_source_has_changed() {
     // The control: the record itself is good.
     base.put(&key, good.clone()).unwrap();
     assert_eq!(finish(&source, &url)["resumed"], FIRST);
-    // Another source.
+    // The source has changed.
     base.put(&key, good).unwrap();
     write(&source.join("train/0/one-more"), &png(&rgb(7, 9, 9)));
     let summary = finish(&source, &url);

@@ -126,7 +126,7 @@ fn verify_reads_everything_and_names_every_damaged_object() {
         bytes[middle] ^= 1;
         bytes
     };
-    // Damage one object after the other, until all are damaged.
+    // Damage one object after another until all are damaged.
     for (count, key) in objects.iter().enumerate() {
         damage(key, &flip);
         let found = damaged();

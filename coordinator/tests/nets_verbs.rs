@@ -1,4 +1,4 @@
-//! `imgcalc nets` and `imgcalc weights`: lists without libtorch, and answers of a worker program.
+//! `imgcalc nets` and `imgcalc weights`: listings that need no libtorch, and replies from the worker program.
 
 mod cli_support;
 
@@ -24,7 +24,7 @@ fn script() -> ScriptFacts {
     }
 }
 
-/// A command that finds `script` in place of `imgcalc-worker`.
+/// A command that runs `script` in place of `imgcalc-worker`.
 fn with_worker(folder: &Path, script: &str, words: &[&str]) -> Command {
     let worker = folder.join("worker");
     std::fs::write(&worker, format!("#!/bin/sh\n{script}\n")).unwrap();

@@ -65,7 +65,7 @@ fn submit(folder: &Path) {
     data_support::good_folder(&folder.join("in"), 20);
     let base = folder.join("base");
     stdout(&import_words(&folder.join("in"), text(&base), "--size 32"));
-    // As some editors save it.
+    // With a byte order mark and CRLF line endings, as some editors save it.
     let spec = format!("\u{feff}{}", SPEC.replace('\n', "\r\n"));
     std::fs::write(folder.join("spec.toml"), spec).unwrap();
     let mut serve = imgcalc(folder, &["serve", "--listen", "127.0.0.1:0"])
@@ -95,7 +95,7 @@ fn a_read_only_data_directory_can_be_queried_and_an_answer_that_cannot_be_writte
     let folder = tempfile::Builder::new().prefix("C# work ").tempdir().unwrap();
     submit(folder.path());
     let full = File::options().write(true).open("/dev/full").unwrap();
-    // Root may write everywhere, so the program runs as another user.
+    // Root can write anywhere, so the program runs as another user.
     let is_root = std::fs::metadata("/proc/self").unwrap().uid() == 0;
     let modes = |modes: &str| {
         let chmod = Command::new("chmod")

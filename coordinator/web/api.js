@@ -1,35 +1,35 @@
-// Calls to the gateway, and state that is refreshed from it. All addresses are relative, so the page works below any path.
+// Calls to the gateway, and state that is refreshed from it. All addresses are relative, so the page works under any path.
 
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from './vendor.js';
 
 export class Problem extends Error {
-  /** @param {string} message  @param {number} [line] line of a spec, from 1 */
+  /** @param {string} message  @param {number} [line] line in a spec, starting at 1 */
   constructor(message, line) {
     super(message);
     this.line = line;
   }
 }
 
-/** Returns the text of an answer. @param {string} path  @param {RequestInit} options */
+/** Returns the response body. @param {string} path  @param {RequestInit} options */
 async function call(path, options) {
   let response, text;
   try {
     response = await fetch(`api/${path}`, options);
     text = await response.text();
   } catch {
-    throw new Problem('The server does not answer. Is “imgcalc web” still running?');
+    throw new Problem('The server is not responding. Is “imgcalc web” still running?');
   }
   if (response.ok) return text;
   let body;
   try {
     body = JSON.parse(text);
   } catch {
-    throw new Problem(`The server answered with status ${response.status}.`);
+    throw new Problem(`The server responded with status ${response.status}.`);
   }
   throw new Problem(body.error, body.line);
 }
 
-/** Sends a string as it is, and anything else as JSON. */
+/** Sends a string as is, and anything else as JSON. */
 export async function post(path, body = {}) {
   const isText = typeof body === 'string';
   const text = await call(path, {
@@ -49,10 +49,10 @@ export async function begin() {
 }
 
 /**
- * The latest answer to a request, which is repeated while the page is visible. The last answer stays until there is another one,
- * even if the path changes.
+ * The latest response to a request that is repeated while the page is visible. A response is kept until the next one
+ * arrives, even if the path changes.
  * @param {string} path
- * @param {number} seconds pause between two requests; 0 asks again only after a problem or when the page becomes visible
+ * @param {number} seconds pause between requests; 0 repeats only after a problem or when the page becomes visible
  */
 export function useLive(path, seconds) {
   const [state, setState] = useState({ value: null, problem: null });
@@ -67,14 +67,14 @@ export function useLive(path, seconds) {
       let text = null;
       let problem = null;
       try {
-        // An old answer now is better than a new one in a second, because the page asks again.
+        // A stale response now is better than a fresh one a second later, because the page will ask again.
         text = await call(path, { signal: stop.signal, headers: { 'cache-control': 'max-stale=60' } });
       } catch (error) {
         problem = error;
       }
       if (stop.signal.aborted) return;
       if (problem || text !== last.current) {
-        // After a problem, the same answer counts as a new one.
+        // After a problem, even an unchanged response is treated as new.
         last.current = text;
         setState(({ value }) => (problem ? { value, problem } : { value: JSON.parse(text), problem: null }));
       }
@@ -94,7 +94,7 @@ export function useLive(path, seconds) {
   return { ...state, reload };
 }
 
-/** Returns `value`, but a new value only after it has stayed the same for a while. */
+/** Returns `value`, but passes on a change only once the value has been stable for a while. */
 export function useDebounced(value, milliseconds) {
   const [calm, setCalm] = useState(value);
   useEffect(() => {
@@ -105,8 +105,8 @@ export function useDebounced(value, milliseconds) {
 }
 
 /**
- * Keeps the state of a view in the address, so that a link shows the same view. Browsers limit how often it may change.
- * @param {Record<string, string | number | null | undefined>} state what is missing or empty is left out
+ * Keeps the state of a view in the address, so that a link shows the same view. Browsers rate-limit address changes.
+ * @param {Record<string, string | number | null | undefined>} state missing or empty values are omitted
  */
 export function useAddress(state) {
   const known = Object.entries(state).filter(([, value]) => value != null && value !== '');

@@ -19,7 +19,7 @@ export function Builds() {
     <${Trouble} problem=${problem} />
     ${value && html`<p class="quiet">${value.coordinator ? summary(value.workers) : 'No coordinator is running. This page shows the saved ledger.'} <span>${value.place}</span></p>`}
     ${builds?.length > 0 && html`<section><${Table} caption="Builds, latest first" heads=${['build', 'dataset', 'state', 'tasks', '>priority', 'submitted']} rows=${builds.map(row)} /></section>`}
-    ${builds?.length === 0 && html`<${Empty}>There is no build yet. <a href="#/new">Start one.</a></${Empty}>`}`;
+    ${builds?.length === 0 && html`<${Empty}>There are no builds yet. <a href="#/new">Start one.</a></${Empty}>`}`;
 }
 
 /** A phase is a word, or an object with one key: how the build ended. */
@@ -66,7 +66,7 @@ dataset = "pictures"
 preset = "small-images"         # 20 epochs
 `;
 
-/** Key of the text of an unfinished spec, which is kept until this tab is closed. */
+/** Storage key for the draft spec, which is kept until this tab is closed. */
 const KEPT = 'imgcalc-spec';
 
 export function NewBuild() {

@@ -7,7 +7,7 @@ import { Action, bytes, Empty, filesName, interval, percent, Table, time, Troubl
 import { Scatter } from './plot.js';
 import { html, useCallback, useMemo, useState } from './vendor.js';
 
-/** Number of formats in the table; `imgcalc explore` lists all. */
+/** Number of formats in the table; `imgcalc explore` lists them all. */
 const ROWS = 50;
 /** The fields that this view needs. */
 const FIELDS = 'format,bucket,accuracy,accuracy_low,accuracy_high,measured,time_us,latency_us,doubtful,bytes,energy_uj';
@@ -18,7 +18,7 @@ function ranked({ format, accuracy, time_us, bytes }) {
   return format.map((_, at) => at).sort(better);
 }
 
-/** Axes for the parts, the costs and the accuracy of formats such as `1x1-b32-k3-q50`. */
+/** Axes for the primitives, costs and accuracy of formats such as `1x1-b32-k3-q50`. */
 function axes(formats) {
   const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)-k(\d+)-q(\d+)$/));
   const part = at => parts.map(all => Number(all[at]));
@@ -49,10 +49,10 @@ function Sentence({ formats, at, reference }) {
   </p>`;
 }
 
-/** One image as it is, in a format, and as JPEG. */
+/** One image shown three ways: the original, in a given format, and as JPEG. */
 function Images({ id, format: chosen }) {
   const [image, setImage] = useState(0);
-  // While a slider moves, no images are loaded.
+  // No images are loaded while a slider is moving.
   const format = useDebounced(chosen, 150);
   const { value, problem } = useLive(`builds/${encodeURIComponent(id)}/images/${image}?stored=pixels,${format},jpeg-75`, 0);
   const names = { pixels: 'original', 'jpeg-75': 'JPEG 75' };
@@ -68,7 +68,7 @@ function Images({ id, format: chosen }) {
       <span>Image ${image + 1} of ${value.images.toLocaleString()}: ${value.class}</span>
       <button type="button" onClick=${() => move(1)}>Next</button>
     </div>`}
-    <p class="quiet">Sizes are those of single files. In columns, an image takes less.</p>
+    <p class="quiet">Sizes are for individual files. Stored in columns, an image takes less space.</p>
   </section>`;
 }
 
@@ -117,7 +117,7 @@ export function Explore({ id, build, reload, query }) {
   const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
   const pick = useCallback(at => setPicked(formats.format[at]), [formats]);
   if (!formats) {
-    return html`<${Trouble} problem=${problem} />${data && html`<${Empty}>No format has been measured yet. <a href=${`#/build/${encodeURIComponent(id)}/progress`}>See the progress.</a></${Empty}>`}`;
+    return html`<${Trouble} problem=${problem} />${data && html`<${Empty}>No format has been measured yet. <a href=${`#/build/${encodeURIComponent(id)}/progress`}>View progress.</a></${Empty}>`}`;
   }
   const reference = data.baselines.find(baseline => baseline.files === data.reference);
   const flags = Object.entries(LIMITS).flatMap(([name, { flag, base }]) => (limits[name] === undefined ? [] : [`--${flag} ${limits[name]}${base}`]));
@@ -131,7 +131,7 @@ export function Explore({ id, build, reload, query }) {
   };
   const refine = async () => {
     const { known } = await post(`${place}/refine`, { bucket: formats.bucket[chosen] });
-    if (known) throw new Problem('This was requested before. “Progress” shows what is still to do.');
+    if (known) throw new Problem('This has already been requested. “Progress” shows what remains to be done.');
     reload();
   };
   const isRanged = Object.keys(ranges).length > 0;
@@ -145,8 +145,8 @@ export function Explore({ id, build, reload, query }) {
         ? html`<p class="answer" aria-live="polite">No format meets these budgets${isRanged ? ' within the selected ranges' : ''}. Relax one of them.</p>`
         : html`<${Sentence} formats=${formats} at=${chosen} reference=${reference} />`}
       ${chosen !== undefined && formats.accuracy[chosen] != null && !formats.measured[chosen] &&
-        html`<${Action} run=${refine} title="Trains formats of the same bucket">Measure instead of predicting</${Action}>`}
-      <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same question'} on the command line:
+        html`<${Action} run=${refine} title="Trains formats in the same bucket">Measure instead of predicting</${Action}>`}
+      <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same query'} on the command line:
         ${' '}<code>imgcalc explore ${id}${(flags.length > 0 ? flags : ['--all']).map(flag => html` <span>${flag}</span>`)}</code></p>
     </section>
     <section>

@@ -3,11 +3,11 @@
 import { bytes, energy, percent, time } from './parts.js';
 import { html, useMemo, useState } from './vendor.js';
 
-/** Steps of a slider. The last one, or for accuracy the first one, means that there is no limit. */
+/** Number of slider steps. The last step (for accuracy, the first) means no limit. */
 const STEPS = 200;
 const BARS = 40;
 
-/** Budgets: their column among the formats, their option of `imgcalc explore`, and the units in which they can be typed. */
+/** For each budget: its column in the format data, its `imgcalc explore` option, and the units that it accepts. */
 export const LIMITS = {
   time: {
     title: 'Time per image, at most', column: 'time_us', flag: 'time', text: time, units: { us: 1, µs: 1, ms: 1e3, s: 1e6 }, base: 'us', example: '50us',
@@ -28,12 +28,12 @@ function parse(text, { units, isLeast }) {
   if (text.trim() === '' || text === 'any') return undefined;
   const [, number, unit] = text.trim().toLowerCase().match(/^([\d.]+)\s*([a-zµ%]*)$/) ?? [];
   if (!(number > 0 && Object.hasOwn(units, unit))) return null;
-  // The command line divides as well. 57 * 0.01 would be above 0.57.
+  // Divide, as the command line does: 57 * 0.01 would be greater than 0.57.
   const value = isLeast ? number / units[unit] : number * units[unit];
   return isLeast && value > 1 ? null : value;
 }
 
-/** Three digits, rounded so that the limit still admits what lies exactly on it. */
+/** Rounds to three significant digits, in the direction that keeps the original value within the limit. */
 function rounded(value, isLeast) {
   const digit = 10 ** (Math.floor(Math.log10(value || 1)) - 2);
   return Number(((isLeast ? Math.floor : Math.ceil)(value / digit + (isLeast ? 1e-9 : -1e-9)) * digit).toPrecision(12));

@@ -1,4 +1,4 @@
-// The frame around all views. The part of the address after `#` names the view and its state, so a link shows the same to others.
+// The frame around all views. The address after `#` names the view and its state, so views can be shared as links.
 
 import { begin, useLive } from './api.js';
 import { Builds, NewBuild, Workers } from './builds.js';
@@ -28,7 +28,7 @@ function Build({ id, view, query }) {
     ([name, [title]]) => html`<a href=${link(name)} aria-current=${name === view ? 'page' : null}>${title}</a>`,
   );
   const state = build.value && html`<span class=${`state ${build.value.state}`}>${build.value.state}</span>`;
-  // Each new address comes with a new `query` object. As the key, it makes the view start again from the state in the address.
+  // Each new address comes with a new `query` object. As the key, it resets the view to the state in the address.
   return html`<header class="build"><h1>${id} ${state}</h1><nav aria-label="Build">${tabs}</nav></header>
     <${Trouble} problem=${build.problem} />
     ${build.value?.refused && html`<p class="trouble">This build cannot be done: ${build.value.refused}</p>`}
@@ -61,7 +61,7 @@ function App() {
     <main id="main" tabindex="-1">${page ? page() : html`<${Builds} />`}</main>`;
 }
 
-// With a new link in the same tab, only the part after `#` changes, so the browser does not load the page again.
+// Opening a new link in the same tab changes only the part after `#`, so the browser does not reload the page.
 addEventListener('hashchange', () => location.hash.startsWith('#token=') && location.reload());
 
 const app = document.getElementById('app');

@@ -6,8 +6,8 @@ export const written = value =>
   typeof value === 'number' ? Number(value.toPrecision(3)).toString() : Array.isArray(value) ? value.join('-') : String(value);
 
 /**
- * Places values on an axis from 0 to 1: numbers on a linear scale, or a logarithmic one if they span a wide range; anything else in order
- * of its text. `place` and `value` convert one into the other.
+ * Places values on an axis from 0 to 1: numbers on a linear scale, or a logarithmic one if they span a wide range;
+ * anything else in alphabetical order. `place` and `value` convert between values and positions.
  * @param {{ name: string, values: any[], text?: (value: any) => string }} axis with one value per row, or null
  */
 function placed({ name, values, text = written }) {
@@ -24,27 +24,27 @@ function placed({ name, values, text = written }) {
   const all = [...new Set(known.map(text))].sort();
   const last = all.length - 1;
   const place = value => (value == null ? NaN : last < 1 ? 0.5 : all.indexOf(text(value)) / last);
-  // `end` is 0 for the lower end of a range and 1 for the upper one. Both move inwards to the nearest text.
+  // `end` is 0 for the lower end of a range and 1 for the upper one. Both move inwards to the nearest label.
   const value = (place, end) => all[end ? Math.floor(place * last + 1e-3) : Math.ceil(place * last - 1e-3)] ?? '';
   return { name, places: values.map(place), place, value, text: String, step: Math.max(0.05, 1 / last) };
 }
 
-/** Axes with the places of all rows. @param {any[]} inputs what the values depend on */
+/** Axes with the positions of all rows. @param {any[]} inputs what the values depend on */
 export const useAxes = (make, inputs) => useMemo(() => make().map(placed), inputs);
 
 /**
- * The lowest and the highest selected value of each axis, by its name. They stay the same when new rows change the ends of the axis.
+ * The lowest and highest selected values, by axis name. They stay the same when new rows change the ends of the axis.
  * @typedef {Record<string, [number, number] | [string, string]>} Ranges
  */
 
 /** Returns a function that tests whether a row lies within all ranges. @param {Ranges} ranges */
 export function selects(axes, ranges) {
   const chosen = axes.filter(axis => ranges[axis.name]).map(axis => [axis.places, ...ranges[axis.name].map(axis.place)]);
-  // A place that is not known lies in no range.
+  // An unknown position is outside every range.
   return at => chosen.every(([places, low, high]) => places[at] >= low - 1e-9 && places[at] <= high + 1e-9);
 }
 
-/** Ranges as text for the address, and back. */
+/** Converts ranges to and from text for the address. */
 export const rangesText = ranges => Object.entries(ranges).map(([name, ends]) => [name, ...ends].join('~')).join('~~');
 export const parseRanges = text =>
   Object.fromEntries((text || '').split('~~').filter(Boolean).map(range => {
@@ -54,10 +54,10 @@ export const parseRanges = text =>
 
 const [WIDTH, HEIGHT, TOP, BOTTOM] = [960, 250, 42, 22];
 const y = share => TOP + (1 - share) * (HEIGHT - TOP - BOTTOM);
-// Rounded, so that steps up and down end where they began.
+// Rounded, so that a step up and a step down cancel out exactly.
 const clamped = share => Math.min(1, Math.max(0, Number(share.toFixed(6))));
 
-/** One axis. Dragging along it selects a range, and so do the arrow keys. `range` and `set` use places, not values. */
+/** One axis. Dragging along it selects a range, and so do the arrow keys. `range` and `set` use positions, not values. */
 function Axis({ axis, x, range, set }) {
   const start = useRef(null);
   const [low, high] = range ?? [0, 1];
@@ -103,7 +103,7 @@ function Axis({ axis, x, range, set }) {
 
 /**
  * @param {{ axes: any[], rows: number[], chosen?: number, ranges: Ranges, setRanges: (ranges: Ranges) => void,
- *   strength?: (row: number) => number }} props `rows` are those with a line, and `strength` is how strong it is, from 0 to 1
+ *   strength?: (row: number) => number }} props `rows` are the rows to draw; `strength` is a line's intensity, from 0 to 1
  */
 export function Parallel({ axes, rows, chosen, ranges, setRanges, strength = () => 0.5 }) {
   const x = at => 80 + (at * (WIDTH - 160)) / Math.max(1, axes.length - 1);
@@ -111,7 +111,7 @@ export function Parallel({ axes, rows, chosen, ranges, setRanges, strength = () 
     axes.flatMap(({ places }, at) => (Number.isNaN(places[row]) ? [] : [`${x(at).toFixed()} ${y(places[row]).toFixed(1)}`])).join('L');
   const set = ({ name, place, value }) => range => {
     const { [name]: _, ...others } = ranges;
-    // The ends of a range between two neighbouring texts are the wrong way round. Swapped, they select both texts.
+    // The ends of a range between two neighbouring labels are the wrong way round. Swapping them selects both labels.
     const ends = range?.map(value);
     setRanges(ends ? { ...others, [name]: place(ends[0]) > place(ends[1]) ? ends.reverse() : ends } : others);
   };
@@ -119,6 +119,6 @@ export function Parallel({ axes, rows, chosen, ranges, setRanges, strength = () 
     ${rows.toSorted((a, b) => (a === chosen) - (b === chosen)).map(row => html`<path class=${row === chosen ? 'chosen' : ''} style=${{ strokeOpacity: row === chosen ? 1 : 0.3 + 0.6 * strength(row) }} d=${`M${line(row)}`} />`)}
     ${axes.map((axis, at) => html`<${Axis} key=${axis.name} axis=${axis} x=${x(at)} range=${ranges[axis.name]?.map(end => clamped(axis.place(end)))} set=${set(axis)} />`)}
   </svg></div>
-  <p class="quiet">Drag along an axis to select a range, and click on it to remove the range. On the keyboard, the arrow keys move the lower end,
-    or the upper end with Shift.</p>`;
+  <p class="quiet">Drag along an axis to select a range, and click the axis to clear it. The arrow keys move the lower end of the range;
+    hold Shift to move the upper end.</p>`;
 }

@@ -1,4 +1,5 @@
-// Text formatting and small parts that all views share. Times per image, sizes and shares are written as on the command line.
+// Text formatting and small components shared by all views.
+// Times per image, sizes and percentages are written as on the command line.
 
 import { html, useState } from './vendor.js';
 
@@ -31,16 +32,16 @@ export function duration(seconds) {
   return seconds < 48 * 3600 ? `${(seconds / 3600).toFixed(1)} h` : `${(seconds / 86400).toFixed(1)} days`;
 }
 
-// Making a formatter takes longer than using it a hundred times.
+// Creating a formatter takes longer than using it a hundred times.
 const dates = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 export const date = ms => dates.format(ms);
 
-/** The name to show for files that a spec names: `JPEG 75` for `jpeg-75`. */
+/** The display name for a kind of file in a spec: `JPEG 75` for `jpeg-75`. */
 export function filesName(files) {
   return { 'jpeg-source': 'JPEG source files', 'jpeg-source-scaled': 'JPEG source files, scaled' }[files] ?? String(files).replace('jpeg-dct-', 'JPEG coefficients ').replace('jpeg-', 'JPEG ').replace('webp-', 'WebP ');
 }
 
-/** An interval in percent, or nothing. */
+/** An interval as percentages, or an empty string. */
 export const interval = (low, high) =>
   low == null ? '' : `${(100 * low).toFixed(1)}–${(100 * high).toFixed(1)} %`;
 
@@ -57,7 +58,8 @@ export const Trouble = ({ problem }) =>
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 
 /**
- * A button that runs something and shows what went wrong. With `confirm`, it asks this question first. `meanwhile` is shown while it runs.
+ * A button that runs something and shows what went wrong. With `confirm`, it asks that question first.
+ * `meanwhile` is shown while it runs.
  * @param {{ run: () => Promise<unknown>, confirm?: string, meanwhile?: string, children: unknown }} props
  */
 export function Action({ run, confirm: question, meanwhile, children, ...rest }) {
@@ -80,9 +82,9 @@ export function Action({ run, confirm: question, meanwhile, children, ...rest })
 /**
  * A table with its own scroll bar if it is too wide.
  * @param {{ heads: string[], rows: unknown[][], caption: string, shown?: boolean,
- *   sort?: { columns: string[], by: string, ascending: boolean, set: (by: string, ascending: boolean) => void } }} props a head
- *   that starts with `>` aligns its column to the right; `shown` makes the caption visible; `columns` are the names to sort by, empty for a
- *   column that cannot be sorted
+ *   sort?: { columns: string[], by: string, ascending: boolean, set: (by: string, ascending: boolean) => void } }} props
+ *   a heading that starts with `>` right-aligns its column; `shown` makes the caption visible; `columns` are the names
+ *   to sort by, empty for a column that cannot be sorted
  */
 export function Table({ heads, rows, caption, shown = false, sort }) {
   const sides = heads.map(head => (head.startsWith('>') ? 'number' : null));

@@ -4,7 +4,7 @@ import { html, uPlot, useEffect, useLayoutEffect, useMemo, useRef, useState } fr
 
 const colour = name => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
-/** Ticks as logarithms: at 1, 2 and 5 times powers of ten, or fewer if `width` pixels have no room for their labels. */
+/** Ticks as logarithms: at 1, 2 and 5 times powers of ten, or fewer if their labels do not fit in `width` pixels. */
 function ticks(low, high, width) {
   const found = [];
   const steps = width / (high - low) > 200 ? [1, 2, 5] : [1, 3];
@@ -31,7 +31,7 @@ const axis = (label, values, more = {}) => ({
 
 const shortPercent = share => `${+(100 * share).toFixed(1)} %`;
 
-/** Keeps a plot in an element: as wide as its surroundings, and in the colours of the theme. New `inputs` make a new plot. */
+/** Keeps a plot in an element: as wide as its container and in the theme's colours. Changing `inputs` recreates the plot. */
 function usePlot(make, inputs, height) {
   const box = useRef();
   const plot = useRef();
@@ -61,7 +61,7 @@ function usePlot(make, inputs, height) {
 /** Maximum distance in pixels between the pointer and the point that it selects. */
 const NEAR = 18;
 
-/** Pixels of dots that were drawn before. */
+/** Cached pixels of previously drawn dots. */
 const DOTS = new Map();
 
 /** The visible pixels of a dot or a ring, each with its row and column in a square. */
@@ -89,7 +89,7 @@ class Layer {
     this.pixels = new Uint32Array(this.image.data.buffer);
   }
 
-  /** Returns a function that places a dot with its centre at (x, y). Where dots overlap, the more opaque pixel stays. */
+  /** Returns a function that places a dot with its centre at (x, y). Where dots overlap, the more opaque pixel wins. */
   stamp({ side, pixels }) {
     const { image: { width, height }, pixels: all } = this;
     const offsets = Int32Array.from(pixels, ({ row, column }) => row * width + column);
@@ -120,7 +120,7 @@ function around(values, least) {
 }
 
 /**
- * Accuracy over cost, on a logarithmic scale.
+ * Accuracy against cost, with cost on a logarithmic scale.
  * @param {{
  *   formats: Record<string, any[]>, cost: 'time_us' | 'bytes', label: string, text: (cost: number) => string,
  *   admitted: number[], chosen: number | undefined, baselines: any[], name: (files: string) => string,
@@ -134,7 +134,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
     const x = around([...xs, ...baselines.map(baseline => Math.log10(baseline[cost]))], 0.02);
     return { x, xs, ys: around(known.length ? known : [0, 1], 0.005) };
   }, [formats, cost, baselines]);
-  // The plot stays the same while these change.
+  // The plot is not recreated when these change.
   const now = useRef();
   now.current = { formats, cost, label, text, admitted, chosen, baselines, pick, x, xs, ys };
   const draw = chart => {
@@ -145,7 +145,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
     const [front, other, jpeg, ink, card] = ['front', 'other', 'jpeg', 'ink', 'card'].map(colour);
     const isIn = new Uint8Array(xs.length);
     for (const at of admitted) isIn[at] = 1;
-    // Both scales are linear, so two places give all others.
+    // Both scales are linear, so two positions determine all the others.
     const [left, top] = place(0, 0);
     const [right, below] = place(1, 1);
     const { accuracy, measured } = formats;
@@ -158,7 +158,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
       }
     };
     ctx.save();
-    // What matters most is drawn last, so that nothing covers it.
+    // The most important dots are drawn last, so that nothing covers them.
     for (const [wanted, isMeasured] of [[0, false], [0, true], [1, false], [1, true]]) add(wanted, isMeasured);
     layer.drawOn(ctx);
     ctx.fillStyle = ctx.strokeStyle = jpeg;
@@ -176,7 +176,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
       ctx.fill();
       if (at > 0) return;
       ctx.textAlign = 'right';
-      // An edge in the colour of the card keeps the text readable on top of dots.
+      // An outline in the card's colour keeps the text readable on top of dots.
       const label = [name(baseline.files), x - 1.6 * side, y - 1.2 * side];
       Object.assign(ctx, { strokeStyle: card, lineWidth: 4 * scale, lineJoin: 'round' });
       ctx.strokeText(...label);
@@ -233,14 +233,14 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
   });
   const [box, plot] = usePlot(make, [], 360);
   useLayoutEffect(() => plot.current.setData([x, [null, null]]), [x]);
-  // Dots change after the next paint, so that the sliders and the text above the plot do not wait for them.
+  // Dots are redrawn after the next paint, so that the sliders and the text above the plot do not wait for them.
   useEffect(() => plot.current.redraw(false, false), [admitted, chosen]);
   const words = near != null && [formats.format[near], shortPercent(formats.accuracy[near]), formats.measured[near] ? 'measured' : 'predicted', text(formats[cost][near])];
-  return html`<div class="plot" ref=${box} role="img" aria-label=${`Accuracy of formats over ${label}. The table below lists the best formats.`}></div>
-    <p class="quiet hint">${words ? words.join(' · ') : 'Filled: measured. Rings: predicted. Diamonds: baselines. Click a format to see images in it.'}</p>`;
+  return html`<div class="plot" ref=${box} role="img" aria-label=${`Accuracy of formats against ${label}. The table below lists the best formats.`}></div>
+    <p class="quiet hint">${words ? words.join(' · ') : 'Filled: measured. Rings: predicted. Diamonds: baselines. Click a format to preview images in that format.'}</p>`;
 }
 
-/** Number of curves that can still be told apart. */
+/** Maximum number of curves that can be told apart. */
 export const DRAWN = 24;
 
 const COLOURS = ['front', 'decode', 'transfer', 'ink'];
@@ -248,7 +248,7 @@ const DASHES = [[], [7, 3], [2, 3], [9, 3, 2, 3], [4, 4], [14, 4]];
 
 const dash = at => DASHES[Math.floor(at / COLOURS.length) % DASHES.length];
 
-/** The line that `Curves` draws for the training at this place. */
+/** The line that `Curves` draws for the training at this index. */
 export const Key = ({ at }) => html`<svg class="key" viewBox="0 0 24 6" aria-hidden="true">
   <path class=${COLOURS[at % COLOURS.length]} d="M0 3H24" stroke-dasharray=${dash(at).join(' ')} /></svg>`;
 
@@ -278,5 +278,5 @@ export function Curves({ lines }) {
     },
   });
   const [box] = usePlot(make, [JSON.stringify(rows)], 260);
-  return html`<div class="plot" ref=${box} role="img" aria-label="Validation accuracy of each training over its epochs"></div>`;
+  return html`<div class="plot" ref=${box} role="img" aria-label="Validation accuracy of each training by epoch"></div>`;
 }

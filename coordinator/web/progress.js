@@ -7,7 +7,7 @@ import { html, useState } from './vendor.js';
 
 const STAGES = {
   profile: 'Measure times and sizes', embedding: 'Embed formats', columns: 'Make columns', chain: 'Train the chain',
-  nets: 'Search nets', trials: 'Search hyper-parameters', compared: 'Compare strategies', baseline: 'Train baselines',
+  nets: 'Search for nets', trials: 'Search for hyper-parameters', compared: 'Compare strategies', baseline: 'Train baselines',
   final: 'Train for deployment',
 };
 
@@ -55,7 +55,7 @@ function Work({ id, build }) {
     busy == null ? '–' : `${Math.round(100 * busy)} %`,
     {
       nothing: html`<span class="state idle">idle</span>${last && ` for ${duration(Math.max(0, until - last) / 1000)}`}`,
-      work: 'busy', other_work: 'works for another build', gone: 'gone',
+      work: 'busy', other_work: 'working on another build', gone: 'gone',
     }[doing] ?? '–',
   ];
   const facts = [`${workers.all} ${workers.all === 1 ? 'worker' : 'workers'}`, build.state === 'running' && `${workers.busy} busy, ${workers.idle} idle`];
@@ -65,7 +65,7 @@ function Work({ id, build }) {
       <span>${facts.filter(Boolean).join(': ')}</span>
     </div>
     <${Table} caption="Tasks of each worker over time" heads=${['worker', `${date(from)} to ${date(until)}`, '>busy', 'now']} rows=${value.rows.map(row)} />
-    <p class="quiet">A bar is a task, or several short ones in a row. Orange means failed. ${workers.all > value.rows.length && `These are the first ${value.rows.length} workers.`}</p>`;
+    <p class="quiet">Each bar is a task, or several short ones in a row. Orange means failed. ${workers.all > value.rows.length && `These are the first ${value.rows.length} workers.`}</p>`;
 }
 
 function Running({ running }) {

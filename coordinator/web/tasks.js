@@ -34,7 +34,7 @@ export function Tasks({ id, build, query }) {
   };
   const last = value && Math.min(offset + PAGE, value.total);
   const columns = ['task', 'state', 'attempts', 'worker', 'started', 'duration', ''];
-  // The same rows are not drawn again, because that would delay the request for other rows.
+  // Unchanged rows are not rendered again, because that would delay the request for new rows.
   const table = useMemo(() => value && html`<${Table} caption="Attempted tasks" heads=${['task', 'state', '>attempts', 'worker', 'started', '>duration', 'last failure']}
     rows=${value.tasks.map(row)} sort=${{ columns, by: sort, ascending, set: (sort, ascending) => ask({ sort, ascending }) }} />`, [value, sort, ascending]);
   return html`<section>
@@ -55,7 +55,7 @@ export function Tasks({ id, build, query }) {
   </section>`;
 }
 
-/** Maximum number of lines shown; the command line prints all. */
+/** Maximum number of lines shown; the command line prints them all. */
 const LINES = 2000;
 
 export function Log({ id, build }) {

@@ -1,8 +1,8 @@
-//! A client that follows the leader. Only one of several coordinators leads and serves calls.
+//! A client that follows the leader. Only one coordinator in a group is the leader and serves calls.
 //!
-//! An unreachable coordinator is not an error. A call is repeated at each coordinator in turn until one
-//! serves it, one rejects it, or the time limit has passed. A follower names the leader in its answer, and
-//! the client then calls that one immediately.
+//! An unreachable coordinator is not an error. A call is retried on each coordinator in turn until one
+//! serves it, one rejects it, or the time limit has passed. A follower names the leader in its reply, and
+//! the client then calls the leader immediately.
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::security::{Bearer, Credentials, Line, LineError, endpoint, explain};
@@ -17,7 +17,7 @@ use tonic::{Code, Response, Status};
 
 /// Metadata key under which a follower names the leader as host:port. The value is empty if no leader is known.
 pub const LEADER_KEY: &str = "imgcalc-leader";
-/// Metadata key that the client adds to the status of a failed call: the index of the coordinator that it had called.
+/// Metadata key that the client adds to the status of a failed call: the index of the coordinator that it called.
 const CALLED_KEY: &str = "imgcalc-called";
 
 /// Maximum number of coordinators that a client remembers. A real group has only a few.
@@ -25,8 +25,8 @@ const COORDINATORS_MAX: usize = 64;
 /// Maximum number of redirects followed in a row without a pause. During an election, coordinators may point
 /// at each other.
 const HINTS_MAX: u32 = 3;
-/// How long a call is repeated. An election takes about a second and the restart of a machine somewhat longer, so
-/// users do not have to repeat commands because of them.
+/// How long a call is retried. An election takes about a second and a machine restart somewhat longer; neither
+/// should force users to repeat a command.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Time limit for one answer. The view of a large build takes a while to send.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(200);
 /// How many times in a row each coordinator may close the connection before the client blames the certificates.
 const BREAKS_MAX: usize = 2;
 
-/// A generated client of one service.
+/// A generated client for one service.
 pub trait Service {
     /// Creates the client on this connection.
     fn over(line: Line) -> Self;
@@ -57,13 +57,13 @@ macro_rules! services {
 
 services!(BuildsClient, PeersClient, WorkersClient);
 
-/// Why a call failed for good.
+/// Why a call failed permanently.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// A coordinator rejected the call. Repeating it would not help.
+    /// A coordinator rejected the call. Retrying it would not help.
     #[error("{}", .0.message())]
     Refused(Box<Status>),
-    /// Every coordinator closes the connection: the certificates are missing or wrong.
+    /// Every coordinator closed the connection: the certificates are missing or wrong.
     #[error("{0}")]
     Credentials(String),
     /// No coordinator served the call in time.
@@ -85,7 +85,7 @@ impl CallError {
     }
 }
 
-/// A client that finds and follows the leader: see the module documentation. Clones share their knowledge
+/// A client that finds and follows the leader: see the module documentation. Clones share what they know
 /// about the coordinators.
 #[derive(Clone, Debug)]
 pub struct LeaderClient {
@@ -105,7 +105,7 @@ struct State {
     hints: u32,
 }
 
-/// A call that no coordinator has served and that can be repeated.
+/// A call that no coordinator has served and that can be retried.
 #[derive(Clone, Debug)]
 pub struct MissedCall {
     /// Time since the first failed call after the last answer; 0 if this call is the first.
@@ -137,7 +137,7 @@ impl MissedCall {
 }
 
 /// Pauses between tries: up to 100 ms at first, doubling with every failure in a row. Random jitter prevents
-/// clients that lost the same coordinator at the same moment from returning at the same moment.
+/// clients that lost the same coordinator at the same moment from all retrying together.
 #[derive(Debug)]
 pub struct Backoff(ExponentialBackoff);
 
@@ -153,14 +153,14 @@ impl Backoff {
         Backoff(steps.build())
     }
 
-    /// Sleeps for the next pause.
+    /// Sleeps for the length of the next pause.
     pub async fn wait(&mut self) {
         tokio::time::sleep(self.0.next().unwrap_or(BACKOFF_MAX)).await;
     }
 }
 
 impl LeaderClient {
-    /// Creates a client for the coordinators at these addresses; some members of a group are enough. Sends
+    /// Creates a client for the coordinators at these addresses; a subset of the group is enough. Sends
     /// nothing yet. Must be called within a tokio runtime.
     pub fn new(addresses: &[String], credentials: Option<Credentials>) -> Result<LeaderClient, LineError> {
         let named = addresses.iter();
@@ -187,7 +187,7 @@ impl LeaderClient {
         self.with(|state| state.addresses())
     }
 
-    /// Calls a method of the leader, for example `BuildsClient::get`. Searches for a leader for up to 30 s.
+    /// Calls a method on the leader, for example `BuildsClient::get`. Searches for a leader for up to 30 s.
     pub async fn call<S: Service, Q: Clone, A>(
         &self,
         method: impl AsyncFn(&mut S, Q) -> Result<Response<A>, Status>,
@@ -208,7 +208,7 @@ impl LeaderClient {
             if start.elapsed() >= SILENCE_LOGGED && !std::mem::replace(&mut is_logged, true) {
                 let left = PATIENCE.saturating_sub(start.elapsed()).as_secs();
                 tracing::warn!(
-                    "no leader is answering (tried {}); trying for {left} s more",
+                    "no leader is answering (tried {}); retrying for {left} s",
                     missed.coordinators
                 );
             }
@@ -221,7 +221,7 @@ impl LeaderClient {
         }
     }
 
-    /// Calls the presumed leader once. Pass an error to [`LeaderClient::missed`].
+    /// Calls the presumed leader once. Pass any error to [`LeaderClient::missed`].
     pub async fn call_once<S: Service, Q, A>(
         &self,
         limit: Duration,
@@ -285,7 +285,7 @@ impl LeaderClient {
     }
 
     /// Reports that a stream has received a message. A coordinator is therefore reachable, and the time
-    /// without an answer restarts at 0.
+    /// without an answer is reset to 0.
     pub fn heard(&self) {
         let silent_since = self.with(|state| {
             state.hints = 0;
@@ -299,7 +299,7 @@ impl LeaderClient {
         }
     }
 
-    /// Switches to the coordinator that was named as the leader by the one that was `called`. Returns false if none was
+    /// Switches to the leader named by the `called` coordinator. Returns false if no leader was
     /// named, if the coordinator named itself, or after too many redirects in a row. The next coordinator in turn is
     /// then called after a pause.
     fn follow(&self, leader: &str, called: usize) -> bool {
@@ -352,8 +352,8 @@ impl State {
         self.coordinators.iter().position(|(known, _)| known == address)
     }
 
-    /// Index of the coordinator that a failed call went to. A stream that breaks after it was opened does not report it, so
-    /// the current one is assumed.
+    /// Index of the coordinator that a failed call went to. A stream that breaks after it was opened does not report the
+    /// index, so the current coordinator is assumed.
     fn called(&self, status: &Status) -> usize {
         let noted = status.metadata().get(CALLED_KEY);
         let called: Option<usize> = noted.and_then(|at| at.to_str().ok()?.parse().ok());

@@ -33,7 +33,7 @@ pub fn to_wire<T: Serialize>(value: &T) -> String {
     serde_json::to_string(value).expect("domain values serialise")
 }
 
-/// Parses a domain value from the JSON in a field. `field` names it in errors.
+/// Parses a domain value from the JSON in a field. `field` is the name used in errors.
 pub fn from_wire<T: DeserializeOwned>(field: &'static str, json: &str) -> Result<T, BadField> {
     serde_json::from_str(json).map_err(|error| BadField::new(field, error))
 }
@@ -70,7 +70,7 @@ impl TryFrom<v1::Progress> for Progress {
         // JSON cannot represent infinity or NaN, so a view that contained one could not be read.
         let finite = sent.loss.is_finite() && sent.images_per_second.is_finite();
         if !finite || !sent.accuracy.is_none_or(|share| (0.0..=1.0).contains(&share)) {
-            let why = format!("numbers must be finite and the accuracy 0 to 1: {sent:?}");
+            let why = format!("numbers must be finite and accuracy in 0..=1: {sent:?}");
             return Err(BadField::new("progress", why));
         }
         Ok(Progress {

@@ -1,5 +1,5 @@
-//! Messages between coordinators, workers and clients, and their conversion to and from the types of
-//! `shared`. Module [`security`] handles authentication, and [`client`] finds the coordinator that leads.
+//! Messages between coordinators, workers and clients, and their conversion to and from the types in
+//! `shared`. The [`security`] module handles authentication, and [`client`] finds the leader.
 
 #![warn(missing_docs)]
 

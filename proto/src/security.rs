@@ -1,18 +1,18 @@
-//! Authentication: credentials of coordinators, workers and clients, and the connections that use them.
+//! Authentication: credentials for coordinators, workers and clients, and the connections that use them.
 //!
-//! A folder with credentials contains these files; certificates and keys are in PEM format:
+//! A credentials folder contains these files; certificates and keys are in PEM format:
 //!
 //! | file | contents |
 //! |---|---|
 //! | `ca.pem` | certificates of the trusted CA |
-//! | `cert.pem` | the certificate of the holder, which names its [`Role`] |
+//! | `cert.pem` | the holder's certificate, which names its [`Role`] |
 //! | `key.pem` | the private key; no other user may read it |
-//! | `token` | the token of a worker or client: the second factor besides the certificate |
+//! | `token` | the token of a worker or client: a second factor in addition to the certificate |
 //! | `worker.token`, `client.token` | only for coordinators: the tokens they accept, one per line |
 //!
 //! With credentials, both sides of a connection present a certificate (TLS 1.2 or 1.3). Without credentials,
 //! programs listen on and connect to loopback addresses only, so nothing leaves the machine. `imgcalc certs`
-//! creates folders for development.
+//! creates such folders for development.
 
 mod error;
 mod explain;

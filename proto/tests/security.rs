@@ -1,4 +1,4 @@
-//! Folders with credentials: which ones are accepted, the errors for the others, and that no secret is printed.
+//! Credentials folders: valid ones are accepted, invalid ones give the right errors, and no secret is printed.
 
 use imgcalc_proto::security::{AcceptedTokens, Bearer, Credentials, Role, Token};
 use rcgen::{
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
-/// A valid folder of a worker, which the tests then damage.
+/// A valid credentials folder for a worker, which the tests then damage.
 struct Folder(TempDir);
 
 impl Folder {
@@ -156,7 +156,7 @@ fn errors_name_the_missing_or_damaged_file_and_the_remedy() {
 fn files_that_do_not_match_are_rejected() {
     let (folder, other) = (Folder::new(), Folder::new());
     folder.take("key.pem", &other);
-    folder.assert_refused(&["key.pem", "does not belong to cert.pem"]);
+    folder.assert_refused(&["key.pem", "does not match cert.pem"]);
     folder.take("cert.pem", &other);
     folder.assert_refused(&[
         "was not signed for this use by the CA in ca.pem",

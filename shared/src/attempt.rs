@@ -14,11 +14,11 @@ pub struct Progress {
     pub step: u64,
     /// Number of steps per epoch.
     pub steps: u64,
-    /// Mean training loss of the current epoch; between two epochs, that of the last one.
+    /// Mean training loss of the current epoch; between epochs, that of the one just completed.
     pub loss: f64,
     /// Validation accuracy after the last completed epoch, 0 to 1. `None` during the first epoch.
     pub accuracy: Option<f64>,
-    /// Training speed without the time for validation.
+    /// Training speed, excluding validation time.
     pub images_per_second: f64,
 }
 
@@ -26,7 +26,7 @@ pub struct Progress {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Reads {
-    /// Bytes that were needed: prefixes and whole objects, without what had to be read to locate them.
+    /// Bytes that were needed: prefixes and whole objects, excluding any bytes read to locate them.
     pub bytes_needed: u64,
     /// Bytes that came from the base, over a network or from its disk.
     pub bytes_read: u64,
@@ -36,12 +36,12 @@ pub struct Reads {
     pub bytes_cached: u64,
 }
 
-/// The coordinator's answer to an outcome that a worker submits.
+/// The coordinator's reply to an outcome that a worker submits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The outcome is now in the ledger.
     Committed,
-    /// The ledger already has an outcome of this task.
+    /// The ledger already has an outcome for this task.
     AlreadyCommitted,
     /// The outcome was rejected for this reason.
     Refused(String),

@@ -1,17 +1,17 @@
-//! Decides when the answer of a net on a small format is good enough, so that an image need not be sent in a larger one.
+//! Decides when a net's answer for a small format is good enough that the image need not be sent in a larger format.
 //!
-//! The largest probability is the measure of confidence. A threshold keeps a promise: with 95 % certainty, answers are at
-//! most `lose` less accurate than those of the last net alone. That holds for images like those used to set the threshold.
+//! Confidence is the highest class probability. A threshold comes with a guarantee: with 95 % certainty, accuracy is at
+//! most `lose` below that of the last net alone. This holds for images like those used to set the threshold.
 
 /// One-sided 95 % quantile of the normal distribution.
 const Z: f64 = 1.645;
 /// Number of thresholds that are tried.
 const STEPS: usize = 200;
 
-/// What the nets of both formats say about a labelled image.
+/// How the nets for the two formats did on one labelled image.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Judged {
-    /// Largest probability of the first net, 0 to 1.
+    /// Highest class probability from the first net, 0 to 1.
     pub confidence: f32,
     /// Whether the first net is right.
     pub first: bool,
@@ -19,20 +19,20 @@ pub struct Judged {
     pub last: bool,
 }
 
-/// What a threshold leads to on some images.
+/// The effect of a threshold on a set of images.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Effect {
     /// Share of images that the first net answers, 0 to 1.
     pub sure: f64,
-    /// Share of right answers, 0 to 1.
+    /// Share of correct answers, 0 to 1.
     pub accuracy: f64,
 }
 
 /// The lowest confidence at which the first net may answer, if the accuracy is to fall by at most `lose` (0 to 1). `None` if
-/// there is none, or if there are too few images to tell.
+/// no such threshold exists, or if there are too few images to tell.
 ///
-/// Thresholds are tried from high to low until the first one that may break the promise. So the certainty holds for the one
-/// that is chosen, however many are tried.
+/// Thresholds are tried from high to low until one might break the guarantee. The 95 % certainty therefore holds for
+/// the chosen threshold, however many are tried.
 pub fn threshold(images: &[Judged], lose: f64) -> Option<f32> {
     let mut ranked = images.to_vec();
     ranked.sort_by(|a, b| b.confidence.total_cmp(&a.confidence));
@@ -52,12 +52,12 @@ pub fn threshold(images: &[Judged], lose: f64) -> Option<f32> {
 
 /// The smallest number of images that can prove a loss of at most `lose`, unless the first net is better than the last.
 pub fn images_min(lose: f64) -> f64 {
-    // If both nets are right about the same images, the interval ends at Z / (images + 2).
+    // If both nets get the same images right, the interval ends at Z / (images + 2).
     (Z / lose - 2.0).max(1.0).ceil()
 }
 
-/// Upper end of the confidence interval of the loss: Agresti and Min, "Simple improved confidence intervals for comparing matched
-/// proportions", Statistics in Medicine 24 (2005), section 2.
+/// Upper end of the confidence interval for the loss: Agresti and Min, "Simple improved confidence intervals for
+/// comparing matched proportions", Statistics in Medicine 24 (2005), section 2.
 fn loss_at_most(images: &[Judged], threshold: f32) -> f64 {
     let sure = images.iter().filter(|image| image.confidence >= threshold);
     let (mut worse, mut better) = (0.5, 0.5);
@@ -71,7 +71,7 @@ fn loss_at_most(images: &[Judged], threshold: f32) -> f64 {
     (difference + Z * deviation) / count
 }
 
-/// What a threshold leads to on images other than those used to set it.
+/// The effect of a threshold on images other than those used to set it.
 pub fn effect(images: &[Judged], threshold: f32) -> Effect {
     let count = images.len().max(1) as f64;
     let is_sure = |image: &&Judged| image.confidence >= threshold;
@@ -99,7 +99,7 @@ mod tests {
         }
     }
 
-    /// Images of different difficulty. Both nets fail more often on difficult ones, and the first net knows roughly when.
+    /// Images of varying difficulty. Both nets fail more often on difficult ones, which the first net's confidence reflects.
     fn images(dice: &mut Dice, count: usize) -> Vec<Judged> {
         let image = |_| {
             let difficulty = dice.share();
@@ -129,7 +129,7 @@ mod tests {
                 kept += usize::from(alone - found.accuracy <= lose);
                 sure += found.sure / 200.0;
             }
-            // 190 are expected; two standard deviations fewer can be chance.
+            // 190 are expected; up to two standard deviations fewer can be due to chance.
             assert!(kept >= 184, "{kept} of 200 with {count} images and {lose}");
             assert!(sure > 0.03, "{sure} with {count} images and {lose}");
         }

@@ -78,7 +78,7 @@ pub struct Manifest {
     pub skipped: Vec<Skipped>,
     /// Total number of skipped images.
     pub skipped_count: u64,
-    /// What else the import merged, converted, assumed or found missing.
+    /// Anything else that the import merged, converted, assumed or found missing.
     pub notes: Vec<Note>,
     /// Total size of the source files of the imported images, in bytes; not part of the digest.
     pub source_bytes: u64,
@@ -102,7 +102,7 @@ pub struct Note {
     pub what: String,
     /// Number of cases.
     pub count: u64,
-    /// The first cases.
+    /// The first few cases.
     pub examples: Vec<String>,
 }
 
@@ -126,7 +126,7 @@ impl fmt::Display for Note {
 }
 
 impl Splits {
-    /// Number of images in all splits together.
+    /// Total number of images in all splits.
     pub fn total(self) -> u32 {
         self.train + self.validation + self.test
     }
@@ -217,13 +217,13 @@ impl Manifest {
         }
     }
 
-    /// Numbers of the images in a row group.
+    /// Indices of the images in a row group.
     pub fn row_group_images(&self, group: u32) -> Range<u32> {
         let first = group * self.row_group;
         first..first.saturating_add(self.row_group).min(self.splits.total())
     }
 
-    /// Cuts a range of images where row groups end.
+    /// Splits a range of images at row group boundaries.
     pub fn cut(&self, images: &Range<u32>) -> impl Iterator<Item = Range<u32>> + use<'_> {
         let Range { start, end } = *images;
         let groups = match start < end {
@@ -236,7 +236,7 @@ impl Manifest {
         })
     }
 
-    /// Numbers of the first images of each split. If a split has fewer images than requested, the range
+    /// Indices of the first images in each split. If a split has fewer images than requested, the range
     /// covers all of them.
     pub fn subset(&self, images: Splits) -> [Range<u32>; 3] {
         let Splits {
@@ -253,8 +253,8 @@ impl Manifest {
     }
 }
 
-/// Reads the class names and stops at the first one above the limit. An empty name takes eight times as much
-/// space in memory as in a manifest, so a small file could otherwise exhaust the memory.
+/// Reads the class names and stops at the first one beyond the limit. An empty name takes eight times as much
+/// space in memory as in a manifest, so a small file could otherwise exhaust memory.
 fn classes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     struct Classes;
     impl<'de> Visitor<'de> for Classes {
@@ -299,10 +299,10 @@ pub fn open_name(bytes: &[u8]) -> Result<Digest, BadEnvelope> {
 }
 
 /// What [`is_name`] accepts, as advice in error messages.
-pub const NAME_RULE: &str = "use 1 to 64 letters, digits, `.`, `_` or `-`, the first a letter or digit";
+pub const NAME_RULE: &str = "use 1 to 64 letters, digits, `.`, `_` or `-`, starting with a letter or digit";
 
-/// Whether a string is a valid name for a dataset, a net or a build, as in [`NAME_RULE`]. Such a name is safe as one
-/// segment of a key or path.
+/// Whether a string is a valid name for a dataset, a net or a build, according to [`NAME_RULE`]. Such a name is safe
+/// as one segment of a key or path.
 pub fn is_name(text: &str) -> bool {
     let tail = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     (1..=64).contains(&text.len())

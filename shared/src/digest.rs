@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A BLAKE3 digest of 32 bytes, written as 64 lower-case hexadecimal digits.
+/// A 32-byte BLAKE3 digest, written as 64 lower-case hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Digest([u8; 32]);
 
@@ -21,7 +21,7 @@ impl Digest {
 
     /// Hashes the canonical JSON of a value: fields in declaration order, no white space.
     ///
-    /// Use it only for identities. The value must always serialise: map keys are text, and all numbers are finite.
+    /// Use it only for identities. The value must be serialisable: map keys must be strings and numbers finite.
     pub fn of_value<T: Serialize>(value: &T) -> Self {
         Digest::of(&serde_json::to_vec(value).expect("identity values serialise"))
     }

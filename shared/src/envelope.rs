@@ -26,7 +26,7 @@ pub enum BadEnvelope {
     /// The version is not the one that this program reads.
     #[error("it has version {found:?}, but this program reads version {known}")]
     Version {
-        /// The version in the first line, cut to 40 characters.
+        /// The version in the first line, truncated to 40 characters.
         found: String,
         /// The version that this program reads.
         known: u32,
@@ -40,7 +40,7 @@ pub enum BadEnvelope {
         /// Length of the object in bytes.
         bytes: usize,
     },
-    /// The bytes are intact, but the value is not valid. Holds the reason; a parser's long message is shortened.
+    /// The bytes are intact, but the value is not valid. Holds the reason; long parser messages are shortened.
     #[error("its content is not valid: {0}")]
     Content(String),
 }
@@ -54,7 +54,7 @@ pub fn seal<T: Serialize>(what: &str, version: u32, value: &T) -> Vec<u8> {
     )
 }
 
-/// Like [`seal`], but without line breaks and indentation. For values of many megabytes that are never read by eye.
+/// Like [`seal`], but without line breaks or indentation. For multi-megabyte values that people never read.
 pub fn seal_densely<T: Serialize>(what: &str, version: u32, value: &T) -> Vec<u8> {
     wrap(
         what,
@@ -133,7 +133,7 @@ mod tests {
             for bit in 0..8 {
                 let mut damaged = bytes.clone();
                 damaged[position] ^= 1 << bit;
-                // A hexadecimal digit of the checksum may change its case without changing its value; every
+                // A hexadecimal digit of the checksum may change case without changing its value; every
                 // other change must be detected.
                 if !damaged.eq_ignore_ascii_case(&bytes) {
                     assert!(

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
-/// Upper limit of all settings in seconds: a day.
+/// Upper limit for all settings given in seconds: one day.
 pub const SECONDS_MAX: f64 = 86_400.0;
 
 /// A field has an invalid value.
@@ -14,7 +14,7 @@ pub struct FieldError {
     pub field: String,
     /// The rejected value.
     pub value: String,
-    /// Says which values are allowed, or what else to do.
+    /// Describes the allowed values, or what to do instead.
     pub allowed: String,
 }
 
@@ -28,7 +28,7 @@ impl FieldError {
         }
     }
 
-    /// Prefixes the path with a parent: `epochs` of `training` becomes `training.epochs`.
+    /// Prefixes the path with a parent: `epochs` under `training` becomes `training.epochs`.
     pub fn of(self, parent: &str) -> FieldError {
         let field = format!("{parent}.{}", self.field);
         FieldError { field, ..self }

@@ -11,7 +11,7 @@ pub use features::{FEATURES, spread};
 pub use parse::BadFormat;
 pub(crate) use parse::serialize_as_text;
 
-/// Maximum side of a block in pixels. Up to this side, every rounded coefficient fits `i16` after the level shift.
+/// Maximum side of a block in pixels. Up to this size, every rounded coefficient fits in an `i16` after the level shift.
 pub const BLOCK_MAX: u16 = 256;
 
 /// Maximum quantisation factor.
@@ -50,7 +50,7 @@ pub struct Family {
     pub block: u16,
 }
 
-/// One storage format, valid by construction: create it with [`Format::new`] or parse its text.
+/// One storage format, valid by construction: create it with [`Format::new`] or parse it from text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Format {
     family: Family,
@@ -78,7 +78,7 @@ impl Sampling {
         }
     }
 
-    /// Size of the sampled image, which consists of rows 0, step, 2·step, … and likewise for columns.
+    /// Size of the sampled image, which consists of rows 0, step, 2·step, …; columns are selected likewise.
     pub fn sampled(self, size: Size) -> Size {
         Size {
             height: size.height.div_ceil(self.row_step()),
@@ -95,7 +95,7 @@ impl Family {
 }
 
 impl Format {
-    /// Checks the parts and returns an error that names the first invalid one.
+    /// Creates a format, or returns an error that names the first invalid argument.
     pub fn new(sampling: Sampling, block: u16, keep: u16, quant: u16) -> Result<Format, BadFormat> {
         if !(8..=BLOCK_MAX).contains(&block) || !block.is_power_of_two() {
             return Err(BadFormat::Block { block });
@@ -183,8 +183,8 @@ impl Format {
         area(self.plane(size)) / area(size)
     }
 
-    /// Orders formats by density, densest first: more kept values per pixel, then finer quantisation. The
-    /// order of the formats themselves breaks ties.
+    /// Orders formats by density, densest first: more kept values per pixel, then finer quantisation. Ties are broken
+    /// by the formats' natural order.
     pub fn density_order(self, other: Format) -> Ordering {
         // Compares kept / (B² · row step · column step) as fractions of integers, so that equal densities
         // compare as equal.

@@ -4,7 +4,7 @@
 //! training, task, performance model, …), and a function only if it is pure and works on such nouns. No
 //! clock, no randomness without a seed argument, no async, no sockets, no files, no helpers.
 //!
-//! The modules are listed in the order in which data flows. Each one uses only the modules above it.
+//! The modules are listed in the order in which data flows. Each uses only the modules above it.
 
 #![warn(missing_docs)]
 

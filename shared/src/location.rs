@@ -6,19 +6,19 @@ use std::fmt;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-/// ASCII punctuation that stands for itself in a URL, in a shell and in a path.
+/// ASCII punctuation that needs no escaping in a URL, a shell or a path.
 const PLAIN: &str = "/._-+=,@";
 
-/// A place to read from or to write to. It is displayed as its URL, which [`Location::parse`] reads back.
+/// A location to read from or write to. It is displayed as its URL, which [`Location::parse`] can read back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     /// A file or folder. Only an absolute path has a URL.
     Local(PathBuf),
-    /// All keys with a prefix in an object store that speaks S3.
+    /// All keys with a given prefix in an S3-compatible object store.
     Store {
         /// What S3 calls a bucket.
         place: String,
-        /// Has no slash at its ends; empty for the whole place.
+        /// Has no leading or trailing slash; empty for the whole S3 bucket.
         prefix: String,
     },
     /// The memory of this process.
@@ -26,19 +26,19 @@ pub enum Location {
 }
 
 impl Location {
-    /// Reads a path or a URL. Errors repeat only the scheme of a URL, because the rest may contain a password.
+    /// Parses a path or a URL. Errors quote only the scheme of a URL, because the rest may contain a password.
     ///
-    /// - A path means what it means to other programs. It is relative to `from`, and `~/` stands for `home`.
+    /// - A path has the same meaning as in other programs. It is relative to `from`, and `~/` stands for `home`.
     /// - In a URL, `%20` stands for a space, and so on. All other characters stand for themselves. In a file
     ///   URL, that includes `#` and `?`, so that `file://$PWD/base` works in a folder called `C#`.
-    /// - What a shell or another system reads differently is refused, for example `~user/x`, `$HOME/x`, `C:\x`
-    ///   and `host:/x`. With `./` before it, it is a path like any other.
+    /// - Text that a shell or another system would interpret differently is refused, for example `~user/x`, `$HOME/x`,
+    ///   `C:\x` and `host:/x`. Prefixed with `./`, such text is an ordinary path.
     pub fn parse(text: &OsStr, from: &Path, home: Option<&Path>) -> Result<Location, String> {
         let bytes = text.as_bytes();
         let error = |what: &str| Err(what.to_string());
         if let [.., b'\n' | b'\r'] = bytes {
             return error(
-                "it ends in a line break; remove that, or add a slash if the name really ends in one",
+                "it ends in a line break; remove the line break, or add a slash if it really is part of the name",
             );
         }
         if let Some((scheme, rest)) = url(bytes) {
@@ -56,7 +56,7 @@ impl Location {
         match first {
             _ if bytes.is_empty() => error("it is empty; write a path"),
             b"~" => {
-                let home = home.ok_or("the home folder is not known; write the whole path instead of ~")?;
+                let home = home.ok_or("the home folder is unknown; write the whole path instead of ~")?;
                 Ok(Location::Local(
                     home.join(Path::new(text).strip_prefix("~").unwrap_or(home)),
                 ))
@@ -66,7 +66,7 @@ impl Location {
                  that begins like this",
             ),
             b"-" => error("write /dev/stdin or /dev/stdout, or ./- for a file of that name"),
-            [b' ' | b'\t', ..] => error("it begins with a space; remove that, or put ./ before it"),
+            [b' ' | b'\t', ..] => error("it begins with a space; remove the space, or put ./ before it"),
             _ if first.contains(&b'\\') => {
                 error("folders are separated by /, not by \\; put ./ before a name that contains \\")
             }
@@ -91,10 +91,10 @@ fn local(rest: &[u8]) -> Result<Location, String> {
         .iter()
         .find_map(|host| rest.strip_prefix(*host));
     let path = path.unwrap_or(rest);
-    // If the name of a folder really begins with `~` or `C:`, its URL has these characters encoded.
+    // If the name of a folder really begins with `~` or `C:`, these characters are percent-encoded in its URL.
     match path {
         [b'~', ..] | [b'/', b'~', ..] => {
-            return Err("~ is not the home folder in a URL; write ~/folder alone, without file:".into());
+            return Err("~ does not mean the home folder in a URL; write ~/folder without file:".into());
         }
         [b'/', drive, b':', ..] if drive.is_ascii_alphabetic() => {
             return Err("there are no drives here; in WSL, drive C: is /mnt/c".into());
@@ -151,7 +151,7 @@ impl fmt::Display for Location {
         match self {
             Location::Local(path) => {
                 formatter.write_str("file://")?;
-                // Drops a slash at the end, doubled slashes and `.`.
+                // Drops trailing slashes, repeated slashes and `.` components.
                 let path: PathBuf = path.components().collect();
                 encode(path.as_os_str().as_bytes(), formatter)
             }
@@ -167,7 +167,8 @@ impl fmt::Display for Location {
     }
 }
 
-/// Letters and digits of all languages and the punctuation in [`PLAIN`] stay readable. Everything else is encoded, so that the URL can be pasted into a shell.
+/// Letters and digits in any script and the punctuation in [`PLAIN`] stay readable. Everything else is encoded, so that
+/// the URL can be pasted into a shell.
 fn encode(text: &[u8], formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
     for chunk in text.utf8_chunks() {
         for c in chunk.valid().chars() {

@@ -32,7 +32,7 @@ use crate::field::FieldError;
 use crate::training::{InputShape, Net};
 use walk::Extent;
 
-/// Maximum number of parameters. No net for small images has that many, and memory still suffices for two copies.
+/// Maximum number of parameters. No net for small images has that many, and two copies still fit in memory.
 const PARAMETERS_MAX: u64 = 1 << 30;
 /// Largest side that is tried when searching for the smallest images that a net accepts.
 const SIDE_MAX: u16 = 1024;
@@ -48,13 +48,13 @@ impl From<FieldError> for NetError {
     }
 }
 
-/// Cost of a net at one input shape.
+/// Cost of a net for one input shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NetFacts {
     /// Number of trainable parameters.
     pub parameters: u64,
     /// Floating-point operations of the forward pass for one image: two per multiply-add of a convolution or
-    /// linear layer. As usual, norms, activations, pooling and sums do not count.
+    /// linear layer. As is customary, normalisation, activations, pooling and sums are not counted.
     pub flops: u64,
     /// Smallest height and width that the net accepts, in pixels or coefficients.
     pub side_min: u16,
@@ -117,7 +117,7 @@ pub fn variables(net: &Net, channels: u16, classes: u16) -> Result<Vec<Variable>
     Ok(variables)
 }
 
-/// Layers of a net, from input to output. If each frequency has a channel, the net is first changed to read blocks.
+/// Layers of a net, from input to output. If each frequency has its own channel, the net is first adapted to read blocks.
 pub fn layers(net: &Net, channels: u16, classes: u16) -> Result<Vec<Layer>, NetError> {
     if channels == 0 || classes == 0 {
         return Err(NetError("a net needs at least one channel and one class".into()));

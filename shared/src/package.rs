@@ -1,7 +1,7 @@
 //! Packages: a trained net with its format, ready to be served.
 //!
-//! A package is an ONNX file, so that other programs can run it too. Its input is the stored integers of images, in the
-//! layout of the codec's function `place`; everything that follows is in its graph.
+//! A package is an ONNX file, so that other programs can run it too. Its input is the images' stored integers, laid out
+//! as by the codec's `place` function; all later steps are part of its graph.
 //!
 //! ```text
 //!     ModelProto   graph           planes → (standardised coefficients or a picture) → layers → logits, probabilities
@@ -26,11 +26,11 @@ const MAGIC: &str = "imgcalc-package";
 const VERSION: u32 = 1;
 const KEY: &str = "imgcalc";
 
-/// What a package says about its net.
+/// A package's description of its net.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Package {
-    /// Name of the build that made it, followed by `-first` if the net answers first.
+    /// Name of the build that made it, followed by `-first` if this is the net that answers first.
     pub name: String,
     /// Format of the images that the net accepts.
     pub format: Format,
@@ -40,9 +40,9 @@ pub struct Package {
     pub channels: u16,
     /// Class names, in the order of the net's outputs.
     pub classes: Vec<String>,
-    /// Share of the test images that the net classified correctly; of the validation images if there are no test images.
+    /// Share of the test images that the net classified correctly. Validation images are used if there are no test images.
     pub accuracy: f64,
-    /// Number of these images.
+    /// Number of images on which the accuracy was measured.
     pub images: u32,
     /// The dataset.
     pub dataset: Digest,
@@ -53,7 +53,7 @@ pub struct Package {
     pub first: Option<First>,
 }
 
-/// A net for only the first anti-diagonals. Clients send these first, and the others only if its answer is uncertain.
+/// A net that reads only the first anti-diagonals. Clients send these first, and the rest only if its answer is uncertain.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct First {
@@ -61,7 +61,7 @@ pub struct First {
     pub model: String,
     /// Number of anti-diagonals in its format, which is otherwise the same.
     pub keep: u16,
-    /// The lowest confidence, 0 to 1, at which its answer counts.
+    /// The lowest confidence, 0 to 1, at which its answer is accepted.
     pub threshold: f32,
 }
 
@@ -84,20 +84,20 @@ pub enum InputMap {
         /// The same shape.
         scale: Vec<f32>,
     },
-    /// The scaled inverse transform of each block, then the conversion of the colours.
+    /// The scaled inverse transform of each block, followed by colour conversion.
     Picture {
         /// Side of the square that a block fills. Without blocks, it is 1.
         side: u32,
         /// Frequency × pixel.
         inverse: Vec<f32>,
-        /// Channel of the input × stored channel.
+        /// Input channel × stored channel.
         colours: Vec<f32>,
-        /// One for each channel of the input.
+        /// One per input channel.
         offsets: Vec<f32>,
     },
 }
 
-/// Shape and numbers of a variable, by name; `None` if there is none of that name.
+/// Looks up the shape and values of a variable by name; `None` if there is no such variable.
 pub type Values<'a> = &'a dyn Fn(&str) -> Option<(Vec<i64>, Vec<f32>)>;
 
 impl Package {
@@ -131,12 +131,12 @@ impl Package {
         }
     }
 
-    /// BLAKE3 over the graph and everything that the package says.
+    /// BLAKE3 hash of the graph and all the package's metadata.
     fn checksum(&self, graph: &[u8]) -> Digest {
         Digest::of_value(&(Digest::of(graph), self))
     }
 
-    /// Writes the file. Fails with the reason if a variable of the layers is missing.
+    /// Writes the file. Fails with the reason if a variable that the layers need is missing.
     pub fn write(&self, input: &InputMap, layers: &[Layer], values: Values<'_>) -> Result<Vec<u8>, String> {
         let graph = net::graph(self.shape(), input, layers, values)?.encode_to_vec();
         let seal = Seal {
@@ -149,17 +149,17 @@ impl Package {
         Ok(onnx::Model::new(graph, [(KEY, seal)]).encode_to_vec())
     }
 
-    /// Reads and checks a file, or says what is wrong with it.
+    /// Reads and checks a file. An error describes what is wrong with it.
     pub fn open(bytes: &[u8]) -> Result<Package, String> {
         let model = onnx::Model::decode(bytes).map_err(|error| format!("it is not an ONNX file: {error}"))?;
         let seal = model
             .metadata(KEY)
-            .ok_or("it is an ONNX file, but not made by `imgcalc deploy`")?;
+            .ok_or("it is an ONNX file, but was not made by `imgcalc deploy`")?;
         let seal: Seal =
             serde_json::from_str(seal).map_err(|error| format!("its metadata is invalid: {error}"))?;
         if seal.magic != MAGIC || seal.version != VERSION {
             return Err(format!(
-                "it is {:?} of version {}; this program reads {MAGIC:?} of version {VERSION}",
+                "it is {:?} version {}; this program reads {MAGIC:?} version {VERSION}",
                 seal.magic, seal.version
             ));
         }
@@ -224,7 +224,7 @@ mod tests {
             let mut damaged = bytes.clone();
             damaged[at] ^= 4;
             let opened = Package::open(&damaged);
-            // The checksum does not cover the writer's name and the versions of ONNX.
+            // The checksum does not cover the producer name or the ONNX versions.
             assert!(opened.is_err() || opened == Ok(package()), "byte {at}");
         }
     }

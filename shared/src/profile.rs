@@ -14,9 +14,9 @@ pub struct Timing {
     pub p95_us: f64,
     /// Number of measurements after the warm-up.
     pub repeats: u32,
-    /// Share of the processor time that other work took from the measurement, 0 to 1.
+    /// Share of processor time lost to other work during the measurement, 0 to 1.
     pub disturbance: f64,
-    /// Mean power of the processors and the GPU during the measurement, in W. Absent if their energy counters
+    /// Mean power draw of the processors and the GPU during the measurement, in W. Absent if their energy counters
     /// cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watts: Option<f64>,
@@ -24,7 +24,7 @@ pub struct Timing {
 
 /// Largest [`Timing::disturbance`] of a reliable measurement.
 const DISTURBANCE_MAX: f64 = 0.1;
-/// Largest ratio between the 95th percentile and the median of a reliable measurement.
+/// Largest ratio of the 95th percentile to the median in a reliable measurement.
 const SPREAD_MAX: f64 = 3.0;
 
 /// Cost of moving images of one format from the base to the input of a net.
@@ -41,13 +41,13 @@ pub struct Access {
     pub bytes: f64,
 }
 
-/// Access cost in batches, which are read from columns, and for single images, which are read from single-image files.
+/// Access cost for batches, which are read from columns, and for single images, which are read from single-image files.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessProfile {
-    /// Cost per image of a whole batch from one column object (for a baseline: from its files).
+    /// Cost per image when a whole batch is read from one column object (for a baseline: from its files).
     pub batch: Access,
-    /// Cost of one image from its own file.
+    /// Cost of reading one image from its own file.
     pub single: Access,
 }
 
@@ -69,13 +69,13 @@ pub struct ExecuteProfile {
     pub shape: InputShape,
     /// Time per image when images are processed in batches.
     pub batch: Timing,
-    /// Time of an image that is processed alone.
+    /// Time to process one image on its own.
     pub single: Timing,
     /// Number of trainable parameters of the net.
     pub parameters: u64,
 }
 
-/// Inference time of one image in µs, by phase.
+/// Inference time for one image in µs, by phase.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InferenceTime {
@@ -111,8 +111,8 @@ impl InferenceTime {
         }
     }
 
-    /// Whether other work has probably disturbed the measurement of this access and execution, so that an image
-    /// would take less time on a quiet machine.
+    /// Whether other work probably interfered with these access and execution measurements, meaning that an image would
+    /// take less time on an idle machine.
     pub fn is_doubtful(access: &Access, execute: &Timing) -> bool {
         let parts = [access.read, access.decode, access.transfer, *execute];
         let whole = Timing {
@@ -125,7 +125,7 @@ impl InferenceTime {
         whole.is_doubtful()
     }
 
-    /// Energy of an image in µJ: the median time of each phase times the power during its measurement. `None` if the
+    /// Energy per image in µJ: the sum of each phase's median time multiplied by its measured power. `None` if the
     /// power is unknown.
     pub fn energy_uj(access: &Access, execute: &Timing) -> Option<f64> {
         let phases = [access.read, access.decode, access.transfer, *execute];
@@ -162,13 +162,13 @@ impl Timing {
         }
     }
 
-    /// Whether other work has probably disturbed the measurement.
+    /// Whether other work probably interfered with the measurement.
     pub fn is_doubtful(&self) -> bool {
         self.disturbance > DISTURBANCE_MAX || self.p95_us > SPREAD_MAX * self.median_us
     }
 
     /// Whether times and power are finite and not negative, the p95 is at least the median, and the disturbance is
-    /// a share.
+    /// between 0 and 1.
     pub fn is_sane(&self) -> bool {
         self.median_us.is_finite()
             && self.p95_us.is_finite()
@@ -256,7 +256,7 @@ mod tests {
             (stolen, quiet, true),
             (quiet, stolen, true),
             (uneven, quiet, true),
-            // This part is uneven, but not enough to make the total uneven.
+            // This phase varies widely, but not enough to make the total doubtful.
             (timing(40.0, 0.0), quiet, false),
         ] {
             assert_eq!(InferenceTime::is_doubtful(&access(decode), &execute), is_doubtful);

@@ -3,7 +3,7 @@
 use crate::format::{Family, Format, Sampling, Size};
 use serde::{Deserialize, Serialize};
 
-/// A design space, defined as the product of its parts.
+/// A design space, defined as the Cartesian product of its fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Space {
@@ -25,9 +25,9 @@ pub enum Keeps {
     Triangle,
     /// 1 to 2B − 1: up to the whole block.
     Whole,
-    /// The values of this list that are valid for the block, that is, at most 2B − 1.
+    /// The values in this list that are valid for the block, that is, at most 2B − 1.
     List(Vec<u16>),
-    /// All keeps from the first to the second percentage of B, at most 2B − 1.
+    /// All keeps between these two percentages of B, inclusive, but at most 2B − 1.
     Percent([u16; 2]),
 }
 
@@ -35,7 +35,7 @@ pub enum Keeps {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Infeasible {
     /// The block is larger than the sampled image.
-    #[error("a block of {block} does not fit into the sampled image of {height}x{width}")]
+    #[error("a block of size {block} does not fit into the sampled image of {height}x{width}")]
     TooLarge {
         /// Side of the block.
         block: u16,
@@ -101,9 +101,9 @@ impl Space {
         })
     }
 
-    /// All formats of the space in the order of its parts, without duplicates.
+    /// All formats in the space, in the order of its fields, without duplicates.
     ///
-    /// Combinations that are not valid formats (a block of 12, a factor of 0) are left out. A spec that
+    /// Combinations that are not valid formats (block size 12, factor 0) are left out. A spec that
     /// contains one is rejected earlier.
     pub fn formats(&self) -> Vec<Format> {
         let mut formats = Vec::new();
@@ -139,7 +139,7 @@ impl Space {
 }
 
 impl Keeps {
-    /// The keeps for a block of this side, in ascending order.
+    /// The keeps for a block of this size, in ascending order.
     pub fn of(&self, block: u16) -> Vec<u16> {
         match self {
             Keeps::Triangle => (1..=block).collect(),

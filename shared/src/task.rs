@@ -1,9 +1,9 @@
 //! One unit of work for a worker, and its outcome.
 //!
-//! A task's id is the hash of all its inputs and of the code version of its kind. Equal work therefore has
+//! A task's id is the hash of all its inputs and of the code version of its kind. Identical work therefore has
 //! the same id in every build, and a committed result is never computed again.
 //!
-//! Each kind of task has its inputs, its outcome and an implementation of `Kind`, which
+//! Each kind of task has its own inputs, its own outcome and an implementation of `Kind`, which
 //! contains everything that the rest of the system needs to know about the task. To add a kind, add a variant to [`Task`] and
 //! to [`Outcome`]; the compiler then reports the other places to change.
 
@@ -51,7 +51,7 @@ pub enum Task {
     ProfileAccess(AccessTask),
     /// Measure the execution time of a net.
     ProfileExecute(ExecuteTask),
-    /// Measure files in which images are usually stored: a baseline.
+    /// Measure conventional image files as a baseline.
     ProfileFiles(FilesTask),
     /// Measure training steps at several batch sizes.
     ProfileTraining(StepsTask),
@@ -59,7 +59,7 @@ pub enum Task {
     Proxies(ProxiesTask),
     /// Train nets that share weights, and score each of them.
     Supernet(SupernetTask),
-    /// Train a net, completely or for a range of epochs.
+    /// Train a net, either in full or for a range of epochs.
     Train(TrainTask),
     /// Compute a vector for each format, so that similar formats have similar vectors.
     Embed(EmbedTask),
@@ -73,7 +73,7 @@ pub enum Outcome {
     Columns(ColumnsMade),
     /// Outcome of [`Task::ProfileAccess`].
     ProfileAccess {
-        /// One row per requested format, in the order of the task.
+        /// One row per requested format, in the order given in the task.
         rows: Vec<FormatAccess>,
     },
     /// Outcome of [`Task::ProfileExecute`].
@@ -85,7 +85,7 @@ pub enum Outcome {
     },
     /// Outcome of [`Task::ProfileTraining`].
     ProfileTraining {
-        /// One row per batch size, in the order of the task, up to the largest that fits into memory.
+        /// One row per batch size, in the order given in the task, up to the largest that fits into memory.
         rows: Vec<BatchTiming>,
     },
     /// Outcome of [`Task::Proxies`].

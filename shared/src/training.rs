@@ -1,4 +1,4 @@
-//! Settings of a training: the net, the shape of its input and the hyper-parameters.
+//! Training settings: the net, the shape of its input and the hyper-parameters.
 
 mod augment;
 mod embedding;
@@ -89,7 +89,7 @@ impl Net {
 /// Shape of one net input: channels × height × width.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct InputShape {
-    /// 1 for grey, 3 for colour; times the number of frequencies if each has a channel.
+    /// 1 for grey, 3 for colour; multiplied by the number of frequencies if each has its own channel.
     pub channels: u16,
     /// Number of rows.
     pub height: u16,

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts axe-core into .deps/axe. Tests run it in the page to find what people with disabilities could not use.
+# Puts axe-core into .deps/axe. Tests run it in the page to find accessibility problems.
 set -eu
 
 version=4.14.1
@@ -17,7 +17,7 @@ version, digest, path = sys.argv[1:]
 url = f"https://registry.npmjs.org/axe-core/-/axe-core-{version}.tgz"
 package = urllib.request.urlopen(url, timeout=300).read()
 if hashlib.sha256(package).hexdigest() != digest:
-    sys.exit(f"axe.sh: {url} is not the package that was pinned")
+    sys.exit(f"axe.sh: {url} does not match the pinned checksum")
 script = tarfile.open(fileobj=io.BytesIO(package)).extractfile("package/axe.min.js").read()
 pathlib.Path(path).write_bytes(script)
 PYTHON

@@ -1,6 +1,6 @@
-"""Downloads packages of conda-forge and unpacks them into a folder.
+"""Downloads packages from conda-forge and unpacks them into a folder.
 
-Each line of the input names a package, its SHA-256, and the programs to keep. Without programs, this script keeps everything that
+Each line of the input names a package, its SHA-256, and the programs to keep. If none are named, the script keeps all that
 Python or Rust needs. A package is a ZIP archive that contains a tar archive.
 """
 
@@ -15,14 +15,14 @@ import zipfile
 import zstandard
 
 CHANNEL = "https://conda.anaconda.org/conda-forge"
-# Where packages that suit every platform leave their modules, and where these belong.
+# Where platform-independent packages put their modules, and where those modules belong.
 MODULES = ("site-packages/", "lib/python3.11/site-packages/")
 
 folder = pathlib.Path(sys.argv[1])
 
 
 def keep(member, programs):
-    """Returns where to put a file, or nothing if it is not needed."""
+    """Returns where to put a file, or None if it is not needed."""
     name = member.name
     if programs:
         return pathlib.PurePath(name).name if name.removeprefix("bin/") in programs else None
@@ -37,7 +37,7 @@ for line in sys.stdin:
     with urllib.request.urlopen(f"{CHANNEL}/{kind}/{name}.conda", timeout=300) as answer:
         content = answer.read()
     if hashlib.sha256(content).hexdigest() != digest:
-        sys.exit(f"conda.py: {package} is not the package that was pinned")
+        sys.exit(f"conda.py: {package} does not match the pinned checksum")
     with zipfile.ZipFile(io.BytesIO(content)).open(f"pkg-{name}.tar.zst") as packed:
         with zstandard.ZstdDecompressor().stream_reader(packed) as unpacked:
             with tarfile.open(fileobj=unpacked, mode="r|") as archive:

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Puts programs from conda-forge into .deps/NAME. tests/setup/NAME.txt lists the packages, pinned by their SHA-256. They are
-# not installed, so a program works only if the list also has every library from conda-forge that it needs.
+# not installed, so a program works only if the list also includes every conda-forge library that it needs.
 #
 #   conda.sh NAME
 set -eu

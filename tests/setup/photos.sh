@@ -1,9 +1,9 @@
 #!/bin/sh
-# Puts photographs for benchmarks into .deps/photos: the wallpapers of five Debian packages, which are unpacked but not
-# installed. Their licences are in the subfolder doc.
+# Puts photographs for benchmarks into .deps/photos: the wallpapers from five Debian packages, which are unpacked but not
+# installed. Their licences are in the doc subfolder.
 set -eu
 
-# Package, version and SHA-256. They are fixed, because other photographs would give other figures.
+# Package, version and SHA-256. They are pinned, because different photographs would give different figures.
 packages="mate-backgrounds 1.26.0-1 7bf4c2209f34b4f61ba6d24c8b58c28b361e82e4b943aae6d42c030169af9e04
 ukui-wallpapers 20.04.3-1.1 6d49be70152e6d603163458e177e501deb0be8f2916389ccbfcf59b0d7fc0262
 lomiri-wallpapers-16.04 20.04.0-2 a99ff6a3bfe451e4cc0682ecb3cc82e71740626d59e4845ae34a0a0e45421eab

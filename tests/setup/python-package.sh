@@ -11,7 +11,7 @@ command -v cargo >/dev/null || fail "needs cargo; install Rust 1.95 (https://rus
 package=$root/shared/codec/python
 list=$here/python-package.txt
 dest=$root/.deps/python-package
-# A digest of all files that the package is built from, without tests and documents.
+# A digest of all files that the package is built from, excluding tests and documentation.
 sources() {
     cd "$root"
     find Cargo.toml shared/Cargo.toml shared/src shared/codec/Cargo.toml shared/codec/src \
@@ -24,7 +24,7 @@ want="$(grep -v '^#' "$list") of $(sources) for $python"
 pip_done "$dest" "$want" && exit 0
 
 pip_begin "$dest" "building the Python package into .deps/python-package (a release build; it takes a few minutes the first time)"
-pip_install "$dest" --requirement "$list" || fail "pip could not install the packages of $list; they need Python 3.11 or later"
+pip_install "$dest" --requirement "$list" || fail "pip could not install the packages in $list; they need Python 3.11 or later"
 # Runs in the package's folder, so that cargo finds the settings there.
 (cd "$package" && pip_install "$dest" .) || fail "pip could not build $package; see above"
 pip_finish "$dest" "$want"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the Python packages of a list in this folder into .deps/LIST, for PYTHONPATH:
+# Installs the Python packages from one of the lists in this folder into .deps/LIST, for PYTHONPATH:
 #
 #   python.sh python      for tests
 #   python.sh trackers    for the tests of the Python package (about 120 MB)
@@ -21,12 +21,12 @@ list=$here/$name.txt
 [ -n "$name" ] && [ -f "$list" ] || fail "name a list in $here without its suffix, for example: python.sh python"
 dest=$root/.deps/$name
 python=$(pip_python)
-# The list without comments and options of pip.
+# The list without comments and pip options.
 want="$(grep -v '^[#-]' "$list") for $python"
 pip_done "$dest" "$want" && exit 0
 
 large=
 [ "$name" != pytorch ] || large=" (4.7 GB, only for benchmarks)"
-pip_begin "$dest" "installing the packages of tests/setup/$name.txt into .deps/$name$large"
-pip_install "$dest" --requirement "$list" || fail "pip could not install the packages of $list; they need Python 3.11 or later"
+pip_begin "$dest" "installing the packages from tests/setup/$name.txt into .deps/$name$large"
+pip_install "$dest" --requirement "$list" || fail "pip could not install the packages in $list; they need Python 3.11 or later"
 pip_finish "$dest" "$want"

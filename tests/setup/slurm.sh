@@ -5,12 +5,12 @@ set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/coordinator/setup/debian.sh"
 packages="slurmctld slurmd slurm-client slurm-wlm-basic-plugins libhwloc15 libmunge2"
-# The commands of PBS.
+# The PBS commands.
 packages="$packages slurm-wlm-torque libslurm-perl libslurmdb-perl libslurm38"
 dest=$root/.deps/slurm
 
 debian_done "$dest" "$packages" && exit 0
-debian_begin "the tests with Slurm cannot run"
+debian_begin "the Slurm tests cannot run"
 echo "slurm.sh: fetching Slurm into .deps/slurm" >&2
 for package in $packages; do
     debian_unpack "$package"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds the package for browsers, so that its test is quick. If the installed Rust lacks the standard library for WebAssembly,
-# another Rust is put into .deps/rust-wasm.
+# another Rust toolchain is put into .deps/rust-wasm.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)

@@ -1,4 +1,4 @@
-//! What must be equal between two builds of the same spec, even if one of them was disturbed.
+//! What must be equal between two builds of the same spec, even if one of them was disrupted.
 
 use crate::programs::ProgramOutput;
 use crate::sandbox::Sandbox;
@@ -20,7 +20,7 @@ pub type Attempts = BTreeMap<String, Task>;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Task {
-    /// Description in words.
+    /// Human-readable description.
     pub what: String,
     /// `done`, `leased`, `waiting` or `quarantined`.
     pub status: String,
@@ -91,11 +91,11 @@ pub fn assert_never_repeated(before: &Attempts, after: &Attempts) {
 }
 
 /// Checks that every task is done, and that every fencing token belongs to one attempt. Tasks whose
-/// description starts with `adopted` must have no attempts, because their results came with a profile; all
-/// others must have some.
+/// description starts with `adopted` must have no attempts, because their results came with a profile; all others must
+/// have at least one.
 ///
 /// # Panics
-/// If that is not so; the message ends with `replay`.
+/// If any of these checks fails; the message ends with `replay`.
 pub fn assert_all_done(all: &Attempts, adopted: &str, replay: &str) {
     let mut tokens = Vec::new();
     for task in all.values() {

@@ -1,4 +1,4 @@
-//! A real browser that reaches only this machine.
+//! A real browser that can reach only this machine.
 
 use crate::processes::within;
 use crate::programs::{self, PATIENCE, Running};
@@ -16,7 +16,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// Time limit for the page to change, long enough for a small build on a busy machine.
 const CHANGE_MAX: Duration = Duration::from_secs(60);
 
-/// Counts the requests of a page: those started, and those whose answer is not complete yet.
+/// Counts a page's requests: those started, and those whose response is not yet complete.
 const COUNT: &str = "window.requests = { started: 0, open: 0 };
 {
   const { fetch } = window, { text } = Response.prototype;
@@ -25,12 +25,12 @@ const COUNT: &str = "window.requests = { started: 0, open: 0 };
   Response.prototype.text = function () { return counted(() => text.call(this)); };
 }";
 
-/// Returns what keeps some people from using a page.
+/// Returns a page's accessibility violations.
 const CHECK: &str = "const done = arguments[0];
 axe.run({ resultTypes: ['violations'] }).then(found => done(found.violations.map(
   one => `${one.id}: ${one.nodes.map(node => node.html).join(' ')}`)), error => done([String(error)]));";
 
-/// Chromium with an empty profile. It ends with its driver when this is dropped.
+/// Chromium with an empty profile. The browser and its driver exit when this is dropped.
 pub struct Browser {
     driver: WebDriver,
     _process: Running,
@@ -78,7 +78,7 @@ impl Browser {
             "--disable-component-update",
             "--disable-sync",
             "--window-size=1280,900",
-            // If a page refers to another machine, that fails, and the console says so.
+            // If a page refers to another machine, the request fails with an error in the console.
             "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1",
         ] {
             wanted.add_arg(argument)?;
@@ -154,7 +154,7 @@ impl Browser {
         Ok(())
     }
 
-    /// Waits until all requests of the page are answered and none has started for 200 ms.
+    /// Waits until all of the page's requests have been answered and none has started for 200 ms.
     pub async fn settled(&self) -> anyhow::Result<()> {
         let (start, mut last) = (Instant::now(), json!(null));
         loop {
@@ -165,7 +165,7 @@ impl Browser {
             }
             ensure!(
                 start.elapsed() < CHANGE_MAX,
-                "the page still waits for answers: {now}"
+                "the page is still waiting for responses: {now}"
             );
             last = now;
         }
@@ -181,7 +181,7 @@ impl Browser {
         Ok(())
     }
 
-    /// Fails if axe-core finds something that keeps people from using the page, or if the page is too wide.
+    /// Fails if axe-core finds an accessibility violation, or if the page is too wide.
     pub async fn is_usable(&self) -> anyhow::Result<()> {
         let mut scripts = std::fs::read_dir(root().join(".deps/axe")).context("run `make setup-test`")?;
         let script = scripts.next().context("axe-core is not set up")??;

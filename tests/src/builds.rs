@@ -1,4 +1,4 @@
-//! Builds of a benchmark, run through the command line in one data directory, where later ones reuse the trainings of
+//! A benchmark's builds, run through the command line in one data directory, where later ones reuse the trainings of
 //! earlier ones.
 
 use crate::programs;
@@ -39,13 +39,13 @@ impl Builds {
         Ok(builds)
     }
 
-    /// Runs a build to its end and returns its id. `text` is the spec without name, base, dataset and workers.
+    /// Runs a build to completion and returns its id. `text` is the spec without name, base, dataset and workers.
     pub fn run(&self, name: &str, text: &str) -> anyhow::Result<String> {
         let Built { build } = self.answer(name, text)?;
         Ok(build)
     }
 
-    /// Like [`Builds::run`], but returns the answer of the build, as `imgcalc build --json` prints it.
+    /// Like [`Builds::run`], but returns the build's answer, as `imgcalc build --json` prints it.
     pub fn answer<T: DeserializeOwned>(&self, name: &str, text: &str) -> anyhow::Result<T> {
         let head = format!(
             "name = \"{name}\"\nbase = \"base\"\ndataset = \"{}\"\n",
@@ -59,7 +59,7 @@ impl Builds {
         self.json(&["build", &spec.display().to_string(), "--json"])
     }
 
-    /// Runs a build to its end and returns its id and status.
+    /// Runs a build to completion and returns its id and status.
     pub fn status<T: DeserializeOwned>(&self, name: &str, text: &str) -> anyhow::Result<(String, T)> {
         let build = self.run(name, text)?;
         let status = self.json(&["status", &build, "--json"])?;

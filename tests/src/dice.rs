@@ -8,7 +8,7 @@ pub const SEED_VARIABLE: &str = "IMGCALC_TEST_SEED";
 /// The splitmix64 generator.
 #[derive(Clone, Debug)]
 pub struct Dice {
-    /// Replays the same numbers with [`Dice::new`].
+    /// Pass this to [`Dice::new`] to replay the same numbers.
     pub seed: u64,
     state: u64,
 }

@@ -20,7 +20,7 @@ pub fn where_mounting_works<F: FnOnce()>(prove: F) {
     let closure = std::any::type_name::<F>();
     let path = closure.trim_end_matches("::{{closure}}");
     let (_, test) = path.split_once("::").expect("the closure is part of a test");
-    // With a wrong name, the second run would contain no test, and pass.
+    // With a wrong name, the second run would match no test and would pass.
     let listed = Command::new(&this).args(["--exact", test, "--list"]).output();
     let listed = listed.expect("the test can be started again").stdout;
     assert!(
@@ -46,7 +46,7 @@ pub fn where_mounting_works<F: FnOnce()>(prove: F) {
             let proven = status.as_ref().is_ok_and(std::process::ExitStatus::success);
             assert!(
                 proven,
-                "no tmpfs can be mounted ({why}), and in a user namespace the test ends with {status:?}; \
+                "no tmpfs can be mounted ({why}), and in a user namespace the test exited with {status:?}; \
                  run it as root"
             );
         }
@@ -72,7 +72,7 @@ impl SmallDisk {
         std::fs::remove_file(self.0.join("filler")).expect("there is a filler");
     }
 
-    /// Leaves only this many bytes free, by writing a file that takes the rest.
+    /// Leaves only this many bytes free, by writing a file that fills the rest.
     ///
     /// # Panics
     /// If that is not possible.
@@ -86,9 +86,9 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily, because a process of a failed test may still have a file open.
+        // Unmounts lazily, because a process from a failed test may still have a file open.
         if let Err(why) = execute(Command::new("umount").arg("--lazy").arg(&self.0)) {
-            eprintln!("{} stays mounted: {why}", self.0.display());
+            eprintln!("{} is still mounted: {why}", self.0.display());
         }
     }
 }

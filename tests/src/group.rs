@@ -1,5 +1,5 @@
 //! A group of coordinators and its workers: real processes that tests start, kill, freeze and restart with
-//! the same command. Proxies between them can disturb their connections.
+//! the same command. Proxies between them can disrupt their connections.
 
 use crate::line::{Line, Lines};
 use crate::processes::{self, Process, Role, within};
@@ -12,9 +12,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-/// Maximum time without a leader if nothing disturbs the group.
+/// Maximum time without a leader if no faults are injected.
 const ELECTION_LIMIT: Duration = Duration::from_secs(180);
-/// Maximum time until a coordinator listens.
+/// Maximum time for a coordinator to start listening.
 const START_LIMIT: Duration = Duration::from_secs(180);
 const LISTENS: &str = "listens on ";
 
@@ -86,7 +86,7 @@ impl<'a> Group<'a> {
         self.env = env;
     }
 
-    /// Uses TLS with the folders `peer`, `worker` and `client`, which `imgcalc certs new` created in
+    /// Uses TLS with the `peer`, `worker` and `client` folders that `imgcalc certs new` created in
     /// `folder`.
     pub fn with_credentials(mut self, folder: PathBuf) -> Self {
         self.credentials = Some(folder);
@@ -108,17 +108,17 @@ impl<'a> Group<'a> {
         self.start_coordinator(id);
     }
 
-    /// Starts a coordinator and waits until it listens.
+    /// Starts a coordinator and waits until it is listening.
     ///
     /// # Panics
-    /// If it ends instead.
+    /// If it exits instead.
     pub fn start_coordinator(&mut self, id: u64) {
         if let Err(printed) = self.try_coordinator(id) {
             panic!("coordinator {id} did not start:\n{}", printed.stderr);
         }
     }
 
-    /// Starts a coordinator and waits until it listens or ends. If it ends, returns its output.
+    /// Starts a coordinator and waits until it is listening or has exited. If it exits, returns its output.
     pub fn try_coordinator(&mut self, id: u64) -> Result<(), ProgramOutput> {
         let mut running = self.launch_coordinator(id);
         let mut address = None;
@@ -128,7 +128,7 @@ impl<'a> Group<'a> {
         });
         assert!(
             known,
-            "coordinator {id} neither listened nor ended in time:\n{}",
+            "coordinator {id} neither started listening nor exited in time:\n{}",
             running.stderr()
         );
         let party = self.party(id);
@@ -142,7 +142,7 @@ impl<'a> Group<'a> {
 
     fn launch_coordinator(&mut self, id: u64) -> Running {
         let party = &self.coordinators[&id];
-        assert!(party.running.is_none(), "coordinator {id} is running");
+        assert!(party.running.is_none(), "coordinator {id} is already running");
         let arguments: Vec<&str> = party.command.iter().map(String::as_str).collect();
         let mut command = self.with_env(self.sandbox.command(&arguments), "peer");
         command.env("RUST_LOG", "info");
@@ -163,7 +163,7 @@ impl<'a> Group<'a> {
                 None,
             )
         });
-        assert!(party.running.is_none(), "worker {name} is running");
+        assert!(party.running.is_none(), "worker {name} is already running");
         let arguments = party.command.clone();
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         let mut command = self.with_env(self.sandbox.worker(&arguments), "worker");
@@ -177,7 +177,7 @@ impl<'a> Group<'a> {
         all.join(",")
     }
 
-    /// The address at which a coordinator is called.
+    /// The address at which a coordinator can be reached.
     pub fn address(&self, id: u64) -> String {
         self.coordinators[&id]
             .address()
@@ -206,16 +206,16 @@ impl<'a> Group<'a> {
         programs::run(&mut self.with_env(self.sandbox.command(arguments), "client"))
     }
 
-    /// The workers that the group knows.
+    /// The workers registered with the group.
     ///
     /// # Panics
-    /// If the group does not answer.
+    /// If the group does not respond.
     pub fn workers(&self) -> Vec<Value> {
         let printed = self.ask(&["workers", "list", "--json"]).json();
         printed.as_array().expect("a list of workers").clone()
     }
 
-    /// Waits until the group knows a worker.
+    /// Waits until a worker has registered with the group.
     ///
     /// # Panics
     /// If that takes longer than [`PATIENCE`].
@@ -234,7 +234,7 @@ impl<'a> Group<'a> {
     /// Waits for a leader and returns its id.
     ///
     /// # Panics
-    /// If there is no leader in time.
+    /// If no leader is elected in time.
     pub fn leader(&self) -> u64 {
         let mut leader = None;
         let mut last = String::new();
@@ -267,13 +267,13 @@ impl<'a> Group<'a> {
     /// The process of a running coordinator.
     pub fn coordinator(&mut self, id: u64) -> &mut Running {
         let party = self.party(id);
-        party.running.as_mut().expect("it runs")
+        party.running.as_mut().expect("it is running")
     }
 
     /// The process of a running worker.
     pub fn worker(&mut self, name: &str) -> &mut Running {
         let party = self.workers.get_mut(name).expect("a worker of the group");
-        party.running.as_mut().expect("it runs")
+        party.running.as_mut().expect("it is running")
     }
 
     /// The runners that are alive now.
@@ -296,26 +296,26 @@ impl<'a> Group<'a> {
         self.end_coordinator(id, Signal::KILL);
     }
 
-    /// Sends a signal to a coordinator and waits until it ends.
+    /// Sends a signal to a coordinator and waits for it to exit.
     pub fn end_coordinator(&mut self, id: u64, signal: Signal) -> ProgramOutput {
         self.coordinator(id).signal(signal);
         self.reap_coordinator(id)
     }
 
-    /// Waits until a coordinator ends, without sending it a signal.
+    /// Waits for a coordinator to exit, without sending it a signal.
     pub fn reap_coordinator(&mut self, id: u64) -> ProgramOutput {
         let party = self.party(id);
         party.line.as_ref().expect("it has a line").leads_to(None);
         party.reap()
     }
 
-    /// Sends a signal to a worker and waits until it ends.
+    /// Sends a signal to a worker and waits for it to exit.
     pub fn end_worker(&mut self, name: &str, signal: Signal) -> ProgramOutput {
         self.worker(name).signal(signal);
         self.reap_worker(name)
     }
 
-    /// Waits until a worker ends, without sending it a signal.
+    /// Waits for a worker to exit, without sending it a signal.
     pub fn reap_worker(&mut self, name: &str) -> ProgramOutput {
         self.workers.get_mut(name).expect("a worker of the group").reap()
     }
@@ -333,7 +333,7 @@ impl<'a> Group<'a> {
             .collect()
     }
 
-    /// Ends all processes with SIGTERM, as an operator does, workers first. None may remain.
+    /// Stops all processes with SIGTERM, as an operator would, workers first. None may remain.
     pub fn end(&mut self) {
         let mut workers: Vec<String> = self.workers.keys().cloned().collect();
         workers.retain(|name| self.workers[name].running.is_some());
@@ -346,7 +346,7 @@ impl<'a> Group<'a> {
         for id in self.running_coordinators() {
             self.end_coordinator(id, Signal::TERM).ok();
         }
-        self.sandbox.assert_nothing_runs("the end of the group");
+        self.sandbox.assert_nothing_runs("stopping the group");
     }
 
     fn serve_command(&self, id: u64, more: &[&str]) -> Vec<String> {
@@ -396,7 +396,7 @@ impl Party {
     }
 
     fn reap(&mut self) -> ProgramOutput {
-        let printed = self.running.take().expect("it runs").finish(PATIENCE);
+        let printed = self.running.take().expect("it is running").finish(PATIENCE);
         self.printed.push(printed.stderr.clone());
         printed
     }

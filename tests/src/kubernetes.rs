@@ -1,5 +1,5 @@
 //! A real Kubernetes cluster on this machine: its control plane, and one node that runs containers as processes. It needs
-//! no root privileges and ends when its [`Kubernetes`] is dropped.
+//! no root privileges and shuts down when its [`Kubernetes`] is dropped.
 
 mod node;
 
@@ -14,14 +14,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Time for the control plane to answer.
+/// Time limit for the control plane to respond.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// Controllers that the chart needs; all others would only take time.
+/// Controllers that the chart needs; all others would only slow things down.
 const CONTROLLERS: &str = "--controllers=job,statefulset,deployment,replicaset";
 
 #[derive(Debug)]
 pub struct Kubernetes {
-    /// Dropped first, so that its pods end while the control plane still answers.
+    /// Dropped first, so that its pods exit while the control plane is still responding.
     node: Option<Node>,
     access: Access,
     daemons: Vec<Running>,
@@ -95,7 +95,7 @@ impl Kubernetes {
         // Kept open until all ports are chosen, so that the ports differ.
         let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
         let [client, peer, server] =
-            listeners.map(|listener| listener.local_addr().expect("it listens").port());
+            listeners.map(|listener| listener.local_addr().expect("it is bound").port());
         // Any private key can sign the tokens of service accounts.
         sandbox.imgcalc(&["certs", "new", "kubernetes/keys"]).ok();
         let key = |name: &str| folder.join("keys/ca").join(name).display().to_string();
@@ -172,7 +172,7 @@ impl Kubernetes {
         programs::run(&mut self.access.command("helm", arguments))
     }
 
-    /// Names of the Jobs that have not ended.
+    /// Names of the Jobs that have not finished.
     pub fn jobs(&self) -> Vec<String> {
         let listed = self.kubectl(&["get", "jobs", "--output=json"]).json();
         let jobs = listed["items"].as_array().expect("a list");
@@ -184,9 +184,9 @@ impl Kubernetes {
             .collect()
     }
 
-    /// Replaces host names of pods with their addresses.
+    /// Replaces pod host names with their addresses.
     pub fn resolved(&self, text: &str) -> String {
-        self.node.as_ref().expect("it runs").resolved(text)
+        self.node.as_ref().expect("it is running").resolved(text)
     }
 
     /// What the control plane and the containers have written.

@@ -2,12 +2,12 @@
 //! network.
 //!
 //! This crate links neither the worker nor the engine, so it builds without libtorch. It starts the
-//! programs of its own build profile.
+//! programs from its own build profile.
 //!
-//! - [`programs`]: starts the programs, waits for them within limits, and keeps their output.
+//! - [`programs`]: starts the programs, waits for them within time limits, and keeps their output.
 //! - [`sandbox`]: the folder of one test, with bases, specs and data directories.
 //! - [`store`]: a real S3 server, and a proxy that injects faults into requests to it.
-//! - [`spec`]: specs of builds that take only seconds.
+//! - [`spec`]: specs for builds that take only seconds.
 //! - [`profile`]: profiles with synthetic times, the same on every machine.
 //! - [`trainings`]: the progress of trainings, and a build that is stopped in the middle of one.
 //! - [`answers`]: what must be equal between two builds.
@@ -16,7 +16,7 @@
 //! - [`line`]: connections between processes that can be cut, stalled and restored.
 //! - [`group`]: coordinators and workers that are started, killed and restarted.
 //! - [`slurm`]: a real Slurm cluster.
-//! - [`kubernetes`]: a real control plane of Kubernetes, with a node that runs containers as processes.
+//! - [`kubernetes`]: a real Kubernetes control plane, with a node that runs containers as processes.
 //! - [`browser`]: a real browser, driven by keys, clicks and scripts.
 //! - [`logs`]: finds unexpected warnings and errors in logs.
 //! - [`images`]: colour images in class folders.
@@ -57,7 +57,7 @@ use std::path::Path;
 pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .expect("the crate lies in the workspace")
+        .expect("the crate is in the workspace")
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Lines between the parties of a group: each party is called through a proxy. Tests cut, stall and restore
+//! Lines between the parties of a group: each party is reached through a proxy. Tests cut, stall and restore
 //! lines, if necessary only between two parties. The caller is identified by the process that owns its
 //! socket.
 //!
-//! This needs no privileges. It cannot drop single packets: a stalled line continues where it stopped, as TCP
+//! This needs no privileges. It cannot drop individual packets: a stalled line resumes where it left off, as TCP
 //! does after a partition, and a cut line is reset.
 
 use std::io::{self, ErrorKind, Read, Write};
@@ -18,13 +18,13 @@ const POLL: Duration = Duration::from_millis(50);
 /// A fault on a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// Nothing passes and no error is reported, as with a pulled cable.
+    /// Nothing gets through and no error is reported, as with a pulled cable.
     Silence,
     /// Existing and new connections are reset.
     Reset,
 }
 
-/// All lines of one test. They end when this is dropped.
+/// All lines of one test. They are closed when this is dropped.
 #[derive(Debug, Default)]
 pub struct Lines {
     shared: Arc<Shared>,
@@ -78,7 +78,7 @@ impl Lines {
                 let (shared, to) = (shared.clone(), to.clone());
                 let target: Option<String> = lock(&thread_target).clone();
                 let delay = *lock(&thread_delay);
-                // An error on a connection concerns only its caller.
+                // An error on a connection affects only its caller.
                 std::thread::spawn(move || {
                     std::thread::sleep(delay);
                     serve(&shared, client, to, target)
@@ -92,7 +92,7 @@ impl Lines {
         }
     }
 
-    /// Starts a process of a party. Its calls wait until the process is registered under the party's name.
+    /// Starts a party's process. Its calls wait until the process is registered under the party's name.
     pub fn start<T>(&self, party: &str, start: impl FnOnce() -> (i32, T)) -> T {
         let mut state = self.shared.state();
         let (pid, started) = start();
@@ -128,12 +128,12 @@ impl Line {
         &self.address
     }
 
-    /// Sets where the party listens now. With `None`, callers are rejected.
+    /// Sets the address that the party is now listening on. With `None`, callers are rejected.
     pub fn leads_to(&self, target: Option<String>) {
         *lock(&self.target) = target;
     }
 
-    /// Delays every new connection by this time.
+    /// Delays every new connection by this duration.
     pub fn delays(&self, delay: Duration) {
         *lock(&self.delay) = delay;
     }
@@ -207,7 +207,7 @@ fn serve(shared: &Arc<Shared>, client: TcpStream, to: String, target: Option<Str
     result
 }
 
-/// Carries one direction until either end closes it or a fault resets it.
+/// Forwards data in one direction until either end closes the connection or a fault resets it.
 fn carry(shared: &Shared, ends: &Ends, mut from: TcpStream, mut to: TcpStream) -> io::Result<()> {
     let mut chunk = vec![0; 64 << 10];
     let done = loop {
@@ -220,7 +220,7 @@ fn carry(shared: &Shared, ends: &Ends, mut from: TcpStream, mut to: TcpStream) -
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => 0,
             Err(error) => break Err(error),
         };
-        // Data that was read when a silence began waits until the silence ends.
+        // Data that had already been read when a silence began is held until the silence ends.
         let mut trouble = shared.trouble(ends);
         while trouble == Some(Trouble::Silence) && !shared.ended.load(Relaxed) {
             std::thread::sleep(POLL);

@@ -42,7 +42,7 @@ pub fn marked(mark: &str) -> Vec<Process> {
     let mut found: Vec<Process> = pids
         .filter_map(|pid| {
             let folder = Path::new("/proc").join(pid.to_string());
-            // This is empty for a process that has ended but has not been waited for.
+            // This is empty for a process that has exited but has not been reaped.
             let environment = std::fs::read(folder.join("environ")).ok()?;
             let is_marked = environment
                 .split(|byte| *byte == 0)
@@ -92,7 +92,7 @@ pub fn within(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
         if Instant::now() >= end {
             return false;
         }
-        // A check that starts a program must leave the processors to the work that it waits for.
+        // A check that starts a program must leave CPU time for the work it is waiting for.
         std::thread::sleep((5 * begin.elapsed()).clamp(POLL, POLL_MAX));
     }
 }

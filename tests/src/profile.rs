@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// Kind and version of the files that `imgcalc profile export` writes.
 const PROFILE: (&str, u32) = ("imgcalc-profile", 1);
 
-/// All datasets of these tests have images of this size.
+/// All datasets in these tests have images of this size.
 const IMAGE: Size = Size {
     height: 32,
     width: 32,
@@ -34,7 +34,7 @@ struct Record {
     outcome: Outcome,
 }
 
-/// Writes a profile for builds of this spec, and of any other with the same space, net and batch on the same
+/// Writes a profile for builds of this spec, and of any other spec with the same space, net and batch on the same
 /// images. The more values a format keeps, the longer it takes: from below 1 µs up to 30 µs. Of the tiny
 /// spec's four buckets, the fastest contains mostly 4x4 and the slowest only 1x1.
 ///

@@ -12,12 +12,12 @@ use std::time::Duration;
 /// Default time limit for a program.
 pub const PATIENCE: Duration = Duration::from_secs(600);
 
-/// The result of a program that has ended.
+/// The result of a program that has exited.
 #[derive(Clone, Debug)]
 pub struct ProgramOutput {
     /// The command, for messages.
     pub what: String,
-    /// `None` if a signal ended the program.
+    /// `None` if a signal terminated the program.
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
@@ -76,7 +76,7 @@ pub fn start(command: &mut Command) -> Running {
         .to_string_lossy()
         .into_owned();
     let what = format!("{program} {}", what.join(" "));
-    let file = || tempfile::tempfile().expect("a file for output can be made");
+    let file = || tempfile::tempfile().expect("an output file can be created");
     let (stdout, stderr) = (file(), file());
     let shared = |file: &File| Stdio::from(file.try_clone().expect("a file handle can be shared"));
     let child = command
@@ -93,7 +93,7 @@ pub fn start(command: &mut Command) -> Running {
     }
 }
 
-/// Runs a command until it ends, for at most [`PATIENCE`].
+/// Runs a command to completion, for at most [`PATIENCE`].
 pub fn run(command: &mut Command) -> ProgramOutput {
     start(command).finish(PATIENCE)
 }
@@ -132,7 +132,7 @@ impl Running {
         whole(&self.stderr)
     }
 
-    /// Waits until the program ends.
+    /// Waits for the program to exit.
     ///
     /// # Panics
     /// If that takes longer than `limit`.
@@ -187,7 +187,7 @@ impl ProgramOutput {
         assert_eq!(
             self.code,
             Some(1),
-            "{} should be refused:\n{}\n{}",
+            "{} should have been refused:\n{}\n{}",
             self.what,
             self.stdout,
             self.stderr
@@ -213,7 +213,7 @@ impl ProgramOutput {
 }
 
 fn whole(file: &File) -> String {
-    // The child and the test share the file's offset, so it must not move.
+    // The child and the test share the file's offset, so reading must not move it.
     let mut bytes = Vec::new();
     let mut chunk = [0; 8192];
     loop {

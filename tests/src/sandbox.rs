@@ -17,7 +17,7 @@ static TURN: Mutex<()> = Mutex::new(());
 /// Real images, installed by `make setup-test`.
 const FASHION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/fashion-mnist");
 
-/// Time limit for the children of a killed program to end, even on a busy machine.
+/// Time limit for the children of a killed program to exit, even on a busy machine.
 pub const ORPHAN_LIMIT: Duration = Duration::from_secs(30);
 
 /// A folder, and all processes started in it.
@@ -77,7 +77,7 @@ impl Sandbox {
             .env("IMGCALC_CHECKPOINT_SECONDS", "0")
             // Exact times are not needed.
             .env("IMGCALC_MEASURE_SECONDS", "0");
-        // The caller's settings may name a real group.
+        // The caller's settings may point to a real group.
         for (name, _) in std::env::vars_os() {
             let is_setting = name == "RUST_LOG" || name.as_encoded_bytes().starts_with(b"IMGCALC_");
             if is_setting && !command.get_envs().any(|(set, _)| set == name) {
@@ -91,12 +91,12 @@ impl Sandbox {
         command
     }
 
-    /// Runs `imgcalc` until it ends.
+    /// Runs `imgcalc` to completion.
     pub fn imgcalc(&self, arguments: &[&str]) -> ProgramOutput {
         programs::run(&mut self.command(arguments))
     }
 
-    /// Runs `imgcalc` with a data directory until it ends.
+    /// Runs `imgcalc` to completion with a data directory.
     pub fn ask(&self, data_dir: &str, arguments: &[&str]) -> ProgramOutput {
         self.imgcalc(&[&["--data-dir", data_dir], arguments].concat())
     }
@@ -120,7 +120,7 @@ impl Sandbox {
         programs::start(&mut self.command(&[&["--data-dir", data_dir, "build", spec][..], more].concat()))
     }
 
-    /// Runs `imgcalc build` until it ends. It must succeed.
+    /// Runs `imgcalc build` to completion. It must succeed.
     pub fn built(&self, data_dir: &str, spec: &str, more: &[&str]) -> ProgramOutput {
         self.build(data_dir, spec, more).finish(PATIENCE).ok()
     }
@@ -138,7 +138,7 @@ impl Sandbox {
         processes::marked(&self.mark)
     }
 
-    /// Waits for processes with this role and returns a random one of them.
+    /// Waits for processes with this role and returns one of them at random.
     pub fn a_process(&self, role: Role, dice: &mut Dice) -> Option<Process> {
         let mut found = Vec::new();
         within(PATIENCE, || {
@@ -150,7 +150,7 @@ impl Sandbox {
         found.get(at).copied()
     }
 
-    /// Checks that all processes of this test end within [`ORPHAN_LIMIT`].
+    /// Checks that all processes of this test exit within [`ORPHAN_LIMIT`].
     ///
     /// # Panics
     /// If one is still running.
@@ -200,7 +200,7 @@ impl Default for Sandbox {
 
 impl Drop for Sandbox {
     fn drop(&mut self) {
-        // Kills what a failed test left running. Until it is gone, it may write to the folder.
+        // Kills any processes that a failed test left running. Until they are gone, they may write to the folder.
         within(ORPHAN_LIMIT, || {
             let left = self.processes();
             left.iter().copied().for_each(processes::kill);
@@ -235,7 +235,7 @@ pub fn flip(path: &Path, at: usize) {
     std::fs::write(path, bytes).expect("a file can be written");
 }
 
-/// Cuts a file to this length in bytes.
+/// Truncates a file to this length in bytes.
 ///
 /// # Panics
 /// If the file cannot be written.
@@ -247,7 +247,7 @@ pub fn truncate(path: &Path, length: u64) {
     file.set_len(length).expect("a file can be truncated");
 }
 
-/// All files below a folder. Files that disappear meanwhile are left out.
+/// All files below a folder. Files that disappear in the meantime are left out.
 pub fn files(folder: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(folder) else {
         return Vec::new();

@@ -1,4 +1,5 @@
-//! A real Slurm cluster on this machine, with virtual nodes. It does not need root, and ends when its [`Slurm`] is dropped.
+//! A real Slurm cluster on this machine, with virtual nodes. It does not need root, and shuts down when its [`Slurm`]
+//! is dropped.
 
 use crate::processes::{signal, within};
 use crate::{programs, root};
@@ -10,12 +11,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Time for all nodes to report.
+/// Time limit for all nodes to register.
 const START_LIMIT: Duration = Duration::from_secs(60);
-/// Nodes of two CPUs each.
+/// Nodes with two CPUs each.
 const NODES: [&str; 2] = ["n1", "n2"];
 
-/// A cluster with two partitions: `main`, and `spot`, whose jobs have to make room for those of `main`.
+/// A cluster with two partitions: `main`, and `spot`, whose jobs are preempted by those in `main`.
 #[derive(Debug)]
 pub struct Slurm {
     folder: TempDir,
@@ -88,14 +89,14 @@ impl Slurm {
         ]
     }
 
-    /// Like [`Slurm::env`], for programs that use the commands of PBS.
+    /// Like [`Slurm::env`], for programs that use the PBS commands.
     ///
     /// # Panics
-    /// If Slurm's modules for Perl are missing.
+    /// If Slurm's Perl modules are missing.
     pub fn env_of_pbs(&self) -> Vec<(String, String)> {
         let modules = self.packages.join("usr/lib/x86_64-linux-gnu/perl5");
-        // One folder, named after the version of Perl.
-        let mut versions = std::fs::read_dir(modules).expect("Slurm's modules for Perl");
+        // One folder, named after the Perl version.
+        let mut versions = std::fs::read_dir(modules).expect("Slurm's Perl modules");
         let version = versions.next().expect("a version").expect("its name").path();
         let mut env = self.env();
         env.push(("PERL5LIB".into(), version.display().to_string()));
@@ -124,7 +125,7 @@ impl Slurm {
         let listeners: Vec<TcpListener> = (0..=NODES.len())
             .map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"))
             .collect();
-        let port = |at: usize| listeners[at].local_addr().expect("it listens").port();
+        let port = |at: usize| listeners[at].local_addr().expect("it is bound").port();
         let user = programs::run(Command::new("id").arg("-un")).stdout;
         let (user, run) = (user.trim(), run.display());
         let plugins = self.packages.join("usr/lib/x86_64-linux-gnu/slurm-wlm");
@@ -153,26 +154,26 @@ impl Slurm {
         std::fs::write(self.folder.path().join("slurm.conf"), text).expect("the configuration is written");
     }
 
-    /// Starts the daemon of a node, for the first time or again.
+    /// Starts or restarts a node's daemon.
     pub fn start_node(&mut self, node: &str) {
         let step = self.packages.join("usr/sbin/slurmstepd").display().to_string();
         let daemon = self.daemon("slurmd", &["-D", "-N", node, "-d", &step]);
         self.nodes.insert(node.into(), daemon);
     }
 
-    /// Makes a node fail. The processes of its jobs go on.
+    /// Makes a node fail. The processes of its jobs keep running.
     pub fn fail_node(&mut self, node: &str) {
         self.nodes.get_mut(node).into_iter().for_each(end);
         let node = format!("nodename={node}");
         self.ask("scontrol", &["update", &node, "state=down", "reason=test"]);
     }
 
-    /// Starts the controller, for the first time or again.
+    /// Starts or restarts the controller.
     pub fn start_controller(&mut self) {
         self.controller = Some(self.daemon("slurmctld", &["-D"]));
     }
 
-    /// Ends the controller, which stores its state. Jobs go on without it.
+    /// Stops the controller, which saves its state. Jobs keep running without it.
     ///
     /// # Panics
     /// If it is not running.
@@ -180,7 +181,7 @@ impl Slurm {
         let controller = self.controller.as_mut().expect("the controller is running");
         let pid = i32::try_from(controller.id()).expect("process ids are small");
         signal(&[pid], Signal::TERM);
-        controller.wait().expect("the controller ends");
+        controller.wait().expect("the controller exits");
     }
 
     fn daemon(&self, name: &str, arguments: &[&str]) -> Child {
@@ -205,7 +206,7 @@ impl Slurm {
 
 impl Drop for Slurm {
     fn drop(&mut self) {
-        // Jobs are not children of the daemons any more, so they must end first.
+        // Jobs are no longer children of the daemons, so they must be cancelled first.
         self.ask("scancel", &["--me"]);
         within(Duration::from_secs(20), || {
             self.jobs("PENDING,RUNNING,COMPLETING").is_empty()

@@ -1,9 +1,9 @@
-//! Specs of builds that take only seconds.
+//! Specs for builds that take only seconds.
 
 use std::path::Path;
 use toml::{Table, Value};
 
-/// Sixteen formats, a net of two channels, six trainings in a chain and one on pixels.
+/// Sixteen formats, a net with two channels, six trainings in a chain and one on pixels.
 const TINY: &str = r#"
 name = "tiny"
 base = "base"
@@ -51,7 +51,7 @@ pub const LONG_EPOCHS_TRANSFER: u32 = 40;
 pub struct Spec(Table);
 
 impl Spec {
-    /// About five seconds of work, most of it for starting processes and measuring.
+    /// About five seconds of work, most of it spent starting processes and measuring.
     pub fn tiny() -> Spec {
         Spec(TINY.parse().expect("the tiny spec is TOML"))
     }
@@ -74,7 +74,7 @@ impl Spec {
             .with("buckets.formats_per_bucket", 1)
     }
 
-    /// The smallest spec that trains a chain: two formats, with planes of 8×8 and 4×4 for images of 32×32, trained on
+    /// The smallest spec that trains a chain: two formats, with planes of 8×8 and 4×4 for 32×32 images, trained on
     /// 16 images for one epoch.
     pub fn smallest() -> Spec {
         Spec::tiny()
@@ -90,7 +90,7 @@ impl Spec {
             .with("profile.batch", 4)
     }
 
-    /// Limits the space to these keeps, and trains up to `keeps.len()` formats of each sampled bucket.
+    /// Limits the space to these keeps, and trains up to `keeps.len()` formats from each sampled bucket.
     pub fn keeping(self, keeps: &[u16]) -> Spec {
         let list: Vec<Value> = keeps.iter().map(|&keep| i64::from(keep).into()).collect();
         let mut table = Table::new();

@@ -23,7 +23,7 @@ pub struct Epochs {
 }
 
 impl Epochs {
-    /// Follows the trainings in a base. At most `epochs_max` epochs count for each, and every training must have at
+    /// Tracks the trainings in a base. At most `epochs_max` epochs count for each, and every training must have at
     /// least that many. The count is then correct even if the last checkpoints of a training are deleted
     /// before they are seen.
     pub fn of(base: &Path, epochs_max: u64) -> Epochs {
@@ -34,7 +34,7 @@ impl Epochs {
         }
     }
 
-    /// Completed epochs of all trainings together.
+    /// Total number of completed epochs across all trainings.
     pub fn done(&mut self) -> u64 {
         for file in files(&self.tasks) {
             let key = file
@@ -89,7 +89,7 @@ pub fn weights(sandbox: &Sandbox, base: &str) -> BTreeMap<String, BTreeSet<Diges
     found
 }
 
-/// The arrays in a weights file, all of 32-bit floats, by name.
+/// The arrays in a weights file, by name. All of them hold 32-bit floats.
 ///
 /// # Panics
 /// If it is not a weights file.
@@ -108,8 +108,8 @@ pub fn arrays(weights: &Path) -> BTreeMap<String, Vec<f32>> {
 }
 
 /// Starts a build and interrupts it in the middle of a training. Returns the build's output and the
-/// checkpoints that remain. If the training ends before the interrupt arrives, the build is started again for
-/// the next training.
+/// checkpoints that remain. If the training ends before the interrupt arrives, the build is restarted and the next
+/// training is interrupted instead.
 ///
 /// # Panics
 /// If no checkpoint ever remains, because the trainings are too short for this machine.

@@ -45,7 +45,7 @@ pub fn assert_kills_change_nothing(spec: &Spec, what: impl Fn(&Value) -> Value) 
         std::thread::sleep(Duration::from_millis(dice.below(40)));
         if role == Role::Coordinator {
             build.kill();
-            sandbox.assert_nothing_runs("the death of the build");
+            sandbox.assert_nothing_runs("killing the build");
             build = start();
         } else {
             let victim = sandbox.a_process(role, &mut dice);
@@ -53,7 +53,7 @@ pub fn assert_kills_change_nothing(spec: &Spec, what: impl Fn(&Value) -> Value) 
         }
     }
     build.finish(PATIENCE).ok();
-    sandbox.assert_nothing_runs("the end");
+    sandbox.assert_nothing_runs("the build finished");
     assert_eq!(what(&done(&sandbox, "data")), expected, "the same result{replay}");
 }
 

@@ -1,4 +1,4 @@
-//! Errors name what is wrong, if possible before any work is done, and damaged data is never used.
+//! Errors say what is wrong, if possible before any work is done, and damaged data is never used.
 
 use imgcalc_tests::answers::{Outcome, attempts};
 use imgcalc_tests::dice::{Dice, SEED_VARIABLE};

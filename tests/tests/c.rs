@@ -1,4 +1,4 @@
-//! The C library in `shared/codec/c`: its example, compiled with a C compiler, gives the same files as the codec.
+//! The C library in `shared/codec/c`: its example, compiled with a C compiler, produces the same files as the codec.
 
 use imgcalc_codec::{Picture, encoded};
 use imgcalc_shared::format::{Format, Sampling, Size};
@@ -10,7 +10,7 @@ use std::process::Command;
 
 const IMAGES: usize = 1000;
 
-/// A side of 1 to 300 pixels; short ones are more likely.
+/// A side length of 1 to 300 pixels; short ones are more likely.
 fn side(dice: &mut Dice) -> u32 {
     let longest = 1 + dice.below(300);
     1 + dice.below(longest) as u32
@@ -125,7 +125,7 @@ fn a_c_program_encodes_exactly_like_the_codec() {
             "0.ppm",
             "1x1-b8-k8-q50",
             "18446744073709551615x8x3",
-            "must have 1 to 4096",
+            "must be from 1 to 4096",
         ),
         ("0.ppm", "1x1-b8-k8-q50", "8x8x2", "cannot have 2 channels"),
         ("none.ppm", "1x1-b8-k8-q50", "8x8x3", "cannot be read"),

@@ -1,4 +1,4 @@
-//! Checks the documents: paths, links, commands, examples and the reference of the build spec.
+//! Checks the documents: paths, links, commands, examples and the build spec reference.
 
 use imgcalc_planning::spec::Spec;
 use imgcalc_tests::sandbox::files;
@@ -76,7 +76,7 @@ impl Page {
         (prose, code)
     }
 
-    /// The fenced blocks in a language.
+    /// The fenced blocks in the given language.
     fn blocks(&self, language: &str) -> Vec<&str> {
         let fence = format!("```{language}\n");
         let blocks = self.text.split(&fence).skip(1);
@@ -128,7 +128,7 @@ fn every_path_that_a_page_names_exists() {
             .filter(is_path)
         {
             let exists = root().join(path).exists() || page.folder().join(path).exists();
-            assert!(exists, "{} names {path}, which does not exist", page.name());
+            assert!(exists, "{} mentions {path}, which does not exist", page.name());
             found += 1;
         }
     }
@@ -168,7 +168,7 @@ fn every_link_leads_somewhere() {
     }
 }
 
-/// The arguments of every call of a program, up to the end of the shell command.
+/// The arguments of every invocation of a program, up to the end of the shell command.
 fn calls<'a>(code: &'a str, program: &str) -> Vec<Vec<&'a str>> {
     let words: Vec<&str> = code.split_whitespace().collect();
     let is_program = |word: &str| word.strip_prefix("target/release/").unwrap_or(word) == program;
@@ -190,7 +190,7 @@ fn every_make_target_that_a_page_names_exists() {
             for target in call.into_iter().take_while(|word| !word.contains('=')) {
                 assert!(
                     makefile.contains(&format!("\n{target}:")),
-                    "{} names `make {target}`, which the Makefile does not have",
+                    "{} mentions `make {target}`, which the Makefile does not have",
                     page.name()
                 );
             }
@@ -264,12 +264,12 @@ fn every_command_that_a_page_names_exists() {
                 let shown = call.join(" ");
                 assert!(
                     wrong.is_none(),
-                    "{} names `{program} {shown}`: {wrong:?}",
+                    "{} mentions `{program} {shown}`: {wrong:?}",
                     page.name()
                 );
             }
         }
-        assert!(help.texts.len() > 1, "no page names a subcommand of {program}");
+        assert!(help.texts.len() > 1, "no page mentions a subcommand of {program}");
         assert!(help.wrong(&["--nonsense", "x"]).is_some());
     }
 }
@@ -298,7 +298,7 @@ fn every_example_of_a_spec_is_valid() {
     }
 }
 
-/// A field of the spec, according to the program.
+/// A spec field, as the program sees it.
 #[derive(Debug, Default)]
 struct Field {
     /// Whether it consists of other fields.
@@ -316,7 +316,7 @@ fn known(kind: &str, spec: &str) -> Vec<String> {
         let listed = listed.split('`').skip(1).step_by(2);
         return listed.map(str::to_string).collect();
     }
-    // The message for an unknown field in the table of a variant.
+    // The message for an unknown field in a variant's table.
     let printed = error.split_once("unexpected keys in table: zzz, available keys: ");
     let listed = printed
         .filter(|_| kind == "field")
@@ -388,17 +388,19 @@ fn the_reference_lists_exactly_the_fields_of_a_spec() {
         if let Some(field) = cell.strip_prefix('`').filter(|_| in_fields) {
             let path = format!("{table}{}", field.trim_end_matches('`'));
             let twice = rows.insert(path.clone(), line).is_some();
-            assert!(!twice, "spec.md has {path} twice");
+            assert!(!twice, "spec.md lists {path} twice");
         }
     }
     for path in rows.keys() {
         assert!(
             fields.contains_key(path),
-            "spec.md has {path}, which is not a field of a spec"
+            "spec.md lists {path}, which is not a spec field"
         );
     }
     for (path, field) in fields.iter().filter(|(_, field)| !field.is_table) {
-        let row = rows.get(path).unwrap_or_else(|| panic!("spec.md lacks {path}"));
+        let row = rows
+            .get(path)
+            .unwrap_or_else(|| panic!("spec.md does not list {path}"));
         for word in &field.words {
             assert!(
                 row.contains(word),

@@ -25,10 +25,10 @@ const SCRIPTS: &str = concat!(
 );
 
 fn table(text: &str) -> Table {
-    text.parse().expect("a table of a spec")
+    text.parse().expect("a spec table")
 }
 
-/// Imports class folders of made-up images as `photos`.
+/// Imports class folders of synthetic images as `photos`.
 fn import_photos(sandbox: &Sandbox, base: &str, classes: &[&str], count: u32, more: &[&str]) {
     images::in_classes(
         &sandbox.path(base).with_extension("photos"),
@@ -41,7 +41,7 @@ fn import_photos(sandbox: &Sandbox, base: &str, classes: &[&str], count: u32, mo
     sandbox.imgcalc(&[&import[..], more].concat()).ok();
 }
 
-/// The trainings of a build, which must be complete.
+/// The trainings of a build. The build must have finished.
 fn chain(sandbox: &Sandbox, data_dir: &str) -> Vec<Value> {
     list(&twice::done(sandbox, data_dir)["chain"])
 }
@@ -203,7 +203,7 @@ fn a_script_is_added_and_listed_and_its_weights_fit_other_sizes() {
         refusal.contains("export the net again with --channels 3"),
         "{refusal}"
     );
-    assert!(!sandbox.path("none").exists(), "no build was started");
+    assert!(!sandbox.path("none").exists(), "no build should have started");
 }
 
 #[test]
@@ -321,14 +321,14 @@ fn a_batch_size_is_measured_in_bf16_and_another_build_starts_from_the_weights() 
     assert!(refusal.contains("training.start.weights = \"mine\""), "{refusal}");
 }
 
-/// Every augmentation. Translation and cutout affect one of the four blocks per side; the others are weak enough that a
-/// small net still learns something.
+/// All augmentations. Translation and cutout affect one of the four blocks along each side; the others are weak enough
+/// that a small net still learns something.
 const AUGMENT: &str = "horizontal_flip = 0.5\nvertical_flip = 0.5\nrotation = 0.25\ncrop = 0.45\ntranslation = 0.25\n\
                        cutout = 0.25\nbrightness = 0.1\ncontrast = 0.2\nchroma = 0.2";
 
-/// Epochs of every training.
+/// Epochs per training.
 const EPOCHS: u64 = 40;
-/// Epochs of two links and the baseline on pixels.
+/// Total epochs for two links and the pixel baseline.
 const EPOCHS_ALL: u64 = 3 * EPOCHS;
 
 fn augmented() -> Spec {
@@ -354,8 +354,7 @@ fn start(sandbox: &Sandbox, every_step: bool) -> Running {
     programs::start(&mut command)
 }
 
-/// Runs a build undisturbed, and again with processes killed at random. The results must be equal, bit for
-/// bit.
+/// Runs a build undisturbed, and again with processes killed at random. The results must be bit-identical.
 fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
     let sandbox = Sandbox::new();
     for base in ["base", "base-again"] {
@@ -393,8 +392,11 @@ fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
         );
         if role == Role::Coordinator {
             let printed = build.kill();
-            assert_eq!(printed.code, None, "a signal ended it{replay}");
-            sandbox.assert_nothing_runs("the death of the build");
+            assert_eq!(
+                printed.code, None,
+                "it should have been killed by a signal{replay}"
+            );
+            sandbox.assert_nothing_runs("killing the build");
             build = start(&sandbox, every_step);
         } else {
             let victim = sandbox.a_process(role, &mut dice);
@@ -404,16 +406,16 @@ fn assert_kills_change_nothing(spec: &Spec, every_step: bool) {
     build.finish(PATIENCE).ok();
     sandbox.assert_nothing_runs("the end");
     let outcome = Outcome::of(&sandbox, "data");
-    assert_eq!(outcome.chain, expected.chain, "the same trainings{replay}");
-    assert_eq!(outcome.formats, expected.formats, "the same answers{replay}");
+    assert_eq!(outcome.chain, expected.chain, "the trainings differ{replay}");
+    assert_eq!(outcome.formats, expected.formats, "the answers differ{replay}");
     assert_eq!(
         trainings::weights(&sandbox, "base-again"),
         weights,
-        "the same weights{replay}"
+        "the weights differ{replay}"
     );
     let logs = sandbox.ask("data", &["logs"]).ok().stdout;
     assert!(
-        logs.contains("continues from a checkpoint"),
+        logs.contains("continuing from a checkpoint"),
         "no training continued from a checkpoint{replay}\n{logs}"
     );
 }

@@ -1,5 +1,5 @@
-//! The examples that start workers elsewhere. EC2 is replaced by a server that speaks its protocol but starts no machine, and PBS by
-//! Slurm with the commands of PBS.
+//! Tests the examples that start workers on other systems. EC2 is replaced by a server that speaks its protocol but
+//! starts no machines, and PBS by Slurm with PBS-compatible commands.
 
 use imgcalc_tests::processes::within;
 use imgcalc_tests::programs::{self, PATIENCE, ProgramOutput};
@@ -17,7 +17,7 @@ ec2 = boto3.client('ec2')
 image = ec2.describe_images()['Images'][0]['ImageId']
 ec2.create_launch_template(LaunchTemplateName='workers', LaunchTemplateData={'ImageId': image, 'InstanceType': 'g5.xlarge'})
 ";
-/// Slurm lacks this command of PBS.
+/// Slurm does not provide this PBS command.
 const QSELECT: &str = "#!/bin/sh\nexec squeue --me --noheader --format=%i ${4:+--name=$4}\n";
 
 /// Runs an example, given as its file name and its own argument, with the arguments that `imgcalc scale` adds.
@@ -90,7 +90,7 @@ fn pbs_jobs_are_started_listed_and_ended_by_their_names() {
     call(&["start", "a-1", "--name", "a-1", "--base", "s3://a b/c"]).ok();
     let listed = || call(&["list"]).ok().stdout;
     assert!(within(PATIENCE, || listed().trim() == "a-1 running" && told.exists()));
-    let arguments = std::fs::read_to_string(&told).expect("the arguments of the worker");
+    let arguments = std::fs::read_to_string(&told).expect("the worker's arguments");
     assert_eq!(arguments, "--name\na-1\n--base\ns3://a b/c\n");
     call(&["stop", "a-1"]).ok();
     assert!(within(PATIENCE, || !listed().contains("running")));

@@ -1,9 +1,9 @@
 //! Real processes and real faults: coordinators, workers and runners are killed and frozen, connections are
-//! cut, a disk is full, and the object store fails. A majority of the coordinators always returns. The build
-//! must then finish with the result of an undisturbed one. Nothing acknowledged may be lost, no committed
-//! task may be done again, and no log may contain an unexpected warning.
+//! cut, a disk fills up, and the object store fails. A majority of the coordinators always comes back. The build must
+//! then finish with the same result as a fault-free build. Nothing that was acknowledged may be lost, no committed task
+//! may run again, and no log may contain an unexpected warning.
 //!
-//! `make faults ROUNDS=n` runs more rounds. A round that fails prints the seed that replays it.
+//! `make faults ROUNDS=n` runs more rounds. A round that fails prints the seed needed to replay it.
 
 mod faults_support;
 
@@ -14,7 +14,7 @@ use imgcalc_tests::disk::where_mounting_works;
 use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::store::S3Server;
 
-/// Environment variable with the number of rounds.
+/// Environment variable that sets the number of rounds.
 const ROUNDS_VARIABLE: &str = "IMGCALC_FAULT_ROUNDS";
 const ROUNDS: u64 = 2;
 
@@ -27,7 +27,7 @@ fn rounds() -> u64 {
     }
 }
 
-/// An even seed, so that two rounds cover all faults, unless the caller replays a round.
+/// An even seed, so that two rounds cover all faults, unless the caller is replaying a round.
 fn first_seed() -> u64 {
     let seed = Dice::thrown().seed;
     let is_replay = std::env::var_os(SEED_VARIABLE).is_some();
@@ -41,7 +41,7 @@ fn faults_do_not_change_the_result_of_a_build() {
         let server = S3Server::start();
         let expected = undisturbed(&sandbox);
         for (number, seed) in (0..rounds()).zip(first_seed()..) {
-            // Two consecutive rounds divide all faults between them, and each can be replayed alone.
+            // Two consecutive rounds divide all faults between them, and each can be replayed on its own.
             let mut strikes = deck(&mut Dice::new(seed & !1));
             let half = strikes.split_off(strikes.len() / 2);
             let strikes = if seed % 2 == 0 { strikes } else { half };

@@ -1,4 +1,4 @@
-//! A full disk stops a build. Nothing is lost, and the build continues when there is room again.
+//! A full disk stops a build. Nothing is lost, and the build continues once space has been freed.
 
 use imgcalc_tests::answers::attempts;
 use imgcalc_tests::disk::{SmallDisk, where_mounting_works};
@@ -9,7 +9,7 @@ use imgcalc_tests::spec::Spec;
 
 const IMAGES: u32 = 1000;
 
-/// Checks the message of a build that finds its disk full, and returns it.
+/// Checks and returns the error message from a build whose disk is full.
 fn assert_full(printed: ProgramOutput, names: &str) -> String {
     let refusal = printed.refused();
     assert!(refusal.contains(names), "no {names:?} in\n{refusal}");
@@ -27,7 +27,7 @@ fn a_build_continues_after_the_disk_of_its_base_was_full() {
         let disk = SmallDisk::mount(&sandbox.path("base"), 8 << 20);
         sandbox.import_fashion("base", IMAGES);
         sandbox.spec("spec.toml", &Spec::tiny());
-        // Measuring profiles needs some room, so it is done first.
+        // Measuring profiles needs some disk space, so it is done first.
         profile::made_up(&sandbox, &Spec::tiny(), "profile");
 
         disk.leave_room(64 << 10);
@@ -37,7 +37,7 @@ fn a_build_continues_after_the_disk_of_its_base_was_full() {
                 .finish(PATIENCE)
         };
         let refusal = assert_full(build(), "is full");
-        // The object depends on which worker finds the disk full first.
+        // The object named in the message depends on which worker hits the full disk first.
         let object = refusal.contains("columns/") || refusal.contains("tasks/");
         assert!(object && refusal.contains("free some space"), "{refusal}");
         sandbox.assert_nothing_runs("a full disk");
@@ -69,8 +69,7 @@ fn a_build_continues_after_the_disk_of_its_ledger_was_full() {
         sandbox.import_fashion("base", IMAGES);
         sandbox.spec("spec.toml", &Spec::tiny());
         let disk = SmallDisk::mount(&sandbox.path("data"), 16 << 20);
-        // No room at all, room for the lock only, and room for part of a ledger, which is allocated in
-        // advance.
+        // No space at all, space for the lock only, and space for only part of the preallocated ledger.
         for room in [0, 24 << 10, 2 << 20, 3 << 20] {
             std::fs::remove_file(sandbox.path("data/filler")).ok();
             disk.leave_room(room);

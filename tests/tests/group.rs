@@ -1,5 +1,5 @@
 //! A group of coordinators and its workers: what the commands show, who may join, and how builds continue
-//! while coordinators and workers join and leave. `faults` tests failures.
+//! while coordinators and workers join and leave. Failures are tested in `faults`.
 
 use imgcalc_tests::answers::{Attempts, Outcome, assert_never_repeated, attempts_in};
 use imgcalc_tests::disk::{SmallDisk, where_mounting_works};
@@ -15,10 +15,10 @@ use serde_json::Value;
 
 const IMAGES: u32 = 1000;
 
-/// Maximum number of workers that are drained until one of them is in the middle of a training.
+/// Maximum number of workers to drain before one is caught in the middle of a training.
 const DRAINS_MAX: usize = 5;
 
-/// Maximum number of times that the test tries to shut down a coordinator while it leads.
+/// Maximum number of times that the test tries to shut down a coordinator while it is the leader.
 const LEADERS_MAX: usize = 5;
 
 /// Waits until a training has completed some epochs.
@@ -30,14 +30,14 @@ fn wait_for_epochs(group: &Group) {
     };
     assert!(
         within(PATIENCE, under_way),
-        "a training starts: {}",
+        "no training started: {}",
         group.status()
     );
 }
 
 fn wait_for_end(group: &Group) {
     let over = within(PATIENCE, || group.status()["state"] == "done");
-    assert!(over, "the build ends: {}", group.status());
+    assert!(over, "the build did not finish: {}", group.status());
 }
 
 fn assert_quiet(group: &Group, expected: &[Expected]) {
@@ -57,7 +57,7 @@ fn a_group_gives_the_result_of_one_machine_whichever_coordinator_is_asked() {
     let mut group = Group::running(&sandbox, &["w1", "w2"]);
     let leader = group.leader();
     let follower = group.running_coordinators().into_iter().find(|id| *id != leader);
-    let follower = group.address(follower.expect("two coordinators follow"));
+    let follower = group.address(follower.expect("there are two followers"));
     let submit = ["submit", &spec, "--profile", "profile", "--wait", "--json"];
     let answer = group.asking_at(&follower, &submit).finish(PATIENCE).json();
     assert!(answer.is_object() || answer.is_array(), "{answer}");
@@ -90,7 +90,7 @@ fn status_and_logs_continue_after_the_leader_is_killed() {
     let logs = group.asking(&["logs", "--follow"]);
     assert!(
         within(PATIENCE, || !logs.stdout().is_empty()),
-        "the log has lines"
+        "the log is still empty"
     );
     let leader = group.leader();
     let before = attempts_in(&group.status());
@@ -99,7 +99,7 @@ fn status_and_logs_continue_after_the_leader_is_killed() {
     assert_never_repeated(&before, &after);
     assert_ne!(group.leader(), leader);
     wait_for_end(&group);
-    // Following ends with the build and includes its last line.
+    // `logs --follow` exits when the build ends, and its output includes the last log line.
     let followed = logs.finish(PATIENCE).ok().stdout;
     let last = followed.lines().last().unwrap_or_default();
     let printed = group.ask(&["logs"]).ok().stdout;
@@ -183,7 +183,7 @@ fn a_drained_worker_ends_and_another_continues_from_its_checkpoint() {
         "{failures:?}"
     );
     let logs = group.ask(&["logs"]).ok().stdout;
-    assert!(logs.contains("continues from a checkpoint"), "{logs}");
+    assert!(logs.contains("continuing from a checkpoint"), "{logs}");
     let unknown = group.ask(&["workers", "drain", "nobody"]).refused();
     assert!(unknown.contains("imgcalc workers list"), "{unknown}");
     group.end();
@@ -199,10 +199,10 @@ fn failures(all: &Attempts) -> Vec<Value> {
         .collect()
 }
 
-/// The warning of a worker that does not finish an attempt.
+/// The warning from a worker that does not finish an attempt.
 const PREEMPTED: Expected = Expected {
     text: "failed: pre-empted",
-    why: "a worker that ends hands its attempt back",
+    why: "a worker hands back its attempt when it shuts down",
 };
 
 #[test]
@@ -263,28 +263,28 @@ fn a_group_with_tls_builds_and_refuses_strangers() {
     let to = group.addresses();
     let plain = sandbox.imgcalc(&["status", "--to", &to]).refused();
     assert!(plain.contains("--credentials"), "{plain}");
-    // The right certificates with the token of another group.
+    // The right certificates, but another group's token.
     let (token, other) = ("certs/client/token", "others/client/token");
     let own = std::fs::read(sandbox.path(token)).expect("a token");
     std::fs::copy(sandbox.path(other), sandbox.path(token)).expect("a file can be copied");
     let wrong = group.ask(&["status"]).refused();
     assert!(wrong.contains("token"), "{wrong}");
     std::fs::write(sandbox.path(token), own).expect("a file can be written");
-    // Certificates of another authority.
+    // Certificates from another CA.
     let stranger = ["status", "--to", &to, "--credentials", "others/client"];
     let stranger = sandbox.imgcalc(&stranger).refused();
     assert!(
         stranger.contains("certificate") || stranger.contains("ca.pem"),
         "{stranger}"
     );
-    // A worker's credentials do not allow the calls of a client.
+    // A worker's credentials do not allow client calls.
     let worker = ["cancel", "tiny", "--to", &to, "--credentials", "certs/worker"];
     sandbox.imgcalc(&worker).refused();
     group.ask(&["status", "--json"]).ok();
     group.end();
     let refused = Expected {
         text: "refused a call",
-        why: "coordinators log strangers and wrong roles",
+        why: "coordinators log calls from unknown callers or with the wrong role",
     };
     assert_quiet(&group, &[refused]);
 }
@@ -296,7 +296,7 @@ fn a_group_starts_without_the_coordinator_whose_disk_is_full() {
         let disk = SmallDisk::mount(&sandbox.path("coordinator-3"), 16 << 20);
         disk.leave_room(64 << 10);
         let mut group = Group::new(&sandbox, 3, &[]);
-        let printed = group.try_coordinator(3).expect_err("there is no room").refused();
+        let printed = group.try_coordinator(3).expect_err("the disk is full").refused();
         assert!(
             printed.contains("the disk is full") || printed.contains("No space left"),
             "{printed}"
@@ -306,7 +306,7 @@ fn a_group_starts_without_the_coordinator_whose_disk_is_full() {
         assert_ne!(group.leader(), 3);
         disk.make_room();
         group.start_coordinator(3);
-        // It completes a majority.
+        // The third coordinator is now needed for a majority.
         group.kill_coordinator(1);
         group.leader();
         group.end();
@@ -333,11 +333,11 @@ fn a_leader_that_shuts_down_hands_over() {
         }
         handed_over.then_some(leader)
     });
-    let leader = handed_over.expect("a leader hands over before it ends");
+    let leader = handed_over.expect("a leader hands over before it exits");
     assert_ne!(group.leader(), leader);
     group.start_coordinator(leader);
     let follows = || group.ask(&["peers", "list"]).stdout.contains("follows");
-    assert!(within(PATIENCE, follows), "the others follow");
+    assert!(within(PATIENCE, follows), "no follower is listed");
     group.end();
     assert_quiet(&group, &[]);
 }

@@ -1,5 +1,5 @@
-//! Kills at random moments: the build continues, gives the result of an undisturbed one, and repeats no
-//! finished task.
+//! Kills processes at random moments. The build must continue, give the same result as an uninterrupted build, and not
+//! repeat any finished task.
 
 use imgcalc_tests::answers::{Attempts, Outcome, assert_all_done, assert_never_repeated, attempts, list};
 use imgcalc_tests::dice::{Dice, SEED_VARIABLE};
@@ -12,12 +12,12 @@ use imgcalc_tests::trainings::{self, Epochs};
 use std::time::Duration;
 
 const IMAGES: u32 = 1000;
-/// Minimum number of epochs of a training in the long spec; trainings from scratch have more.
+/// Minimum number of epochs per training in the long spec; trainings from scratch have more.
 const EPOCHS: u64 = LONG_EPOCHS_TRANSFER as u64;
-/// Epochs that count for six links and a training on pixels.
+/// Total epochs counted for six links and a training on pixels.
 const EPOCHS_ALL: u64 = 7 * EPOCHS;
 
-/// How often each kind of process is killed. Workers are killed only a few times, because each restart of a
+/// How many times each kind of process is killed. Workers are killed only a few times, because each restart of a
 /// worker takes longer than the one before.
 const VICTIMS: [(Role, usize); 3] = [(Role::Runner, 4), (Role::Worker, 3), (Role::Coordinator, 3)];
 
@@ -25,8 +25,8 @@ fn epochs(sandbox: &Sandbox, base: &str) -> Epochs {
     Epochs::of(&sandbox.path(base), EPOCHS)
 }
 
-/// Runs an undisturbed build in `calm` with the profile `profile`, and prepares a spec and a base for a
-/// second build with equal input.
+/// Runs an uninterrupted build in `calm` with the profile `profile`, and prepares a spec and a base for a
+/// second build with the same input.
 fn undisturbed(sandbox: &Sandbox) -> Outcome {
     sandbox.import_fashion("base", IMAGES);
     profile::made_up(sandbox, &Spec::long(), "profile");
@@ -45,7 +45,7 @@ fn start(sandbox: &Sandbox) -> Running {
 /// Waits until there is a process with this role and picks one.
 fn pick(sandbox: &Sandbox, build: &Running, role: Role, dice: &mut Dice) -> Option<Process> {
     if role == Role::Coordinator {
-        // Not searched for: a child that is just starting has the command line of its parent for a moment.
+        // Do not search for it: a newly started child briefly has the same command line as its parent.
         return Some(Process {
             pid: build.pid(),
             role,
@@ -54,7 +54,7 @@ fn pick(sandbox: &Sandbox, build: &Running, role: Role, dice: &mut Dice) -> Opti
     sandbox.a_process(role, dice)
 }
 
-/// Checks that each task was done by its last attempt and that the others failed.
+/// Checks that each task was completed by its last attempt and that all earlier attempts failed.
 fn assert_ledger_in_order(all: &Attempts, adopted: &str) {
     assert_all_done(all, adopted, "");
     for task in all.values() {
@@ -87,7 +87,7 @@ fn a_build_that_is_killed_ten_times_gives_the_result_of_an_undisturbed_one() {
     let mut snapshots: Vec<Attempts> = Vec::new();
     let mut build = start(&sandbox);
     for (number, role) in (0..kills).zip(victims) {
-        // A random moment in the next part of the work, and within an epoch.
+        // Pick a random epoch in the next stretch of work, then a random moment within that epoch.
         let share = (number as f64 + 0.05 + 0.9 * dice.share()) / (kills as f64 + 2.0);
         let moment = (share * EPOCHS_ALL as f64) as u64;
         let is_reached = within(PATIENCE, || epochs.done() >= moment || build.is_over());
@@ -108,24 +108,27 @@ fn a_build_that_is_killed_ten_times_gives_the_result_of_an_undisturbed_one() {
         match role {
             Role::Coordinator => {
                 let printed = build.finish(PATIENCE);
-                assert_eq!(printed.code, None, "a signal ended it{replay}");
-                sandbox.assert_nothing_runs("the death of the build");
+                assert_eq!(
+                    printed.code, None,
+                    "it should have been killed by a signal{replay}"
+                );
+                sandbox.assert_nothing_runs("killing the build");
                 snapshots.push(attempts(&sandbox, "data"));
                 build = start(&sandbox);
             }
             _ => {
                 let gone = within(ORPHAN_LIMIT, || !sandbox.processes().contains(&victim));
-                assert!(gone, "{victim:?} is still there{replay}");
+                assert!(gone, "{victim:?} is still running{replay}");
                 assert!(
                     !build.is_over(),
-                    "the build ended with its {role:?}{replay}\n{}",
+                    "the build exited when its {role:?} was killed{replay}\n{}",
                     build.stderr()
                 );
                 snapshots.push(attempts(&sandbox, "data"));
             }
         }
         if role == Role::Worker {
-            // The worker's runner must end too. There may be two runners, so this counts how many of the old
+            // The worker's runner must exit too. There may be two runners, so this counts how many of the old
             // ones are left.
             let runners =
                 |list: &[Process]| list.iter().filter(|process| process.role == Role::Runner).count();
@@ -142,7 +145,7 @@ fn a_build_that_is_killed_ten_times_gives_the_result_of_an_undisturbed_one() {
                 let workers = left.iter().filter(|process| process.role == Role::Worker).count();
                 before == 0 || runners(&left) <= workers
             });
-            assert!(gone, "a runner outlives its worker: {:?}{replay}", old());
+            assert!(gone, "a runner outlived its worker: {:?}{replay}", old());
         }
     }
     let printed = build.finish(PATIENCE).ok();
@@ -152,9 +155,9 @@ fn a_build_that_is_killed_ten_times_gives_the_result_of_an_undisturbed_one() {
     let outcome = Outcome::of(&sandbox, "data");
     assert_eq!(
         outcome.chain, expected.chain,
-        "the same trainings with the same results{replay}"
+        "the trainings or their results differ{replay}"
     );
-    assert_eq!(outcome.formats, expected.formats, "the same answers{replay}");
+    assert_eq!(outcome.formats, expected.formats, "the answers differ{replay}");
     let last = attempts(&sandbox, "data");
     snapshots
         .iter()
@@ -208,8 +211,8 @@ fn after_ctrl_c_the_same_command_continues_the_build() {
     assert_never_repeated(&before, &after);
     assert_ledger_in_order(&after, "nothing");
     assert!(
-        sandbox.logs("data").contains("continues from a checkpoint"),
-        "the interrupted training continues"
+        sandbox.logs("data").contains("continuing from a checkpoint"),
+        "the interrupted training did not continue from a checkpoint"
     );
 }
 
@@ -222,7 +225,7 @@ fn a_cancelled_build_ends_and_the_same_command_continues_it() {
     let mut epochs = epochs(&sandbox, "base");
     assert!(
         within(PATIENCE, || epochs.done() > 5),
-        "trainings start\n{}",
+        "no training started\n{}",
         build.stderr()
     );
     let before = attempts(&sandbox, "data");
@@ -259,7 +262,7 @@ fn a_second_build_in_a_data_directory_is_refused_and_names_the_process_that_hold
     let mut epochs = epochs(&sandbox, "base");
     assert!(
         within(PATIENCE, || epochs.done() > 0),
-        "trainings start\n{}",
+        "no training started\n{}",
         first.stderr()
     );
     let refusal = sandbox.build("data", &spec, &[]).finish(PATIENCE).refused();
@@ -271,19 +274,19 @@ fn a_second_build_in_a_data_directory_is_refused_and_names_the_process_that_hold
         refusal.contains("imgcalc build spec.toml") && refusal.contains("--data-dir"),
         "{refusal}"
     );
-    assert!(!first.is_over(), "the first is not disturbed\n{}", first.stderr());
+    assert!(!first.is_over(), "the first build exited\n{}", first.stderr());
 
-    // Commands that only read are answered by the process that holds the directory.
+    // Read-only commands are served by the process that holds the directory.
     let shown = within(PATIENCE, || {
         let status = sandbox.ask("data", &["status", "--json"]).json();
         assert_eq!(
             (&status["state"], &status["coordinator"]),
             (&"running".into(), &true.into())
         );
-        // Between two trainings nothing runs for a moment.
+        // Between two trainings, there is a brief moment when nothing is running.
         !list(&status["running"]).is_empty()
     });
-    assert!(shown, "a task runs\n{}", first.stderr());
+    assert!(shown, "no task is running\n{}", first.stderr());
     first.kill();
-    sandbox.assert_nothing_runs("the death of the first");
+    sandbox.assert_nothing_runs("killing the first build");
 }

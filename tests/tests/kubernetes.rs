@@ -83,7 +83,7 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
         serde_json::from_str(&printed.stdout).ok()
     };
     let spec = sandbox.spec("spec.toml", &Spec::few().with("training.epochs", 100));
-    // No worker is running yet: the hardware class becomes known when the pool's first one registers.
+    // No worker is running yet: the hardware class becomes known when the pool's first worker registers.
     let mut waiting = ask(&["submit", &spec, "--wait", "--json"]);
     let trains = within(PATIENCE, || {
         // There is no status before the build is submitted.
@@ -98,7 +98,7 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
         cluster.logs()
     );
 
-    // This pod needs the whole node, so the scheduler takes it from the workers.
+    // This pod needs the whole node, so the scheduler pre-empts the workers.
     cluster.create(&json!({
         "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": { "name": "urgent" }, "value": 1000,
     }));
@@ -122,7 +122,7 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
     let all_preempted = failures.iter().all(|class| class == "\"preempted\"");
     assert!(!failures.is_empty() && all_preempted, "{failures:?}");
     let is_empty = within(PATIENCE, || cluster.jobs().is_empty());
-    assert!(is_empty, "idle workers end:\n{}", cluster.logs());
+    assert!(is_empty, "idle workers did not exit:\n{}", cluster.logs());
     let pools = answer(&["pools", "--json"]).expect("the pools");
     assert_eq!(
         pools[0]["hours"].as_f64().map(|hours| hours > 0.0),

@@ -1,4 +1,4 @@
-//! The main job as users run it, from images to an answer.
+//! The main workflow as users run it, from images to an answer.
 
 use imgcalc_tests::answers::{assert_candidate, list, number, text};
 use imgcalc_tests::sandbox::Sandbox;
@@ -42,7 +42,7 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
         number(&plan, "cost_epochs") < number(&plan, "cost_epochs_brute_force"),
         "{plan}"
     );
-    assert!(!sandbox.path("data").exists(), "a plan does nothing");
+    assert!(!sandbox.path("data").exists(), "`plan` must not create anything");
 
     let built = sandbox.built("data", &spec, &["--json", "--report", "own.html"]);
     assert!(built.stderr.contains("started build tiny-"), "{}", built.stderr);
@@ -66,7 +66,7 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     reports(&sandbox);
     shows_status_and_logs(&sandbox);
 
-    // The same command again finds that everything is done.
+    // Running the same command again finds nothing left to do.
     let again = sandbox.built("data", &spec, &["--json"]);
     assert!(again.stderr.contains("continuing build"), "{}", again.stderr);
     assert_eq!(again.json(), answer);
@@ -87,14 +87,14 @@ fn explores(sandbox: &Sandbox) {
         .iter()
         .map(|candidate| number(candidate, "accuracy"))
         .fold(0.0, f64::max);
-    assert!(best > 0.25, "the nets learn: {best}");
+    assert!(best > 0.25, "the nets did not learn: {best}");
 
     let front = list(&explore(&[]).json());
     assert!(!front.is_empty() && front.len() <= all.len());
     for pair in front.windows(2) {
         assert!(
             number(&pair[0], "time_us") <= number(&pair[1], "time_us"),
-            "fastest first: {front:?}"
+            "not sorted by time: {front:?}"
         );
     }
     let beaten = |one: &Value| {
@@ -105,7 +105,7 @@ fn explores(sandbox: &Sandbox) {
     };
     assert!(!front.iter().any(beaten), "{front:?}");
 
-    // A medium budget gives exactly the formats within it, the most accurate first.
+    // A medium budget gives exactly the formats that meet it, most accurate first.
     let mut times: Vec<f64> = all.iter().map(|candidate| number(candidate, "time_us")).collect();
     times.sort_by(f64::total_cmp);
     let budget = times[FORMATS / 2 - 1];
@@ -124,7 +124,7 @@ fn explores(sandbox: &Sandbox) {
             "{within:?}"
         );
     }
-    // Which formats are fast depends on the machine, so the size budget is that of the smallest fast format.
+    // Which formats are fast depends on the machine, so the size budget is the size of the smallest fast format.
     let sizes = within.iter().map(|candidate| number(candidate, "bytes"));
     let smallest = sizes.fold(f64::INFINITY, f64::min);
     let space = format!("{smallest}B");
@@ -172,7 +172,7 @@ fn reports(sandbox: &Sandbox) {
         let html = std::fs::read_to_string(sandbox.path(name)).unwrap();
         assert!(
             html.contains("<svg") && html.contains("1x1-b8-k"),
-            "{name} shows plots and formats"
+            "{name} must show plots and formats"
         );
         for reference in [
             "src=\"http",
@@ -184,7 +184,10 @@ fn reports(sandbox: &Sandbox) {
             "src=\"//",
             "fetch(",
         ] {
-            assert!(!html.contains(reference), "{name} must load nothing: {reference}");
+            assert!(
+                !html.contains(reference),
+                "{name} must not load anything: {reference}"
+            );
         }
         assert!(!html.contains("<script src") && !html.contains("NaN"), "{name}");
     }
@@ -208,7 +211,11 @@ fn shows_status_and_logs(sandbox: &Sandbox) {
     );
     let chain = list(&status["chain"]);
     assert_eq!(chain.len(), 6);
-    assert_eq!(chain[0]["parent"], Value::Null, "the densest starts from scratch");
+    assert_eq!(
+        chain[0]["parent"],
+        Value::Null,
+        "the densest format starts from scratch"
+    );
     let epochs = |link: &Value| list(&link["curve"]).len();
     assert_eq!((epochs(&chain[0]), epochs(&chain[5])), (20, 10));
     let status = sandbox.ask("data", &["status", "--tasks"]).ok().stdout;

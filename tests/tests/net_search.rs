@@ -1,4 +1,4 @@
-//! Searches over nets as users run them: to the end, with processes killed, and without any suitable net.
+//! Searches over nets as users run them: to completion, with processes killed, and when no net is suitable.
 
 use imgcalc_tests::answers::{list, number, text};
 use imgcalc_tests::programs::PATIENCE;
@@ -26,11 +26,11 @@ fn searching(search: &str) -> Spec {
         .with("training.train_images", 128)
         .with("training.validation_images", 32)
         .with("workers.count", 1)
-        .with("search.nets", search.parse::<Table>().expect("a table of a spec"))
+        .with("search.nets", search.parse::<Table>().expect("a spec table"))
 }
 
-/// The state of a search without the parts that may differ: the times of nets, and the keys of their weights,
-/// which name the attempt.
+/// The state of a search, excluding the parts that may differ between runs: the nets' timings, and the keys of their
+/// weights, which contain the attempt number.
 fn nets(status: &Value) -> Value {
     let mut nets = status["nets"].clone();
     // If two nets are equally accurate, the faster one is the best.
@@ -41,7 +41,7 @@ fn nets(status: &Value) -> Value {
     for candidate in nets["candidates"].as_array_mut().expect("a list of candidates") {
         assert!(candidate["time_us"].take().is_number(), "{status}");
         candidate["weights"].take();
-        // Whether other work disturbed the measurement of its time.
+        // Whether other work interfered with the timing.
         candidate["doubtful"].take();
     }
     nets
@@ -92,7 +92,7 @@ fn a_search_over_nets_is_planned_shown_explained_and_drawn() {
         "{whole}"
     );
 
-    // The explanation of the best net contains a part of a spec that continues from its weights.
+    // The explanation of the best net contains a spec fragment that continues from its weights.
     let printed = sandbox
         .ask("data", &["explain", "tiny", "--net", &best.to_string()])
         .ok()
@@ -137,9 +137,9 @@ fn a_search_over_nets_is_planned_shown_explained_and_drawn() {
     }
     let html = std::fs::read_to_string(sandbox.path("report.html")).expect("a report");
     for part in [
-        "Accuracy of nets over inference time",
+        "Accuracy of nets versus inference time",
         "Trained nets",
-        "the net of the spec",
+        "the spec&#39;s own net",
     ] {
         assert!(html.contains(part), "no {part:?} in the report");
     }
@@ -259,7 +259,7 @@ fn an_impossible_search_over_nets_is_refused_before_any_work() {
         ),
         (
             with("\"resnet_like\", \"mobile_like\"", ""),
-            "search.nets.space.names = []: name resnet_like, mobile_like",
+            "search.nets.space.names = []: list resnet_like, mobile_like",
         ),
         (with(FORMAT, "1x1-b8-k8-q50"), "search.nets.format = "),
         (searching(&search("name = \"evolution\"", "")), "`random`"),
@@ -281,5 +281,5 @@ fn an_impossible_search_over_nets_is_refused_before_any_work() {
         let refusal = sandbox.ask("none", &["build", "bad.toml"]).refused();
         assert!(refusal.contains(printed), "no {printed:?} in\n{refusal}");
     }
-    assert!(!sandbox.path("none").exists(), "no build was started");
+    assert!(!sandbox.path("none").exists(), "no build should have started");
 }

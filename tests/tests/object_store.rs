@@ -1,4 +1,4 @@
-//! The main job with its base in an object store. The result must be the same as on disk, even if requests
+//! The main workflow with its base in an object store. The result must be the same as on disk, even if requests
 //! fail.
 
 use imgcalc_tests::answers::Outcome;
@@ -32,7 +32,7 @@ impl Client<'_> {
         self.run(&fashion_import(url, &IMAGES.to_string()))
     }
 
-    /// Runs a build with the profile of the build on disk.
+    /// Runs a build with the profile from the on-disk build.
     fn build(&self, data_dir: &str, url: &str) -> ProgramOutput {
         let spec = Spec::tiny().with("base", url);
         let spec = self.sandbox.spec(&format!("{data_dir}.toml"), &spec);
@@ -67,7 +67,7 @@ fn a_build_on_an_object_store_gives_the_result_of_one_on_disk() {
         .json();
     assert_eq!(inspected["intact"], true, "{inspected}");
 
-    // The same through a proxy that makes one request in ten fail.
+    // The same again, through a proxy that makes one request in ten fail.
     let seed = Dice::thrown().seed;
     eprintln!("{SEED_VARIABLE}={seed}");
     let proxy = FaultProxy::start(&server.address());
@@ -96,7 +96,7 @@ fn a_build_on_an_object_store_gives_the_result_of_one_on_disk() {
         "{SEED_VARIABLE}={seed}"
     );
     assert!(proxy.spoiled() > 0, "{SEED_VARIABLE}={seed}");
-    sandbox.assert_nothing_runs("a build on a bad store");
+    sandbox.assert_nothing_runs("a build on an unreliable store");
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn encoded_images_are_decoded_with_little_loss() {
             .json();
         list(&rows)[0].clone()
     };
-    // With all coefficients and a factor of 1, only rounding causes a loss.
+    // With all coefficients and a factor of 1, the only loss comes from rounding.
     let fine = encode("1x1-b8-k15-q1", "fine");
     let coarse = encode("4x4-b8-k2-q50", "coarse");
     assert!(
@@ -50,7 +50,7 @@ fn encoded_images_are_decoded_with_little_loss() {
     let differences = back.iter().zip(original.iter()).map(|(a, b)| a.abs_diff(*b));
     assert!(
         differences.max().unwrap() <= 4,
-        "an image with all coefficients is restored"
+        "an image stored with all coefficients must be restored almost exactly"
     );
 }
 

@@ -1,5 +1,5 @@
 //! Runs the tests of the Python package in `shared/codec/python`. They read columns from a real build, files
-//! that `imgcalc` encoded, and a real object store, and compare them with independent values.
+//! that `imgcalc` encoded, and a real object store, and compare them with independently computed values.
 
 use image::{ImageFormat, Rgb, RgbImage};
 use imgcalc_tests::programs::{self, PATIENCE};
@@ -10,18 +10,17 @@ use imgcalc_tests::{images, root};
 use std::path::Path;
 use std::process::Command;
 
-/// Row groups of the dataset, of up to 1,024 images each. Splits start and end within row groups.
+/// Number of row groups in the dataset, each with up to 1,024 images. Split boundaries fall inside row groups.
 const ROW_GROUPS: usize = 3;
 const IMAGES: u32 = 2600;
 /// 75, 20 and 5 % of the images.
 const SPLITS: [u32; 3] = [1950, 520, 130];
 const SIDE: u32 = 32;
-/// The format of the single files.
+/// The format of the individually encoded files.
 const FORMAT: &str = "2x2-r-b16-k12-q20";
 const ENCODED: u32 = 20;
 
-/// An image that is not scaled, because it already has the right size: checks or stripes, gradients,
-/// and its own noise.
+/// An image of checks or stripes, with gradients and its own noise. It is already the right size, so it is not scaled.
 fn picture(number: u32) -> RgbImage {
     let mut state = u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut noise = || {
@@ -40,7 +39,7 @@ fn picture(number: u32) -> RgbImage {
     })
 }
 
-/// Writes PNG files in class folders, and copies the first even ones to `few`.
+/// Writes PNG files in class folders, and copies the first even-numbered ones to `few`.
 fn write_pictures(images: &Path, few: &Path) {
     for class in ["even", "odd"] {
         std::fs::create_dir_all(images.join(class)).expect("a class folder");
@@ -59,7 +58,7 @@ fn write_pictures(images: &Path, few: &Path) {
     }
 }
 
-/// Creates columns of one family: with factor 1 during the import, and with factor 20 in
+/// Creates columns for one family: with factor 1 during the import, and with factor 20 in
 /// a build.
 fn build_columns(sandbox: &Sandbox) {
     let (images, url) = (sandbox.path("images").display().to_string(), sandbox.url("base"));
@@ -141,7 +140,7 @@ fn the_python_package_reads_what_the_programs_wrote() {
             .current_dir(root().join("shared/codec/python"))
             .envs(server.env())
             .env("PYTHONPATH", packages)
-            // Python compiles PyTorch only once, and leaves nothing beside the sources.
+            // This way, Python compiles PyTorch only once and writes nothing next to the sources.
             .env("PYTHONPYCACHEPREFIX", root().join("target/python-cache"))
             // By default, Matplotlib writes to the home folder.
             .env("MPLCONFIGDIR", root().join("target/python-cache"))

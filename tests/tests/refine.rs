@@ -10,9 +10,9 @@ use imgcalc_tests::trainings::Epochs;
 use serde_json::{Value, json};
 
 const IMAGES: u32 = 1000;
-/// Links of the tiny spec's chain.
+/// Number of links in the tiny spec's chain.
 const LINKS: usize = 6;
-/// Formats in each of its buckets.
+/// Number of formats in each of that spec's buckets.
 const INSIDE: usize = 4;
 
 fn buckets(sandbox: &Sandbox, data_dir: &str) -> Vec<Value> {
@@ -81,7 +81,7 @@ fn a_refinement_measures_a_bucket_that_was_only_predicted() {
     );
     sandbox.assert_nothing_runs("a finished refinement");
 
-    // All formats of the bucket are now measured, and the refinement reported the best of them.
+    // All formats in the bucket are now measured, and the refinement reported the best of them.
     let now = inside();
     assert!(
         now.iter().all(|candidate| candidate["measured"] == true),
@@ -129,7 +129,7 @@ fn a_refinement_measures_a_bucket_that_was_only_predicted() {
     assert_eq!(attempts(&sandbox, "data"), tried);
     assert_eq!(buckets(&sandbox, "data"), after);
 
-    // Without `--bucket`, the most useful of the others is chosen, although all of them were sampled.
+    // Without `--bucket`, the most useful of the other buckets is chosen, even though all of them have been sampled.
     let printed = sandbox.ask("data", &["refine", "tiny", "--time", "1000x fastest", "--json"]);
     assert!(
         printed.stderr.contains("chose bucket ") && printed.stderr.contains(" may reach "),
@@ -153,7 +153,7 @@ fn refuses(sandbox: &Sandbox, before: &[Value]) {
         (&["tiny", "--bucket", "4"], "explore tiny-"),
         (
             &["tiny", "--bucket", &sampled, "--formats", "1"],
-            "2 of the 4 formats of bucket",
+            "2 of the 4 formats in bucket",
         ),
         (&["other", "--bucket", "0"], "there is no build \"other\""),
     ];
@@ -184,7 +184,7 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
     let recorded = ["--profile", "profile"];
     let most = u64::from(LONG_EPOCHS_TRANSFER);
 
-    // First, the running coordinator is asked for the refinement while the build trains its chain.
+    // First, the refinement is requested from the running coordinator while the build is training its chain.
     let mut running = sandbox.build("calm", &spec, &recorded);
     let mut epochs = Epochs::of(&sandbox.path("base"), most);
     assert!(within(PATIENCE, || epochs.done() > 0), "{}", running.stderr());
@@ -198,7 +198,7 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
     let expected = Outcome::of(&sandbox, "calm");
     assert_eq!(expected.chain.len(), LINKS + 3);
 
-    // Then, a finished build is refined in the same way, and the refinement is killed in the middle.
+    // Then, a finished build is refined in the same way, and the refinement is killed partway through.
     sandbox.import_fashion("base-again", IMAGES);
     sandbox.spec("spec.toml", &Spec::long().with("base", "base-again"));
     sandbox.built("data", "spec.toml", &recorded);
@@ -220,13 +220,13 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
         killed.stderr()
     );
     killed.kill();
-    sandbox.assert_nothing_runs("the death of a refinement");
+    sandbox.assert_nothing_runs("killing a refinement");
     let snapshot = attempts(&sandbox, "data");
     let status = sandbox.ask("data", &["status", "--json"]).json();
     assert_eq!(
         (&status["build"], &status["state"]),
         (&json!(id), &json!("running")),
-        "the refinement was recorded"
+        "the refinement was not recorded"
     );
     assert!(
         (LINKS..LINKS + 3).contains(&list(&status["chain"]).len()),

@@ -1,5 +1,5 @@
-//! Searches over hyper-parameters, over formats by embedding, and for what matters in a format, as users run
-//! them: to the end, with processes killed, and with a larger budget.
+//! Hyper-parameter searches, format searches by embedding, and sensitivity analyses, as users run them: to completion,
+//! with processes killed, and with a larger budget.
 
 use imgcalc_tests::answers::{list, number, text};
 use imgcalc_tests::sandbox::Sandbox;
@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 use toml::Table;
 
 fn table(text: &str) -> Table {
-    text.parse().expect("a table of a spec")
+    text.parse().expect("a spec table")
 }
 
-/// A search of many short trials on one format, long enough for the best to be better than guessing. With one
+/// A search with many short trials on one format, long enough for the best trial to do better than guessing. With one
 /// worker, the result depends only on the spec.
 fn searching(algorithm: &str, trainings: u32) -> Spec {
     let search = format!(
@@ -29,8 +29,8 @@ fn searching(algorithm: &str, trainings: u32) -> Spec {
         .with("search.hyper", table(&search))
 }
 
-/// The state of a search without the parts that may differ: its duration, and the key of the best
-/// weights, which names the attempt.
+/// The state of a search, excluding the parts that may differ between runs: its duration, and the key of the best
+/// weights, which contains the attempt number.
 fn search(status: &Value) -> Value {
     let mut search = status["search"].clone();
     for field in ["seconds", "wall_seconds", "device_seconds"] {
@@ -59,7 +59,10 @@ fn a_search_is_shown_explained_drawn_and_extended() {
     assert_eq!(trials.len(), 6);
     assert_eq!(answer["best_trial"]["trial"], first["search"]["best"]["trial"]);
     let promoted = |trial: &&Value| number(trial, "epochs") > 3.0;
-    let best = trials.iter().find(promoted).expect("one in three continues");
+    let best = trials
+        .iter()
+        .find(promoted)
+        .expect("one trial in three continues");
     let number_of_best = best["trial"].to_string();
     assert_eq!(list(&best["curve"]).len() as f64, number(best, "epochs"));
 
@@ -87,7 +90,7 @@ fn a_search_is_shown_explained_drawn_and_extended() {
     let refusal = sandbox.ask("data", &["explain", "tiny", "99"]).refused();
     assert!(refusal.contains("numbered from 0 to 5"), "{refusal}");
     let html = std::fs::read_to_string(sandbox.path("report.html")).expect("a report");
-    assert!(html.contains("Trials over epochs spent") && html.contains("What the good trials share"));
+    assert!(html.contains("Trials by epochs spent") && html.contains("What the good trials share"));
 
     let refusal = sandbox
         .ask("data", &["extend", "tiny", "--epochs", "90"])
@@ -121,7 +124,7 @@ fn a_population_takes_over_weights_and_says_so() {
         "{done}"
     );
     let copied = trials.iter().find(|trial| !list(&trial["copied"]).is_empty());
-    let copied = copied.expect("a fifth of the population takes over weights");
+    let copied = copied.expect("a fifth of the population inherits weights");
     let printed = sandbox
         .ask("data", &["explain", "tiny", &copied["trial"].to_string()])
         .ok()
@@ -260,5 +263,5 @@ fn an_impossible_search_is_refused_before_any_work() {
         let refusal = sandbox.ask("none", &["build", "bad.toml"]).refused();
         assert!(refusal.contains(printed), "no {printed:?} in\n{refusal}");
     }
-    assert!(!sandbox.path("none").exists(), "no build was started");
+    assert!(!sandbox.path("none").exists(), "no build should have started");
 }

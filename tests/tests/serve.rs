@@ -1,4 +1,4 @@
-//! From a build to a served answer: measured with Triton's own clients, a package has the accuracy that was printed for it.
+//! From a build to a served prediction: a package must achieve its reported accuracy when queried with Triton's own clients.
 
 use image::ImageFormat;
 use imgcalc_tests::images::in_classes;
@@ -13,7 +13,7 @@ use std::process::Command;
 
 const CLASSES: [&str; 2] = ["checks", "stripes"];
 
-/// Queries a host with Triton's own HTTP and gRPC clients. The arguments are the address, the name of the model, and files.
+/// Queries a host with Triton's own HTTP and gRPC clients. The arguments are the address, the model name and the files.
 const CLIENT: &str = "
 import json, sys
 import numpy, tritonclient.grpc, tritonclient.http
@@ -70,7 +70,7 @@ assert host.classify(pixels) == expected
 print(json.dumps({'sure': sum(is_sure)}))
 ";
 
-/// Starts the host on a free port. Returns it with its address.
+/// Starts the host on a free port. Returns the process and its address.
 fn host(package: &str, sandbox: &Sandbox, more: &[&str]) -> (Running, String) {
     let mut command = sandbox.marked(Command::new(program("imgcalc-host")), more);
     command

@@ -1,4 +1,4 @@
-//! Checks the structure of the project: which crate may use which, and what each must not use.
+//! Checks the structure of the project: which crates may depend on each other, and what each must not use.
 
 use imgcalc_tests::root;
 use imgcalc_tests::sandbox::files;
@@ -35,7 +35,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
             "imgcalc-engine",
         ],
     ),
-    // Images are prepared for a net by the code that imports them.
+    // The host prepares images for a net with the same code that imports them.
     (
         "worker/host",
         &["imgcalc-shared", "imgcalc-codec", "imgcalc-proto", "imgcalc-data"],
@@ -54,7 +54,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
     ("tests/bench", &[]),
 ];
 
-/// Further dependencies that only the tests and benchmarks of a crate may use.
+/// Additional dependencies that only the tests and benchmarks of a crate may use.
 const TEST_ARROWS: [(&str, &str); 7] = [
     ("coordinator", "imgcalc-bench"),
     ("coordinator", "imgcalc-codec"),
@@ -106,7 +106,7 @@ fn manifest(folder: &str) -> Table {
         .expect("a manifest is TOML")
 }
 
-/// Names of all dependencies of a crate, including those of tests and build scripts.
+/// Names of all dependencies of a crate, including dev and build dependencies.
 fn dependencies(manifest: &Table) -> BTreeSet<String> {
     of_kinds(
         manifest,
@@ -119,7 +119,7 @@ fn of_kinds(manifest: &Table, kinds: &[&str]) -> BTreeSet<String> {
     tables.flat_map(|table| table.keys().cloned()).collect()
 }
 
-/// All files below a folder with one of these extensions.
+/// All files under a folder that have one of these extensions.
 fn sources(folder: &Path, extensions: &[&str]) -> Vec<PathBuf> {
     let wanted = |file: &PathBuf| {
         file.extension()
@@ -135,7 +135,7 @@ fn code(path: &Path) -> String {
     text.lines().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Whether `text` contains `word` as a whole name.
+/// Whether `text` contains `word` as a whole identifier.
 fn names(text: &str, word: &str) -> bool {
     let inner = |c: Option<char>| c.is_some_and(|c| c.is_alphanumeric() || c == '_');
     text.match_indices(word).any(|(at, _)| {
@@ -181,11 +181,11 @@ fn only_the_engine_names_the_tensor_library() {
     }
     for folder in FOLDERS {
         for file in sources(&root().join(folder), &["rs"]) {
-            // This file names it to forbid it.
+            // This file mentions the library only to forbid it.
             let exempt =
                 file.starts_with(root().join("worker/engine")) || file.ends_with("tests/tests/shape.rs");
             let uses = names(&code(&file), "tch");
-            assert!(exempt || !uses, "{} names tch", shown(&file));
+            assert!(exempt || !uses, "{} uses tch", shown(&file));
         }
     }
 }
@@ -199,7 +199,7 @@ fn the_agent_never_names_the_engine() {
     for file in agent {
         assert!(
             !names(&code(&file), "imgcalc_engine"),
-            "{} names the engine",
+            "{} uses the engine",
             shown(&file)
         );
     }
@@ -220,7 +220,10 @@ fn check_order_of_modules(source: &Path) {
     let order: BTreeMap<&str, usize> = declared.enumerate().map(|(place, name)| (name, place)).collect();
     assert!(order.len() > 5, "{order:?}");
     for file in sources(source, &["rs"]) {
-        let relative = file.strip_prefix(source).expect("found below").with_extension("");
+        let relative = file
+            .strip_prefix(source)
+            .expect("the file is under this folder")
+            .with_extension("");
         let module = relative
             .iter()
             .next()
@@ -232,7 +235,7 @@ fn check_order_of_modules(source: &Path) {
         let place = *order
             .get(module)
             .unwrap_or_else(|| panic!("lib.rs does not declare {module}"));
-        // Unit tests may use modules below.
+        // Unit tests may also use modules that are declared later.
         let text = code(&file);
         let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         for (at, _) in text.match_indices("crate::") {
@@ -273,13 +276,13 @@ fn the_domain_is_pure() {
             } else {
                 text.contains(last)
             };
-            assert!(!found, "{} names {last}", shown(&file));
+            assert!(!found, "{} uses {last}", shown(&file));
         }
     }
     for folder in ["shared", "shared/codec", "coordinator/planning"] {
         let used = dependencies(&manifest(folder));
         for name in ["rand", "tokio", "object_store", "tracing", "anyhow", "futures"] {
-            assert!(!used.contains(name), "{folder}/Cargo.toml names {name}");
+            assert!(!used.contains(name), "{folder}/Cargo.toml lists {name}");
         }
     }
 }

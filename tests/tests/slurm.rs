@@ -10,7 +10,7 @@ use imgcalc_tests::spec::Spec;
 
 const IMAGES: u32 = 1000;
 
-/// A pool on this partition, whose workers end soon after their last task.
+/// A pool on this partition, whose workers exit soon after their last task.
 fn pool(name: &str, partition: &str) -> String {
     format!(
         "[[pool]]\nname = {name:?}\nmax = 2\nthreads = 1\nidle_seconds = 3\nslurm = [\"--partition={partition}\", \"--cpus-per-task=1\"]\n"
@@ -54,7 +54,7 @@ fn a_build_gets_workers_from_slurm_and_gives_them_back() {
         log.contains("wrong: a worker cannot be started") && log.contains("nvalid partition"),
         "{log}"
     );
-    // A new scaler finds the workers of the first one.
+    // A new scaler finds the workers that the first scaler started.
     let scaler = group.asking(&["scale", file]);
     // When a node fails, its workers cannot report it. The scaler learns of it from Slurm, long before their leases expire.
     let nodes = slurm.ask("squeue", &["--noheader", "--states=RUNNING", "--format=%N"]);
@@ -72,7 +72,7 @@ fn a_build_gets_workers_from_slurm_and_gives_them_back() {
     let trains = within(PATIENCE, || !list(&group.status()["running"]).is_empty());
     assert!(trains, "{}", scaler.stderr());
     slurm.start_node(node);
-    // This job needs the whole cluster, so Slurm takes the machines from the workers.
+    // This job needs the whole cluster, so Slurm pre-empts the workers.
     slurm.ask(
         "sbatch",
         &["--exclusive", "--nodes=2", "--output=/dev/null", "--wrap=sleep 2"],
@@ -94,14 +94,14 @@ fn a_build_gets_workers_from_slurm_and_gives_them_back() {
     let mut failures: Vec<_> = attempts.map(|attempt| &attempt["failure"]).collect();
     failures.retain(|failure| !failure.is_null());
     let all_preempted = failures.iter().all(|failure| failure["class"] == "preempted");
-    // The failed node gives another message.
+    // Attempts on the failed node have a different message.
     let is_taken = failures
         .iter()
         .any(|failure| failure["message"].to_string().contains("signal to shut down"));
     assert!(all_preempted && is_taken, "{failures:?}");
     let is_empty = within(PATIENCE, || slurm.jobs("PENDING,RUNNING").is_empty());
-    assert!(is_empty, "idle workers did not end:\n{}", scaler.stderr());
-    // The scaler goes on when Slurm does not answer for a while.
+    assert!(is_empty, "idle workers did not exit:\n{}", scaler.stderr());
+    // The scaler keeps running when Slurm stops responding for a while.
     slurm.stop_controller();
     let is_silent = within(PATIENCE, || {
         scaler.stderr().contains("its workers cannot be listed")

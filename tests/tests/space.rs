@@ -1,4 +1,4 @@
-//! Space is freed, and only objects that nothing needs are deleted.
+//! Disk space is freed, and only unneeded objects are deleted.
 
 use imgcalc_tests::answers::{Outcome, attempts, list};
 use imgcalc_tests::processes::within;
@@ -18,7 +18,7 @@ fn bytes(parts: &Value, kind: &str) -> u64 {
 
 fn copy(from: &Path, to: &Path) {
     for file in files(from) {
-        let target = to.join(file.strip_prefix(from).expect("found below"));
+        let target = to.join(file.strip_prefix(from).expect("the file is under this folder"));
         std::fs::create_dir_all(target.parent().expect("it has a folder")).expect("a folder can be made");
         std::fs::copy(&file, target).expect("a file can be copied");
     }
@@ -28,14 +28,14 @@ fn copy(from: &Path, to: &Path) {
 fn a_removed_build_frees_what_only_it_needs_and_the_other_continues() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
-    // The two builds share the dataset, profiles and columns, but no training.
+    // The two builds share the dataset, profiles and columns, but no trainings.
     let first = sandbox.spec("first.toml", &Spec::smallest());
     let second = Spec::smallest().with("name", "second").with("training.epochs", 2);
     let second = sandbox.spec("second.toml", &second);
     sandbox.built("data", &first, &[]);
     let weights = || sandbox.objects("base", "tasks/", ".safetensors");
     let (of_first, expected) = (weights(), Outcome::of(&sandbox, "data"));
-    // Credentials for other coordinators do not disturb a build on this machine.
+    // Credentials for other coordinators do not affect a build on this machine.
     sandbox.imgcalc(&["certs", "new", "certs"]).ok();
     let mut build = sandbox.command(&["--data-dir", "data", "build", &second]);
     build.env("IMGCALC_CREDENTIALS", sandbox.path("certs/client"));
@@ -76,7 +76,7 @@ fn a_removed_build_frees_what_only_it_needs_and_the_other_continues() {
     };
     assert!(!logs.is_empty() && !logs.iter().any(of_second_build), "{logs:?}");
 
-    // The first has lost nothing, and the second can be built again.
+    // The first build has lost nothing, and the second can be built again.
     let before = attempts(&sandbox, "data");
     assert_eq!(Outcome::of(&sandbox, "data"), expected);
     sandbox.built("data", &first, &[]);
@@ -85,7 +85,7 @@ fn a_removed_build_frees_what_only_it_needs_and_the_other_continues() {
     let again = Outcome::of(&sandbox, "data");
     assert_eq!(again.chain, of_second.chain);
 
-    // The dataset can be removed only after its builds, and then nothing is left.
+    // The dataset can be removed only after its builds have been removed, and then nothing is left.
     let base = sandbox.url("base");
     let dataset = ["rm", "dataset", "fashion", "--base", &base, "--yes"];
     let refusal = sandbox.ask("data", &dataset).refused();
@@ -93,7 +93,7 @@ fn a_removed_build_frees_what_only_it_needs_and_the_other_continues() {
         refusal.contains("used by second-") && refusal.contains("--force"),
         "{refusal}"
     );
-    // From another data directory, the refusal names the one that uses the dataset.
+    // When run from another data directory, the command names the directory that is using the dataset.
     let refusal = sandbox.ask("elsewhere", &dataset).refused();
     assert!(refusal.contains("/data"), "{refusal}");
 
@@ -146,7 +146,7 @@ fn cleaning_up_disturbs_neither_a_build_nor_an_import() {
         "{}",
         build.stderr()
     );
-    // Whatever the age, the build needs what it has written.
+    // The build's objects are still needed, regardless of their age.
     for _ in 0..5 {
         clean("data", "0s");
         clean("other", "0s");

@@ -1,4 +1,5 @@
-//! The client for browsers, in a real one: images give exactly the integers of the codec, and a host classifies them.
+//! Tests the browser client in a real browser: it encodes images to exactly the same integers as the codec, and a host
+//! classifies them.
 
 use anyhow::{Context, ensure};
 use image::codecs::jpeg::JpegEncoder;
@@ -27,12 +28,12 @@ use std::process::Command;
 use thirtyfour::prelude::*;
 
 const IMAGES: usize = 200;
-/// As large as a phone's photo.
+/// The size of a photo from a phone.
 const PHOTO: Size = Size {
     height: 3000,
     width: 4000,
 };
-/// EXIF data that says that the picture lies on its side.
+/// EXIF data that marks the picture as rotated by 90°.
 const ON_ITS_SIDE: &[u8] = b"II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0";
 
 /// Encodes each image, and returns the files, each as a list of its bytes.
@@ -61,7 +62,7 @@ const classify = async () => {
 };
 classify().then(done, error => done(String(error)));";
 
-/// A web server for pages. It forwards requests for `/v2/` to a host.
+/// A static web server. It forwards requests for `/v2/` to a host.
 #[derive(Clone)]
 struct Site {
     folder: PathBuf,
@@ -124,7 +125,7 @@ impl Site {
     }
 }
 
-/// A size with sides of 1 to 300 pixels; short ones are more likely.
+/// A size with sides of 1 to 300 pixels; short sides are more likely.
 fn size(dice: &mut Dice) -> Size {
     let mut side = || {
         let longest = 1 + dice.below(300);
@@ -154,7 +155,7 @@ fn picture(dice: &mut Dice, size: Size) -> DynamicImage {
     }
 }
 
-/// The content of a JPEG file if JPEG can store the picture, otherwise of a PNG file.
+/// Encodes the picture as JPEG if possible, otherwise as PNG.
 fn file(picture: &DynamicImage) -> Vec<u8> {
     let mut file = Cursor::new(Vec::new());
     if let DynamicImage::ImageLuma8(_) | DynamicImage::ImageRgb8(_) = picture {
@@ -177,7 +178,7 @@ fn format(dice: &mut Dice) -> Format {
     Format::new(sampling, block as u16, keep as u16, quant as u16).expect("it is in range")
 }
 
-/// Encodes unusual images in the page, some as files and some as pixels, and compares the integers with those of the codec.
+/// Encodes unusual images in the page, some as files and some as pixels, and compares the integers with the codec's.
 async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
     let mut dice = Dice::thrown();
     let (mut tasks, mut expected) = (Vec::new(), Vec::new());
@@ -210,7 +211,7 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
     }
     let files = browser.execute_async(ENCODE, vec![json!(tasks)]).await?;
     let files: Vec<Vec<u8>> = serde_json::from_value(files.json().clone())
-        .with_context(|| format!("the page says {}", files.json()))?;
+        .with_context(|| format!("the page returned {}", files.json()))?;
     for ((file, expected), task) in files.iter().zip(&expected).zip(&tasks) {
         let found = encoded::decode_values(file)?;
         ensure!(
@@ -223,7 +224,7 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes a package with arbitrary weights. Its classes have its name in them.
+/// Writes a package with arbitrary weights. Its class names contain the package name.
 fn package(path: &Path, name: &str, format: &str, first: Option<First>) -> anyhow::Result<()> {
     let package = Package {
         name: name.into(),
@@ -266,7 +267,8 @@ async fn a_page_encodes_and_classifies_images() -> anyhow::Result<()> {
     let build = root().join("shared/codec/wasm/build.sh");
     programs::run(Command::new(build).arg(folder.join("imgcalc"))).ok();
 
-    // Clients ask `small` before `photos`, and accept every answer. They ask `tiny` before `small`, and accept none.
+    // Clients query `small` before `photos` and always accept its answer. They query `tiny` before `small` but never
+    // accept its answer.
     let first = |model: &str, keep, threshold| {
         Some(First {
             model: model.into(),
@@ -322,7 +324,7 @@ async fn a_page_encodes_and_classifies_images() -> anyhow::Result<()> {
         .split("```html\n")
         .nth(1)
         .and_then(|rest| rest.split("```").next());
-    let page = page.context("the guide has no page")?;
+    let page = page.context("the guide has no HTML example")?;
     for (options, answer) in [
         (json!({}), "token"),
         (json!({ "token": token }), "small "),

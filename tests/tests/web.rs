@@ -1,4 +1,4 @@
-//! The page in a real browser, on real coordinators and workers.
+//! Tests the web page in a real browser, against real coordinators and workers.
 
 use anyhow::{Context, ensure};
 use imgcalc_tests::browser::Browser;
@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::Duration;
 use thirtyfour::prelude::*;
 
-/// Where the last part of the test finds the page, behind a proxy.
+/// The path under which a proxy serves the page in the last part of the test.
 const BELOW: &str = "/user/x/proxy/4780/";
 const BUDGETS: usize = 12;
 
@@ -35,7 +35,7 @@ async fn every_view_works_in_a_browser() -> anyhow::Result<()> {
     let browser = Browser::start(&sandbox).await?;
 
     browser.goto(&link).await?;
-    browser.shows("There is no build yet").await?;
+    browser.shows("There are no builds yet").await?;
     ensure!(
         !browser.current_url().await?.as_str().contains("token"),
         "the token is still in the address"
@@ -43,7 +43,7 @@ async fn every_view_works_in_a_browser() -> anyhow::Result<()> {
     let id = by_keyboard(&browser, &sandbox, &mut group).await?;
     explore(&browser, &group).await?;
     by_mouse(&browser, &id).await?;
-    // The link also works in a tab that shows the page already.
+    // The link also works in a tab that is already showing the page.
     browser.goto(&link).await?;
     browser.until("location.hash === '#/'").await?;
 
@@ -67,7 +67,7 @@ async fn every_view_works_in_a_browser() -> anyhow::Result<()> {
         }
     }
 
-    // The same page behind a proxy that puts it below another path.
+    // The same page behind a proxy that serves it under another path.
     let (address, token) = link
         .trim_start_matches("http://")
         .split_once("/#")
@@ -76,13 +76,13 @@ async fn every_view_works_in_a_browser() -> anyhow::Result<()> {
     browser.goto(&format!("http://{proxy}{BELOW}#{token}")).await?;
     browser.shows(&id).await?;
     let log = browser.get_log("browser").await?;
-    ensure!(log.is_empty(), "the console has lines: {log:?}");
+    ensure!(log.is_empty(), "the console is not empty: {log:?}");
     ensure!(!page.stderr().contains("token="), "{}", page.stderr());
     Ok(())
 }
 
-/// Writes and runs a build, and uses every view, all by keyboard. Meanwhile the leader dies, and the page goes on without
-/// a reload. Returns the build's id.
+/// Writes and runs a build, and uses every view, all by keyboard. Meanwhile the leader dies, and the page keeps working
+/// without a reload. Returns the build's id.
 async fn by_keyboard(browser: &Browser, sandbox: &Sandbox, group: &mut Group<'_>) -> anyhow::Result<String> {
     browser.choose("New build").await?;
     browser.shows("What it would do").await?;
@@ -113,7 +113,7 @@ async fn by_keyboard(browser: &Browser, sandbox: &Sandbox, group: &mut Group<'_>
     browser.shows("4 trials").await?;
     browser.choose("trial 2").await?;
     let chosen = browser.run("return document.querySelectorAll('.parallel .chosen').length");
-    ensure!(chosen.await? == 1, "the chosen trial does not stand out");
+    ensure!(chosen.await? == 1, "the chosen trial is not highlighted");
     browser.choose("Extend").await?;
     browser.shows("8 trials").await?;
     browser
@@ -133,7 +133,7 @@ async fn by_keyboard(browser: &Browser, sandbox: &Sandbox, group: &mut Group<'_>
 
     browser.choose("Workers").await?;
     browser.shows("here").await?;
-    // The worker of the pool ends by itself, since there is nothing left to do.
+    // The pool's worker exits on its own, since there is nothing left to do.
     browser
         .until("document.querySelectorAll('td button').length === 1")
         .await?;
@@ -145,14 +145,14 @@ async fn by_keyboard(browser: &Browser, sandbox: &Sandbox, group: &mut Group<'_>
     Ok(id)
 }
 
-/// True if the table of formats shows all that have the sparsest sampling, and no others.
+/// True if the table of formats shows all formats with the sparsest sampling, and no others.
 const SPARSEST: &str = "(all => all.length === 8 && all.every(one => one.textContent.startsWith('4x4')))([...document.querySelectorAll('tbody button')])";
 
-/// Repeats with the mouse the steps that work differently than with the keyboard.
+/// Uses the mouse to repeat the steps that differ between mouse and keyboard.
 async fn by_mouse(browser: &Browser, id: &str) -> anyhow::Result<()> {
     let click = async |place: By| {
         let element = browser.find(place).await?;
-        // The budgets stay at the top and would cover an element that is scrolled there.
+        // The budget controls are pinned to the top and would cover an element scrolled to that position.
         element.scroll_into_view().await?;
         element.click().await
     };
@@ -160,7 +160,7 @@ async fn by_mouse(browser: &Browser, id: &str) -> anyhow::Result<()> {
     browser.shows("latest first").await?;
     click(By::LinkText(id)).await?;
     browser.shows("formats within the budgets").await?;
-    // The address and the answer follow the choice, but not at the same time.
+    // The URL and the answer are both updated to match the selection, but not at the same time.
     const PICKED: &str = "new URLSearchParams(location.hash.split('?')[1]).get('format')";
     let agrees = format!("{PICKED} === document.querySelector('.answer .format').textContent");
     let picked = async || browser.run(&format!("return {PICKED}")).await;
@@ -179,7 +179,7 @@ async fn by_mouse(browser: &Browser, id: &str) -> anyhow::Result<()> {
             break;
         }
     }
-    ensure!(picked().await? != last, "no click in the plot picks a format");
+    ensure!(picked().await? != last, "no click on the plot picked a format");
     browser.until(&agrees).await?;
     let axis = browser.find(By::Css("[aria-label='Range of sampling']")).await?;
     axis.scroll_into_view().await?;
@@ -256,11 +256,11 @@ async fn explore(browser: &Browser, group: &Group<'_>) -> anyhow::Result<()> {
         field.send_keys(Key::Control + "a").await?;
         field.send_keys(typed + Key::Tab).await?;
     }
-    // The command line reads the same numbers from these texts.
+    // The command line parses these strings to the same numbers.
     browser
         .until("location.hash.includes('time=50&') && location.hash.endsWith('accuracy=0.57')")
         .await?;
-    // An address without budgets removes them.
+    // Opening a URL without budgets clears them.
     browser.run("location.hash = location.hash.split('?')[0]").await?;
     browser.shows("Best 16 of 16").await?;
     browser.reach("Range of sampling").await?;

@@ -8,7 +8,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-/// A build of a few seconds. Prints its best format.
+/// A build that takes a few seconds. Prints its best format.
 const PROGRAM: &str = r#"
 import imgcalc
 
@@ -29,7 +29,7 @@ fn one_installation_runs_a_build() {
     let sandbox = Sandbox::new();
     let run = |program: &Path, arguments: &[&str]| {
         let mut command = sandbox.marked(Command::new(program), arguments);
-        // Nothing outside the new environment may help.
+        // Nothing from outside the new environment may be used.
         command.env_remove("PYTHONPATH").env("PATH", "/usr/bin:/bin");
         programs::start(&mut command).finish(PATIENCE).ok().stdout
     };
@@ -43,7 +43,7 @@ fn one_installation_runs_a_build() {
     );
     let wheel = wheel.ok().stdout.trim().to_string();
 
-    // Debian's Python has no pip for new environments, but the installed pip can install into them.
+    // Debian's Python does not add pip to new environments, but the system pip can install into them.
     let python3 = |arguments: &[&str]| {
         let mut command = sandbox.marked(Command::new("python3"), arguments);
         programs::run(command.env_remove("PYTHONPATH")).ok()

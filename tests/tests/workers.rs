@@ -1,4 +1,4 @@
-//! Workers that a group or a build cannot use. The worker or the user of the build is told why.
+//! Workers that a group or a build cannot use. The reason is reported to the worker or to the user running the build.
 
 use imgcalc_proto::PROTOCOL;
 use imgcalc_proto::v1::workers_client::WorkersClient;
@@ -35,7 +35,9 @@ fn a_worker_of_another_release_is_refused() {
     };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(async {
-        let mut client = WorkersClient::connect(address).await.expect("the leader listens");
+        let mut client = WorkersClient::connect(address)
+            .await
+            .expect("the leader is listening");
         let refusal = client.register(old).await.expect_err("another protocol");
         assert_eq!(refusal.code(), Code::FailedPrecondition);
         for part in [
@@ -77,7 +79,7 @@ fn a_build_without_a_suitable_worker_says_what_it_waits_for() {
         .as_str()
         .expect("a class")
         .to_string();
-    // The worker first does the training on pixels, which needs no profile.
+    // The worker first runs the training on pixels, which needs no profile.
     let is_reported = within(PATIENCE, || {
         let waits = group.status()["waits_for"].as_str().map(str::to_string);
         waits.is_some_and(|waits| waits.contains("hardware class abacus") && waits.contains(&class))
@@ -110,12 +112,12 @@ fn a_worker_with_another_base_gets_no_tasks_and_one_with_a_missing_base_ends() {
     group.end();
     let no_base = Expected {
         text: "nowhere",
-        why: "the base of this worker does not exist",
+        why: "this worker's base does not exist",
     };
     assert_eq!(unexpected(&group.logs(), &[no_base]), Vec::<String>::new());
 }
 
-/// Starts a worker for a group through `unshare`, which separates it from the machine like a container.
+/// Starts a worker for a group through `unshare`, which isolates it as a container would.
 fn start_apart(group: &Group, unshare: &[&str], more: &[&str]) -> Running {
     let addresses = group.addresses();
     let worker = group
@@ -204,7 +206,7 @@ fn a_worker_that_does_not_see_the_base_leaves_the_build_to_others() {
         let build = group.asking(&["submit", &spec, "--wait", "--json"]);
         let is_reported = within(PATIENCE, || {
             let printed = build.stderr();
-            printed.contains("the build waits for") && printed.contains("blind: storage: ")
+            printed.contains("the build is waiting for") && printed.contains("blind: storage: ")
         });
         assert!(is_reported, "{}\n{}", build.stderr(), blind.stderr());
         let workers = group.ask(&["workers", "list"]).ok().stdout;

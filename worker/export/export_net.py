@@ -8,7 +8,7 @@
 
 From Python, call `export(module, path)`. This needs only torch; --torchvision also needs torchvision. The function given with
 --module is called as `make_net(channels=…, classes=…, **kwargs)`. It must return a torch.nn.Module that maps images × channels ×
-rows × columns to images × classes. The module's current values are the initial weights; --seed sets the seed of random ones.
+rows × columns to images × classes. The module's current values are the initial weights; --seed seeds random initialisation.
 
 How a module is changed, and why:
 
@@ -16,10 +16,10 @@ How a module is changed, and why:
   running statistics would be lost between two trainings. Workers neither train nor save integer arrays.
 - Modules are scripted, never traced: in a traced module, dropout and normalisation cannot switch between training and evaluation.
 - A method `imgcalc_export` marks the file as written by this script.
-- Names of files on this machine are removed, so that equal nets give equal files.
+- Local file names are removed, so that equal nets give equal files.
 
-The script refuses floats that are not 32-bit, parameters with two names, batch normalisation whose momentum is None (its average
-needs a count, which is not a weight), modules that are already scripted or traced, and modules without anything to train.
+The script refuses floats that are not 32-bit, parameters with two names, batch normalisation whose momentum is None (the average
+needs a counter, which is not a weight), modules that are already scripted or traced, and modules with nothing to train.
 """
 
 import argparse
@@ -36,7 +36,7 @@ import zipfile
 import torch
 
 VERSION = 1
-# Prefixes of names that the program itself uses.
+# Prefixes of names that imgcalc itself uses.
 RESERVED = ("input.", "momentum.")
 
 
@@ -62,8 +62,8 @@ def export(module, path):
         raise Refused(f"the module cannot be scripted; rewrite what TorchScript does not support:\n{error}") from error
     for name, part in script.named_modules():
         if isinstance(part, torch.jit.TracedModule):
-            raise Refused(f"the part `{name}` is traced: script it instead")
-    # Modules with the same structure share their methods, so an earlier export may have defined it.
+            raise Refused(f"the submodule `{name}` is traced: script it instead")
+    # Modules with the same structure share their methods, so an earlier export may already have defined this one.
     if not script._c._has_method("imgcalc_export"):
         script.define(f"def imgcalc_export(self) -> int:\n    return {VERSION}\n")
     saved = io.BytesIO()
@@ -82,23 +82,23 @@ def check(module):
     for name, part in module.named_modules():
         if isinstance(part, torch.nn.modules.batchnorm._NormBase):
             if part.track_running_stats and part.momentum is None:
-                raise Refused(f"the momentum of `{name}` is None: give it a number, for example 0.1")
+                raise Refused(f"the momentum of `{name}` is None: set it to a number, for example 0.1")
         if isinstance(part, torch.jit.ScriptModule):
-            raise Refused(f"the part `{name}` is already scripted or traced: pass the Python module itself")
+            raise Refused(f"the submodule `{name}` is already scripted or traced: pass the Python module itself")
     named = list(module.named_parameters(remove_duplicate=False)) + list(
         module.named_buffers(remove_duplicate=False)
     )
     places = {}
     for name, value in named:
         if isinstance(value, torch.nn.parameter.UninitializedTensorMixin):
-            raise Refused(f"`{name}` has no shape yet: run the module once on an image before it is exported")
+            raise Refused(f"`{name}` has no shape yet: run the module once on an image before exporting it")
         if value.is_complex() or value.is_floating_point() and value.dtype != torch.float32:
             raise Refused(f"`{name}` is {value.dtype}: convert the module with .float()")
         if name.startswith(RESERVED):
-            raise Refused(f"the name `{name}` is reserved: rename that part")
+            raise Refused(f"the name `{name}` is reserved: rename that submodule")
         place = value.untyped_storage().data_ptr()
         if value.numel() and places.setdefault(place, name) != name:
-            raise Refused(f"`{name}` and `{places[place]}` share their numbers: a net must not share parameters")
+            raise Refused(f"`{name}` and `{places[place]}` share their storage: a net must not share parameters")
     if not any(parameter.requires_grad for parameter in module.parameters()):
         raise Refused("the module has no parameters to train")
 
@@ -128,7 +128,7 @@ def with_constants_in_order(code):
 def check_reloaded(bytes_, module):
     """Checks that the file contains the same values as the module."""
     again = torch.jit.load(io.BytesIO(bytes_))
-    assert not list(again.named_buffers()), "a buffer is left"
+    assert not list(again.named_buffers()), "a buffer was not converted"
     assert again.imgcalc_export() == VERSION
     found, expected = dict(again.named_parameters()), dict(module.named_parameters())
     assert found.keys() == expected.keys(), "names differ"
@@ -138,7 +138,7 @@ def check_reloaded(bytes_, module):
 
 
 def from_torchvision(name, channels, classes, kwargs):
-    """Creates a net with a function or class of torchvision.models, for this many channels."""
+    """Creates a net with a function or class from torchvision.models, for this many channels."""
     import torchvision
 
     make = getattr(torchvision.models, name, None)
@@ -161,7 +161,7 @@ def from_torchvision(name, channels, classes, kwargs):
             padding_mode=first.padding_mode,
         )
         with torch.no_grad():
-            # An image with equal channels gives the same result as before.
+            # An image whose channels are identical gives the same result as before.
             other.weight.copy_(first.weight.sum(1, keepdim=True).expand_as(other.weight) / channels)
             if first.bias is not None:
                 other.bias.copy_(first.bias)
@@ -175,9 +175,9 @@ def from_file(where, channels, classes, kwargs):
     file, _, function = where.rpartition(":")
     spec = importlib.util.spec_from_file_location("net_to_export", file) if file else None
     if spec is None:
-        raise Refused(f"{where!r} is not a FILE.py:FUNCTION")
+        raise Refused(f"{where!r} is not of the form FILE.py:FUNCTION")
     if not os.path.isfile(file):
-        raise Refused(f"there is no {file}")
+        raise Refused(f"the file {file} does not exist")
     source = importlib.util.module_from_spec(spec)
     # TorchScript looks up functions in the module that defines them.
     sys.modules[spec.name] = source
@@ -187,7 +187,7 @@ def from_file(where, channels, classes, kwargs):
         raise Refused(f"{file} has no function {function}")
     module = make(channels=channels, classes=classes, **kwargs)
     if not isinstance(module, torch.nn.Module):
-        raise Refused(f"{function} returns a {type(module).__name__}, not a torch.nn.Module")
+        raise Refused(f"{function} returned a {type(module).__name__}, not a torch.nn.Module")
     return module
 
 
@@ -196,12 +196,12 @@ def main():
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     source = parser.add_mutually_exclusive_group(required=True)
-    source.add_argument("--torchvision", metavar="NAME", help="a function or class of torchvision.models")
+    source.add_argument("--torchvision", metavar="NAME", help="a function or class from torchvision.models")
     source.add_argument("--module", metavar="FILE.py:FUNCTION", help="a function that returns a torch.nn.Module")
     parser.add_argument("--classes", type=int, required=True, help="number of classes")
     parser.add_argument("--channels", type=int, default=3, help="1 for grey, 3 for colour (the default)")
-    parser.add_argument("--kwargs", type=json.loads, default={}, help="further arguments of the function, as JSON")
-    parser.add_argument("--seed", type=int, default=0, help="seed of random initial weights")
+    parser.add_argument("--kwargs", type=json.loads, default={}, help="additional arguments for the function, as JSON")
+    parser.add_argument("--seed", type=int, default=0, help="seed for the random initial weights")
     parser.add_argument("--out", metavar="FILE.pt", required=True)
     arguments = parser.parse_args()
     torch.manual_seed(arguments.seed)

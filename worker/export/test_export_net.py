@@ -1,4 +1,4 @@
-"""Tests of export_net.py: `python3 -m unittest test_export_net`. They need torch; without torchvision, one test is skipped."""
+"""Tests for export_net.py: `python3 -m unittest test_export_net`. They need torch; without torchvision, one test is skipped."""
 
 import importlib.util
 import io
@@ -62,7 +62,7 @@ class Export(unittest.TestCase):
         self.assertEqual(found["1.num_batches_tracked"], (False, torch.int64))
         self.assertEqual(found["0.weight"], (True, torch.float32))
         self.assertEqual(list(script.named_buffers()), [])
-        self.assertEqual(len(list(module.named_buffers())), 3, "the module itself is not changed")
+        self.assertEqual(len(list(module.named_buffers())), 3, "the module itself must not change")
 
     def test_training_and_evaluation_differ(self):
         script = torch.jit.load(io.BytesIO(exported(normed())))
@@ -100,7 +100,7 @@ class Export(unittest.TestCase):
             (torch.nn.Sequential(torch.jit.trace(linear, images)), "already"),
             (torch.nn.BatchNorm2d(1, momentum=None), "momentum"),
             (torch.nn.LazyLinear(3), "no shape yet"),
-            (shared(), "share their numbers"),
+            (shared(), "share their storage"),
             (named_input(), "is reserved"),
         ]:
             with self.assertRaises(export_net.Refused) as refused:
@@ -109,7 +109,7 @@ class Export(unittest.TestCase):
 
     def test_what_the_command_cannot_find_is_named(self):
         done = command("--module", "no.py:make", "--classes", 3, "--out", "never.pt")
-        self.assertEqual((done.returncode, done.stderr), (1, "error: there is no no.py\n"))
+        self.assertEqual((done.returncode, done.stderr), (1, "error: the file no.py does not exist\n"))
 
     @unittest.skipUnless(importlib.util.find_spec("torchvision"), "needs torchvision")
     def test_a_net_for_grey_images_equals_one_for_three_equal_channels(self):

@@ -1,14 +1,14 @@
 #!/bin/sh
-# Puts libtorch into .deps/libtorch, where .cargo/config.toml makes the build look for it.
+# Puts libtorch into .deps/libtorch, where .cargo/config.toml tells the build to look for it.
 #
-# The library comes from PyPI's wheel of torch; the two NVIDIA wheels are there because libtorch_cpu.so needs
+# The library comes from the torch wheel on PyPI; the two NVIDIA wheels are installed because libtorch_cpu.so needs
 # them even on a machine without a GPU. libtorch_cuda.so is left out of the link folder on purpose: a program
 # that links it needs every CUDA library to start, so the worker opens it at run time instead.
 #
 # IMGCALC_TORCH=<.../site-packages/torch> links an installed torch of the same version instead of downloading one.
 set -eu
 
-torch_version=2.11.0 # what tch 0.24 is written for
+torch_version=2.11.0 # the version that tch 0.24 requires
 runtime_version=13.0.96
 cupti_version=13.0.85
 
@@ -27,7 +27,7 @@ if [ -n "${IMGCALC_TORCH:-}" ]; then
     torch=$IMGCALC_TORCH
     case $(cat "$torch/version.py" 2>/dev/null) in
     *"'$torch_version"*) ;;
-    *) fail "IMGCALC_TORCH=$torch holds no torch $torch_version; point it at the torch folder of a site-packages that has this version, or unset it" ;;
+    *) fail "IMGCALC_TORCH=$torch does not contain torch $torch_version; point it at a site-packages/torch folder that has this version, or unset it" ;;
     esac
 else
     torch=$deps/torch/torch
@@ -40,7 +40,7 @@ if [ -z "${IMGCALC_TORCH:-}" ] && ! pip_done "$deps/torch" "$wheels"; then
     pip_begin "$deps/torch" "installing torch $torch_version into .deps/torch (about 530 MB to download)"
     pip_install "$deps/torch" \
         "torch==$torch_version" "nvidia-cuda-runtime==$runtime_version" "nvidia-cuda-cupti==$cupti_version" ||
-        fail "pip could not install torch $torch_version; it has wheels for Linux and Python 3.10 to 3.14, and needs about 2 GB of disk"
+        fail "pip could not install torch $torch_version; it has wheels for Linux and Python 3.10 to 3.14, and needs about 2 GB of disk space"
     pip_finish "$deps/torch" "$wheels"
 fi
 

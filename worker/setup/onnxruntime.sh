@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts the ONNX Runtime library into .deps/onnxruntime, where imgcalc-host looks for it. It comes from PyPI's wheel.
+# Puts the ONNX Runtime library into .deps/onnxruntime, where imgcalc-host looks for it. It comes from the PyPI wheel.
 set -eu
 
 version=1.32.0

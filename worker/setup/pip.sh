@@ -1,7 +1,7 @@
 # Sourced by set-up scripts: installs Python packages into a separate folder.
 #
-#   pip_python                 prints the version of Python, or fails if there is none
-#   pip_done FOLDER WANT       whether FOLDER is complete and has the stamp WANT
+#   pip_python                 prints the Python version, or fails if Python is not installed
+#   pip_done FOLDER WANT       succeeds if FOLDER is complete and has the stamp WANT
 #   pip_begin FOLDER MESSAGE   removes an unfinished FOLDER.part and prints the message
 #   pip_install FOLDER ARG...  runs `pip install ARG...` into FOLDER.part; can be called several times
 #   pip_finish FOLDER WANT     renames FOLDER.part to FOLDER and gives it the stamp WANT

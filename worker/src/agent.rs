@@ -1,11 +1,11 @@
 //! The agent: leases tasks from the coordinators, has the runner execute them, and hands over the outcomes.
 //!
-//! A lost message stops nothing: while no coordinator answers, the runner keeps working, and its result is
-//! kept until one does. The agent never uses the engine, so its memory stays small and it survives whatever
+//! Lost messages do not interrupt work: if no coordinator is responding, the runner keeps working, and its result is
+//! kept until one responds. The agent never uses the engine, so its memory stays small and it survives whatever
 //! happens to the runner.
 //!
-//! A worker is expendable. When a coordinator or a signal tells it to end, the training writes a checkpoint,
-//! and the agent hands back the attempt and signs off. The process ends within its grace period, whether or
+//! A worker is expendable. When a coordinator or a signal tells it to shut down, the training writes a checkpoint,
+//! and the agent hands back the attempt and signs off. The process exits within its grace period, whether or
 //! not a coordinator has answered.
 
 mod attempt;
@@ -53,48 +53,48 @@ const IDLE_LIMIT: Duration = Duration::from_secs(60);
 pub struct Options {
     /// Addresses in the form host:port.
     pub coordinators: Vec<String>,
-    /// Folder with the credentials. Without one, only coordinators on this machine can be used.
+    /// Folder containing the credentials. Without one, only coordinators on this machine can be used.
     pub credentials: Option<PathBuf>,
-    /// Name of the worker. Defaults to host name and process id.
+    /// Name of the worker. Defaults to the host name and process id.
     pub name: Option<String>,
-    /// Name of the machine; a profile runs alone on it. Defaults to its host name.
+    /// Name of the machine; a profile has exclusive use of its machine. Defaults to its host name.
     pub machine: Option<String>,
     /// URL of the only base that the worker uses. Defaults to any base.
     pub base: Option<String>,
-    /// Threads that a training or a profile may use.
+    /// Number of threads that a training or a profile may use.
     pub threads: u16,
-    /// Devices that a training may use together.
+    /// Number of devices that a training may use in parallel.
     pub devices: u16,
     /// The program with the `runner` and `hardware` subcommands.
     pub program: PathBuf,
-    /// Folder that caches what is read from remote bases.
+    /// Folder for caching data from remote bases.
     pub cache: Option<PathBuf>,
     pub cache_bytes_max: u64,
     pub cadence: Cadence,
     /// Time limit for each measurement of a profile.
     pub measure_limit: Duration,
-    /// Time in which the worker must end after a signal or a drain.
+    /// Time limit for shutting down after a signal or a drain.
     pub grace: Duration,
-    /// How long to wait for the first answer of a coordinator.
+    /// How long to wait for the first response from a coordinator.
     pub connect: Duration,
-    /// How long to continue without a coordinator. Overrides what the coordinator sets.
+    /// How long to continue without a coordinator. Overrides the coordinator's setting.
     pub orphan_override: Option<Duration>,
     /// How long to wait for a task before shutting down. Coordinators may end the wait earlier. `None` means forever.
     pub idle: Option<Duration>,
-    /// The cloud that may take this machine away after a notice.
+    /// The cloud that may reclaim this machine after giving notice.
     pub notice: Option<Cloud>,
 }
 
-/// Why an agent ended without being told to.
+/// Why an agent exited without being told to.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     /// An address is not valid, or not allowed with these credentials.
     #[error(transparent)]
     Address(#[from] LineError),
-    /// No coordinator answered for as long as a worker may continue alone.
+    /// No coordinator responded within the time that a worker may continue without one.
     #[error(transparent)]
     Orphaned(CallError),
-    /// A coordinator answered and refused.
+    /// A coordinator refused the request.
     #[error("the coordinator refused the worker: {0}")]
     Refused(CallError),
     /// The only base that the worker uses is not available.
@@ -102,7 +102,7 @@ pub enum AgentError {
     Base(Failure),
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
-    /// The operating system refuses a basic operation.
+    /// The operating system refused a basic operation.
     #[error("cannot {what}: {error}")]
     System {
         /// The operation, worded to follow "cannot".
@@ -120,7 +120,7 @@ impl From<CallError> for AgentError {
     }
 }
 
-/// Works until it is told to end or has been idle for too long. Must be called within a tokio runtime.
+/// Works until it is told to shut down or has been idle for too long. Must be called within a tokio runtime.
 pub async fn run(options: Options) -> Result<(), AgentError> {
     let shutdown = Shutdown::new(options.grace);
     shutdown.watch_signals().map_err(system("watch for signals"))?;
@@ -135,7 +135,7 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
     let mut grace = shutdown.clone();
     tokio::select! {
         ended = start_and_work(options, shutdown) => ended,
-        // Dropping the agent kills its runner. What the runner wrote to the base stays.
+        // Dropping the agent kills its runner. Anything the runner wrote to the base is kept.
         () = grace.over() => {
             tracing::warn!("the grace period is over; results that no coordinator accepted are dropped");
             Ok(())
@@ -143,7 +143,7 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
     }
 }
 
-/// Turns an error of the operating system into one of the agent. `what` follows "cannot".
+/// Converts an operating system error into an agent error. `what` is worded to follow "cannot".
 fn system(what: &'static str) -> impl FnOnce(std::io::Error) -> AgentError {
     move |error| AgentError::System { what, error }
 }
@@ -165,12 +165,12 @@ async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), Agen
     };
     let hardware = machine::hardware(&options.program, options.threads, options.devices)
         .await
-        .map_err(system("find out the hardware class"))?;
+        .map_err(system("determine the hardware class"))?;
     let machine = options.machine.unwrap_or_else(machine::name);
     let patience = Patience {
         connect: options.connect,
         orphan: options.orphan_override,
-        // Another worker that still has this name has probably been told to end, and has this much time.
+        // Another worker that still has this name has probably been told to shut down, and has this long to do so.
         name: options.name.as_ref().map(|_| options.grace),
     };
     let name = options
@@ -183,7 +183,7 @@ async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), Agen
         hardware,
         threads: options.threads.into(),
         base: home.as_ref().map(|home| home.url().to_string()),
-        // Process ids are not enough: in two containers they may be equal.
+        // Process ids are not enough: processes in different containers may have the same id.
         process: RandomState::new().hash_one(std::process::id()) as u32,
         temporary: options.idle.is_some(),
     };
@@ -222,7 +222,7 @@ struct Agent {
     warm: Option<Warm>,
     /// See [`Options::idle`].
     idle: Option<Duration>,
-    /// Start of the agent, or end of its last task.
+    /// When the agent started, or finished its most recent task.
     idle_since: Instant,
 }
 
@@ -242,9 +242,9 @@ impl Agent {
                     self.serve(assignment).await?;
                     self.idle_since = Instant::now();
                 }
-                // No request for work is open now, so no task can be on its way here.
+                // No request for work is pending, so no task can be on its way here.
                 None if self.idle.is_some_and(|limit| self.idle_since.elapsed() >= limit) => {
-                    self.shutdown.ask("there was no task for this worker for a while");
+                    self.shutdown.ask("this worker has had no task for a while");
                 }
                 None => {}
             }
@@ -255,7 +255,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Waits for work. Ends a runner that has been idle for too long.
+    /// Waits for work. Shuts down a runner that has been idle for too long.
     async fn lease(&mut self) -> Result<Option<Assignment>, CallError> {
         let link = self.link.clone();
         // Each try gets a new number, which tells the coordinator that its answers to earlier ones were lost.
@@ -273,8 +273,8 @@ impl Agent {
         });
         tokio::pin!(ask);
         let mut shutdown = self.shutdown.clone();
-        // Ending an idle runner must not restart the request: an answer in transit would be lost, and its
-        // lease would stay unused.
+        // Shutting down an idle runner must not restart the request: an answer in transit would be lost, and its
+        // lease would go unused.
         let reply = loop {
             let idle_end = self.warm.as_ref().map(|warm| warm.idle_since + IDLE_LIMIT);
             tokio::select! {
@@ -300,7 +300,7 @@ impl Agent {
             Err(what) => {
                 let Assignment { task, token, .. } = assignment;
                 let message = format!(
-                    "the worker cannot read the task; do worker and coordinator differ in version? {what}"
+                    "the worker cannot read the task; do the worker and coordinator versions differ? {what}"
                 );
                 let failure = Failure::machine(message);
                 return hand_over::fail(&self.link, &task, token, failure, Reads::default()).await;
@@ -358,12 +358,12 @@ impl Agent {
                 });
                 result
             }
-            Err(error) => Err(Failure::machine(format!("a runner cannot be started: {error}"))),
+            Err(error) => Err(Failure::machine(format!("cannot start a runner: {error}"))),
         };
         Ok((result, reporter.finish().await))
     }
 
-    /// The warm runner if it fits, otherwise a new one.
+    /// The warm runner if it can be reused, otherwise a new one.
     async fn runner_for(&mut self, build: &str, base: &str) -> std::io::Result<Runner> {
         if let Some(mut warm) = self.warm.take() {
             if warm.build == build && warm.base == base && warm.runner.is_alive() {

@@ -1,7 +1,7 @@
 //! The worker: executes the tasks that the coordinators assign.
 //!
 //! - [`stages`]: one function for each kind of task.
-//! - [`runner`]: the child process that runs stages. When it ends, all of its GPU memory is free again.
+//! - [`runner`]: the child process that runs stages. When it exits, all of its GPU memory is freed.
 //! - [`agent`]: leases, heartbeats, supervision of the runner. Never uses libtorch.
 //! - [`add`]: adds nets and weights to a base, after a check that needs libtorch.
 //! - [`package`]: writes a trained net to a package.

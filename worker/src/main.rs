@@ -20,7 +20,7 @@ use tracing_subscriber::EnvFilter;
 /// Smallest cache size allowed, in bytes.
 const CACHE_BYTES_MIN: u64 = 1 << 20;
 
-/// Runs the tasks that the coordinators of Image Calculator assign: columns, profiles and trainings.
+/// Runs the tasks assigned by Image Calculator's coordinators: columns, profiles and trainings.
 #[derive(Debug, Parser)]
 #[command(
     version,
@@ -39,14 +39,14 @@ struct AgentArgs {
     /// Addresses of the coordinators, HOST:PORT, separated by commas.
     #[arg(long, required = true, value_delimiter = ',', env = "IMGCALC_COORDINATORS")]
     coordinators: Vec<String>,
-    /// Folder with a worker's credentials, created by `imgcalc certs`; required if a coordinator runs on
+    /// Folder containing a worker's credentials, created by `imgcalc certs`; required if a coordinator runs on
     /// another machine.
     #[arg(long, value_name = "DIR", env = "IMGCALC_CREDENTIALS")]
     credentials: Option<PathBuf>,
     /// Name of this worker, unique among running workers [default: host name and process id].
     #[arg(long)]
     name: Option<String>,
-    /// Machine that this worker runs on; a profile runs alone on its machine [default: its host name].
+    /// Machine that this worker runs on; a profile has exclusive use of its machine [default: its host name].
     #[arg(long = "host")]
     machine: Option<String>,
     /// The only base that this worker accepts, checked at startup [default: the base that each task names].
@@ -63,21 +63,21 @@ struct AgentArgs {
     cadence: CadenceArgs,
     #[command(flatten)]
     measure: MeasureArgs,
-    /// Time to shut down after SIGTERM, SIGINT or a drain, in seconds: three quarters to write a checkpoint,
+    /// Time allowed for shutting down after SIGTERM, SIGINT or a drain, in seconds: three quarters to write a checkpoint,
     /// the rest to report it.
     #[arg(long, default_value_t = 20.0, value_parser = seconds)]
     grace_seconds: f64,
-    /// Seconds to look for a coordinator after the start.
+    /// Seconds to keep looking for a coordinator at startup.
     #[arg(long, default_value_t = 60.0, value_parser = seconds)]
     connect_seconds: f64,
-    /// Seconds to keep working while no coordinator answers any more [default: set by the coordinator].
+    /// Seconds to keep working after losing contact with all coordinators [default: set by the coordinator].
     #[arg(long, value_parser = seconds)]
     orphan_seconds: Option<f64>,
     /// Shut down after this many seconds without a task, or earlier if the coordinators expect none soon [default:
     /// wait for work forever].
     #[arg(long, value_parser = seconds)]
     idle_seconds: Option<f64>,
-    /// Shut down, as on SIGTERM, when this cloud announces that it is about to take the machine away.
+    /// Shut down, as on SIGTERM, when this cloud announces that it is about to reclaim the machine.
     #[arg(long, value_name = "CLOUD")]
     notice: Option<agent::Cloud>,
     /// Exit when stdin closes, so that the program that started this worker never leaves it behind.
@@ -87,7 +87,7 @@ struct AgentArgs {
 
 #[derive(Clone, Copy, Debug, Args)]
 struct DevicesArgs {
-    /// Number of devices that a training uses together; each computes a part of every batch. On a machine without a
+    /// Number of devices that a training uses in parallel; each computes part of every batch. On a machine without a
     /// GPU, each is a process with its own threads. All other tasks use one device.
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=64))]
@@ -96,10 +96,11 @@ struct DevicesArgs {
 
 #[derive(Clone, Debug, Args)]
 struct CacheArgs {
-    /// Folder on a local disk to cache data from remote bases; workers on one machine may share it [default: no cache].
+    /// Folder on a local disk for caching data from remote bases; workers on one machine may share it [default: no
+    /// cache].
     #[arg(long, value_name = "DIR", env = "IMGCALC_CACHE")]
     cache: Option<PathBuf>,
-    /// Maximum size of the cache, in bytes or for example 500MB, 50GiB or 1TiB; the least recently used data
+    /// Maximum size of the cache, in bytes or with a unit, such as 500MB, 50GiB or 1TiB; the least recently used data
     /// is removed first.
     #[arg(long, value_name = "BYTES", default_value = "50GiB", value_parser = cache_bytes)]
     #[arg(env = "IMGCALC_CACHE_BYTES_MAX")]
@@ -115,7 +116,7 @@ impl CacheArgs {
 
 #[derive(Clone, Copy, Debug, Args)]
 struct CadenceArgs {
-    /// Write a checkpoint at the end of an epoch if the last one is at least this many seconds old; 0 means
+    /// Write a checkpoint at the end of an epoch if the previous checkpoint is at least this many seconds old; 0 means
     /// after every epoch.
     #[arg(
         long,
@@ -125,8 +126,8 @@ struct CadenceArgs {
     )]
     #[arg(value_parser = seconds, env = "IMGCALC_CHECKPOINT_SECONDS")]
     checkpoint_seconds_min: f64,
-    /// Write a checkpoint in the middle of an epoch if the last one is at least this many seconds old; a lost
-    /// machine costs about this much work at most.
+    /// Write a checkpoint in the middle of an epoch if the previous checkpoint is at least this many seconds old;
+    /// losing a machine costs at most about this much work.
     #[arg(long, value_name = "SECONDS", default_value_t = 60.0)]
     #[arg(value_parser = seconds, env = "IMGCALC_CHECKPOINT_SECONDS_MAX")]
     checkpoint_seconds_max: f64,
@@ -143,8 +144,8 @@ impl From<CadenceArgs> for Cadence {
 
 #[derive(Clone, Copy, Debug, Args)]
 struct MeasureArgs {
-    /// Time limit for each measurement of a profile, in seconds. If fewer than 15 repeats fit into it, 15 are
-    /// measured.
+    /// Time limit for each measurement of a profile, in seconds. At least 15 repeats are measured, even if they take
+    /// longer.
     #[arg(long, value_name = "SECONDS", default_value_t = MEASURE_LIMIT.as_secs_f64(), hide = true)]
     #[arg(value_parser = seconds, env = "IMGCALC_MEASURE_SECONDS")]
     measure_seconds: f64,
@@ -172,7 +173,7 @@ enum Verb {
         /// Hardware class that the agent has registered.
         #[arg(long)]
         hardware: Option<String>,
-        /// Take part in the training of the runner that starts this process.
+        /// Take part in the training of the runner that started this process.
         #[arg(long)]
         companion: bool,
         #[command(flatten)]
@@ -235,14 +236,14 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             runner::ignore_signals().context("cannot handle signals")?;
             imgcalc_engine::load_cuda();
             imgcalc_engine::set_threads(threads.into());
-            tracing::debug!(engine = imgcalc_engine::fingerprint(), "starts");
-            // A companion can use only its own device, so it has another hardware class.
+            tracing::debug!(engine = imgcalc_engine::fingerprint(), "starting");
+            // A companion can use only its own device, so it has a different hardware class.
             let registered = registered.filter(|_| !companion);
             let options = runner::Options {
                 base,
-                // The agent refuses an unusable cache at startup. One that breaks later must not stop the tasks.
+                // The agent refuses an unusable cache at startup. A cache that breaks later must not stop the tasks.
                 cache: cache.open().unwrap_or_else(|error| {
-                    tracing::warn!("nothing is cached: {error:#}");
+                    tracing::warn!("caching is disabled: {error:#}");
                     None
                 }),
                 threads,
@@ -290,7 +291,7 @@ fn run_agent(args: AgentArgs) -> anyhow::Result<()> {
         // Opened here only to report an unusable cache at startup.
         cache: args.cache.open()?.and(args.cache.cache),
         cache_bytes_max: args.cache.cache_bytes_max,
-        program: std::env::current_exe().context("cannot find the program itself")?,
+        program: std::env::current_exe().context("cannot find this executable")?,
         cadence: args.cadence.into(),
         measure_limit: args.measure.limit(),
         grace: Duration::from_secs_f64(args.grace_seconds),
@@ -341,13 +342,13 @@ fn hardware(threads: u16, devices: u16) -> anyhow::Result<String> {
     Ok(hardware_class_devices(class, devices))
 }
 
-/// Why this machine must not run tasks, or `None` if it still has the registered hardware class. A GPU that
-/// cannot be used any more would otherwise be replaced by the CPU silently.
+/// Why this machine must not run tasks, or `None` if it still has the registered hardware class. Without this check,
+/// tasks would silently fall back to the CPU if the GPU became unusable.
 fn changed(registered: &str, now: &str) -> Option<String> {
     (registered != now).then(|| {
         format!(
-            "the hardware class was {registered} when the worker started and is {now} now; check the GPU and driver, then \
-             start the worker again"
+            "the hardware class was {registered} when the worker started but is now {now}; check the GPU and driver, then \
+             restart the worker"
         )
     })
 }
@@ -378,7 +379,7 @@ fn cores() -> u16 {
 fn seconds(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(seconds) if (0.0..=SECONDS_MAX).contains(&seconds) => Ok(seconds),
-        _ => Err(format!("write a number of seconds from 0 to {SECONDS_MAX}")),
+        _ => Err(format!("expected a number of seconds from 0 to {SECONDS_MAX}")),
     }
 }
 
@@ -386,6 +387,6 @@ fn cache_bytes(text: &str) -> Result<u64, String> {
     match text.parse() {
         Ok(ByteSize(bytes)) if bytes >= CACHE_BYTES_MIN => Ok(bytes),
         Ok(_) => Err("a cache needs at least 1MiB; to use none, omit --cache".into()),
-        Err(_) => Err("write a size, for example 500MB, 50GiB or 1TiB".into()),
+        Err(_) => Err("expected a size, for example 500MB, 50GiB or 1TiB".into()),
     }
 }

@@ -1,4 +1,5 @@
-//! Writes a trained net to a package. `imgcalc deploy` starts this program for that, because weights are read by the engine.
+//! Writes a trained net to a package. `imgcalc deploy` starts this program to do so, because reading weights requires
+//! the engine.
 
 use anyhow::Context;
 use imgcalc_data::{Base, columns, dataset, local_files};
@@ -15,13 +16,13 @@ pub struct Args {
     file: PathBuf,
     #[arg(long)]
     base: String,
-    /// JSON of the object with the weights.
+    /// The object that holds the weights, as JSON.
     #[arg(long)]
     weights: String,
-    /// JSON of the net.
+    /// The net, as JSON.
     #[arg(long)]
     net: String,
-    /// JSON of what the package says about its net.
+    /// The package's description of its net, as JSON.
     #[arg(long)]
     package: String,
     /// Number of test images for which the net's answers are returned.

@@ -1,9 +1,9 @@
-//! The runner: a child process of the agent that executes the tasks. When it ends, all of its GPU memory is
-//! free again, and a crash ends an attempt, not the worker.
+//! The runner: a child process of the agent that executes the tasks. When it exits, all of its GPU memory is freed,
+//! and a crash ends an attempt, not the worker.
 //!
 //! It reads requests from stdin and writes events to stdout (see [`protocol`]); everything else goes to
-//! stderr. It ends when stdin is closed, even in the middle of a job, so a runner never outlives its agent. It
-//! ignores SIGTERM and SIGINT, see [`ignore_signals`].
+//! stderr. It exits when stdin is closed, even in the middle of a job, so a runner never outlives its agent. It
+//! ignores SIGTERM and SIGINT; see [`ignore_signals`].
 
 mod inbox;
 mod meter;
@@ -25,11 +25,11 @@ use tokio::signal::unix::{SignalKind, signal};
 pub struct Options {
     /// URL of the base that all jobs use.
     pub base: String,
-    /// Caches what is read from a remote base.
+    /// Caches data read from a remote base.
     pub cache: Option<Arc<Cache>>,
-    /// Threads that a profile uses.
+    /// Number of threads that a profile uses.
     pub threads: u16,
-    /// Devices that a training may use.
+    /// Number of devices that a training may use.
     pub devices: u16,
     pub cadence: Cadence,
     /// Time limit for each measurement of a profile.
@@ -100,7 +100,7 @@ fn attempt(
         });
         result.map_err(|failure| match failure.class {
             FailureClass::BadData if !holds_data(&base, &job.task) => Failure::storage(format!(
-                "this machine does not see the data of {}: {}; is the right disk mounted here, or AWS_ENDPOINT set as \
+                "this machine cannot see the data in {}: {}; is the right disk mounted here, or AWS_ENDPOINT set as \
                  on the other machines?",
                 base.url(),
                 failure.message
@@ -109,7 +109,7 @@ fn attempt(
         })
     });
     result.unwrap_or_else(|panic| {
-        // State that a panic may have damaged is not used again.
+        // State that a panic may have damaged is discarded.
         *context = None;
         let message = format!("{} panicked: {panic}", job.task);
         // This error means that the machine allows no more threads, for example because of a container's limits.
@@ -121,7 +121,7 @@ fn attempt(
 }
 
 fn open(options: &Options) -> Result<Context, Failure> {
-    // A missing folder is a disk that is not mounted, and must not be created.
+    // A missing folder means that a disk is not mounted, so the folder must not be created.
     let mut base = Base::open_existing(&options.base)?;
     if let Some(cache) = &options.cache {
         base = base.with_cache(cache.clone());
@@ -131,8 +131,8 @@ fn open(options: &Options) -> Result<Context, Failure> {
         .with_measure_limit(options.measure_limit))
 }
 
-/// Whether this machine sees the dataset of a task, or any dataset if the task has none. The coordinators have
-/// seen it, so if it is not found here, this machine is the cause.
+/// Whether this machine can see the dataset of a task, or any dataset if the task has none. The coordinators have
+/// seen it, so if it is not found here, this machine is at fault.
 fn holds_data(base: &Base, task: &Task) -> bool {
     let found = match task.dataset() {
         Some(dataset) => base.exists(&manifest_key(&dataset)),
@@ -156,7 +156,7 @@ struct Reporter {
 
 impl Observer for Reporter {
     fn progress(&mut self, progress: &Progress) {
-        // If the agent is gone, stdin ends too, and that ends the process.
+        // If the agent is gone, stdin is closed too, which makes this process exit.
         let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Progress(*progress));
     }
 

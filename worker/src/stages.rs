@@ -35,7 +35,7 @@ pub struct Context {
     threads: u16,
     devices: u16,
     cadence: Cadence,
-    /// The dataset of the last training, with its labels. The next one usually needs them too.
+    /// The dataset of the most recent training, with its labels. The next one usually needs them too.
     dataset: Option<(Manifest, Vec<u16>)>,
     images: train::ImageCache,
     steady: Steady,
@@ -43,7 +43,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// For tasks whose data lies in `base`. Profiles use `threads` threads; each training sets its own
+    /// For tasks whose data is in `base`. Profiles use `threads` threads; each training sets its own
     /// number. Trainings write checkpoints at this cadence.
     pub fn new(base: Base, threads: u16, cadence: Cadence) -> Self {
         Context {
@@ -58,19 +58,19 @@ impl Context {
         }
     }
 
-    /// The same context for trainings on up to this many devices. Its process must be a runner, because each further
+    /// The same context for trainings on up to this many devices. Its process must be a runner, because each additional
     /// device gets a process with the same arguments.
     pub fn with_devices(self, devices: u16) -> Self {
         Context { devices, ..self }
     }
 
-    /// The same context with another time limit for each measurement of a profile, instead of [`MEASURE_LIMIT`].
+    /// The same context with a different time limit for each measurement of a profile, instead of [`MEASURE_LIMIT`].
     pub fn with_measure_limit(mut self, limit: Duration) -> Self {
         self.steady.limit = limit;
         self
     }
 
-    /// The same context with another window size. Only for tests and measurements, because the window affects
+    /// The same context with a different window size. Only for tests and measurements, because the window affects
     /// the results of trainings.
     pub fn with_window_bytes(self, window_bytes: u64) -> Self {
         Context { window_bytes, ..self }

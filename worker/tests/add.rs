@@ -220,7 +220,7 @@ fn weights_from_the_hub_come_with_their_normalisation() {
     let Task::Train(TrainTask { net, .. }) = world.training(1) else {
         panic!("no training");
     };
-    // Without our metadata and `input.` arrays, as other programs write weights.
+    // Without our metadata and `input.` arrays, like weights written by other programs.
     let ours = world.base.get(&trained.weights.key).unwrap();
     let file = safetensors::SafeTensors::deserialize(&ours).unwrap();
     let arrays = file.tensors().into_iter();

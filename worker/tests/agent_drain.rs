@@ -1,4 +1,4 @@
-//! Runs the agent as a process and shuts it down: no work is lost, and it ends within its grace period.
+//! Runs the agent as a process and shuts it down: no work is lost, and it exits within its grace period.
 
 mod agent_support;
 
@@ -11,9 +11,9 @@ use rustix::process::Signal;
 /// Only a drain writes a checkpoint.
 const NO_CHECKPOINT: &str = "--checkpoint-seconds-min 3600";
 
-/// The worker signed off, or logged that it could not within the time limit.
+/// Asserts that the worker signed off, or logged that it could not do so within the time limit.
 fn assert_left(book: &Book, worker: &str, log: &str) {
-    let unheard = book.left.is_empty() && log.contains("cannot sign off: no coordinator answers");
+    let unheard = book.left.is_empty() && log.contains("cannot sign off: no coordinator responded");
     assert!(unheard || book.left == [worker], "{:?}: {log}", book.left);
 }
 
@@ -114,7 +114,7 @@ fn another_worker_continues_a_drained_training() {
         (first.unwrap(), log)
     };
     let (_, log) = drained(1);
-    assert!(!log.contains("continues from a checkpoint"), "{log}");
+    assert!(!log.contains("continuing from a checkpoint"), "{log}");
     let [checkpoint] = &world.checkpoints(&task)[..] else {
         panic!("{:?}", world.checkpoints(&task));
     };
@@ -124,7 +124,7 @@ fn another_worker_continues_a_drained_training() {
     let (first, log) = drained(2);
     let resumes = log
         .lines()
-        .any(|line| line.contains("continues from a checkpoint") && line.contains(checkpoint.as_str()));
+        .any(|line| line.contains("continuing from a checkpoint") && line.contains(checkpoint.as_str()));
     assert!(resumes, "not from {checkpoint}: {log}");
-    assert!(first >= done, "{first} epochs are reported after {checkpoint}");
+    assert!(first >= done, "{first} epochs were reported after {checkpoint}");
 }

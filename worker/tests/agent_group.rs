@@ -1,4 +1,4 @@
-//! Runs the agent as a process with several coordinators, one of which leads.
+//! Runs the agent as a process with several coordinators, one of which is the leader.
 
 mod agent_support;
 

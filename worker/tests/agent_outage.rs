@@ -22,7 +22,7 @@ fn while_no_coordinator_answers_a_training_continues_and_its_result_is_kept() {
     wait_until("the training has ended", || !world.weights(&held.task).is_empty());
     assert!(
         !world.checkpoints(&held.task).is_empty(),
-        "they are kept until the result is committed"
+        "checkpoints are kept until the result is committed"
     );
     coordinator.forget_workers();
     coordinator.come_back();

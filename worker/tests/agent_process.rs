@@ -1,4 +1,4 @@
-//! Runs the agent as a process: attempts, and how they and the agent end.
+//! Runs the agent as a process: how attempts end and how the agent exits.
 
 mod agent_support;
 
@@ -15,7 +15,7 @@ fn is_reported_to_the_end(world: &World, coordinator: &Coordinator, token: u64) 
     let epochs = 19 + token as u32;
     let task = world.training(epochs);
     coordinator.assign(&token.to_string(), token, &world.url(), &task);
-    wait_until("it is completed", || {
+    wait_until("the task is completed", || {
         coordinator.book().completed.len() as u64 == token
     });
     let book = coordinator.book();
@@ -59,12 +59,12 @@ fn a_training_is_reported_and_completed_and_the_runner_stays_for_the_build_only(
         assert!(registered.hardware.ends_with("-t1") && !registered.machine.is_empty());
     }
     coordinator.assign(&build, 6, &world.url(), &measurement());
-    wait_until("the second is completed", || {
+    wait_until("the second task is completed", || {
         coordinator.book().completed.len() == completed + 1
     });
     assert_eq!(agent.runner(), runner, "the runner stays warm");
     coordinator.assign("another", 7, &world.url(), &measurement());
-    wait_until("the third is completed", || {
+    wait_until("the third task is completed", || {
         coordinator.book().completed.len() == completed + 2
     });
     assert_ne!(agent.runner(), runner, "another build gets another runner");
@@ -90,7 +90,7 @@ fn a_killed_runner_ends_the_attempt_and_not_the_worker() {
         assert!(failure.message.contains("signal: 9"), "{failure}");
     }
     coordinator.assign("one", 2, &world.url(), &world.training(2));
-    wait_until("the next is completed", || {
+    wait_until("the next task is completed", || {
         !coordinator.book().completed.is_empty()
     });
     assert_eq!(coordinator.book().registered.len(), 1);
@@ -189,7 +189,7 @@ fn an_invalid_cache_is_refused_at_startup() {
     ];
     for (options, expected) in cases {
         let mut command = program();
-        // No coordinator is needed: the worker ends before it connects.
+        // No coordinator is needed: the worker exits before it connects.
         command.args(["--coordinators", "127.0.0.1:1"]).args(&options);
         let output = command.output().unwrap();
         let printed = String::from_utf8_lossy(&output.stderr);

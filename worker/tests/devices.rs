@@ -1,4 +1,4 @@
-//! Trainings on two devices: a runner and its companion, which end together and lose nothing.
+//! Trainings on two devices: a runner and its companion, which stop together without losing work.
 
 mod agent_support;
 
@@ -56,7 +56,7 @@ fn interrupted_and_uninterrupted_are_equal(epochs: u32) -> bool {
     };
     runner.process.child.kill().unwrap();
     runner.process.child.wait().unwrap();
-    wait_until("the companion ends", || !is_alive(companion));
+    wait_until("the companion exits", || !is_alive(companion));
     if !world.weights(&task).is_empty() {
         return false;
     }

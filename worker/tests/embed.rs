@@ -82,7 +82,7 @@ fn a_stopped_and_resumed_embedding_equals_an_uninterrupted_one() {
     assert_eq!(whole.images, 40);
     assert!(whole.bytes_read > 0 && never.reports > 0);
 
-    // During the training, and while the vectors are computed.
+    // During the training, and while the vectors are being computed.
     for (token, stop_after) in [(1, 3), (2, 3), (3, 4)] {
         let failure = attempt(&other, &embed_task, token, &mut Stopper::after(stop_after)).unwrap_err();
         assert_eq!(failure.class, FailureClass::Preempted, "{failure}");

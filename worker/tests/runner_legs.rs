@@ -1,4 +1,4 @@
-//! Runs the legs of a training in several runners: interrupted legs give the same result as a whole training.
+//! Runs the legs of a training in several runners: interrupted legs give the same result as a single full training.
 
 mod agent_support;
 

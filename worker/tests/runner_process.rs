@@ -1,4 +1,4 @@
-//! Runs the runner as a process: its answers, and how it ends.
+//! Runs the runner as a process: its answers, and how it exits.
 
 mod agent_support;
 
@@ -35,8 +35,8 @@ fn bad_and_too_long_lines_are_answered_and_the_next_job_runs() {
 #[test]
 fn the_end_of_stdin_ends_a_runner_cleanly_in_the_middle_of_a_training() {
     let world = World::new();
-    // The runner kills itself after half a second, which may be too short on a busy machine. So there are
-    // several tries.
+    // The runner kills itself after half a second, which may be too short on a busy machine. The test therefore tries
+    // several times.
     let ends_cleanly = (1..=20).any(|token| {
         let mut runner = Runner::with(&world.url(), "3600");
         runner.job(&world.training(Hyper::EPOCHS_MAX), token);
@@ -169,7 +169,7 @@ fn a_training_whose_result_was_lost_is_not_repeated() {
     let mut found = None;
     while found.is_none() {
         match runner.next() {
-            Event::Progress(progress) => panic!("it trains again: {progress:?}"),
+            Event::Progress(progress) => panic!("the training ran again: {progress:?}"),
             end => found = Some(end),
         }
     }
@@ -206,7 +206,7 @@ fn columns_in_memory_serve_the_next_link_and_weights_are_checked_before_use() {
         0,
         "a larger keep serves a smaller one"
     );
-    // Another format, because this task would continue from its own checkpoint.
+    // Use a different format, because the same task would continue from its own checkpoint.
     let Task::Train(TrainTask { input, .. }) = &mut link else {
         unreachable!()
     };
@@ -236,7 +236,7 @@ fn data_that_this_machine_does_not_see_is_no_fault_of_the_task() {
     std::fs::create_dir(folder("empty")).unwrap();
     let url = |name: &str| format!("file://{}", folder(name).display());
     let dataset = TaskId(Digest::of(b"no dataset")).to_string();
-    // An existing base without this dataset, a disk that is not mounted, and one without even its folder.
+    // An existing base without this dataset, a disk that is not mounted, and one whose folder does not even exist.
     for (base, words) in [
         (world.url(), dataset.as_str()),
         (url("empty"), "mounted"),
@@ -249,7 +249,7 @@ fn data_that_this_machine_does_not_see_is_no_fault_of_the_task() {
         assert!(message.contains(words) && message.contains(&base), "{message}");
         runner.close();
     }
-    assert!(!folder("missing").exists(), "it is not created");
+    assert!(!folder("missing").exists(), "the folder was created");
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn a_stopped_and_resumed_supernet_equals_an_uninterrupted_one() {
     let whole = attempt(&one, &task, 1, &mut never).unwrap();
     assert!(whole.bytes_read > 0 && never.reports > 0 && whole.batch_halved_to.is_none());
 
-    // During the training, and while the nets are scored.
+    // During the training, and while the nets are being scored.
     for (token, stop_after) in [(1, 3), (2, 7), (3, 2)] {
         let failure = attempt(&other, &task, token, &mut Stopper::after(stop_after)).unwrap_err();
         assert_eq!(failure.class, FailureClass::Preempted, "{failure}");

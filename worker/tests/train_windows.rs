@@ -109,7 +109,7 @@ fn a_training_larger_than_its_window_reads_its_images_in_every_epoch_and_is_repe
     assert_eq!(window.curve, again.curve);
     assert_eq!(window.curve.len(), EPOCHS as usize);
     assert!(window.loss < window.curve[0].loss);
-    // All images are read once for their mean and deviation, and once per epoch.
+    // All images are read once for their mean and standard deviation, and once per epoch.
     let passes = window.bytes_read as f64 / whole.bytes_read as f64;
     let expected = f64::from(EPOCHS + 1);
     assert!(
@@ -158,7 +158,7 @@ fn trainings_on_a_few_images_read_fewer_bytes_than_files_of_each_format_would_ta
         );
         trained.unwrap().bytes_read
     };
-    // One worker still has the images of the denser formats.
+    // A single worker still has the images of the denser formats.
     let mut one = context(&world.base);
     let all: u64 = (0..formats.len()).map(|number| read(&mut one, number)).sum();
     assert!(

@@ -1,6 +1,6 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
 {{- if ne (int .spec.replicas) (int $.Values.coordinators.count) -}}
-{{- fail (printf "coordinators.count is %v, but this group was installed with %v, which cannot change" $.Values.coordinators.count .spec.replicas) -}}
+{{- fail (printf "coordinators.count is %v, but this group was installed with %v, and the count cannot change" $.Values.coordinators.count .spec.replicas) -}}
 {{- end -}}
 {{- end -}}
 {{- $peers := list -}}
@@ -39,7 +39,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ .Values.coordinators.count }}
-  # The number of a pod is the id of its coordinator, and ids begin at 1.
+  # A pod's ordinal is its coordinator id, and ids start at 1.
   ordinals: { start: 1 }
   podManagementPolicy: Parallel
   selector:

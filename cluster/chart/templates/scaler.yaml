@@ -37,7 +37,7 @@ spec:
       labels: {{- include "imgcalc.labels" . | nindent 8 }}
         app.kubernetes.io/component: scaler
       annotations:
-        # A changed file restarts the scaler.
+        # Changing the pools restarts the scaler.
         checksum/pools: {{ .Values.pools | toJson | sha256sum }}
     spec:
       {{- include "imgcalc.user" . | nindent 6 }}
@@ -49,7 +49,7 @@ spec:
         command: [imgcalc]
         args: [scale, /etc/imgcalc/pools/pools.toml]
         {{- else }}
-        # Without pools, it is only a place to run commands.
+        # Without pools, this pod is only used to run commands.
         command: [sleep, infinity]
         {{- end }}
         env:

@@ -35,7 +35,7 @@ pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     while !holds() {
         assert!(
             begin.elapsed() < Duration::from_secs(20),
-            "timed out before {what}"
+            "timed out waiting until {what}"
         );
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -63,7 +63,7 @@ fn conforms(provider: &mut dyn Provider, is_up: impl Fn(&Worker) -> bool) {
     assert_eq!(
         left(provider),
         [&*one.name, &*other.name],
-        "a name can be used again"
+        "a name should be reusable"
     );
 }
 

@@ -3,7 +3,7 @@
 //! - `plan`: the plan of a build over the published space, compared with computing the ids of its tasks, which
 //!   every plan has to do.
 //! - `search`: a whole search over hyper-parameters, derived from its results, as a new leader does.
-//! - `trials`: one more result of such a search, compared with deriving the whole plan again.
+//! - `trials`: processing one more result of such a search, compared with deriving the whole plan again.
 
 use imgcalc_bench::{Bench, Figures, Section, Table, anyhow, median, timed};
 use imgcalc_planning::build::Build;
@@ -137,7 +137,7 @@ fn searches(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
                 },
                 seed,
             };
-            // How far each trial has come.
+            // The epoch that each trial has reached.
             let mut reached = BTreeMap::new();
             let mut order = 0;
             let unfold = || {
@@ -164,7 +164,7 @@ fn searches(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
 
 fn trials(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
     let head = ["plan again, ms", "continue, ms", "again ÷ continue"];
-    let mut table = Table::new("One more result of a random search, 8 trials at a time", head);
+    let mut table = Table::new("One more result from a random search, 8 trials at a time", head);
     let counts: &[usize] = bench.quick_or(&[300], &[300, 3_000, 10_000]);
     for &trials in counts {
         let search = "[search.hyper]\nformat = \"1x1-b8-k4-q20\"\nalgorithm = { name = \"random\" }\nparallel = 8\n\

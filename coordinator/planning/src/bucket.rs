@@ -1,4 +1,4 @@
-//! Buckets: formats of similar inference time, and the choice of those to sample.
+//! Buckets: formats of similar inference time, and the choice of which buckets to sample.
 //!
 //! The feasible formats are sorted by inference time and cut into N equal buckets (Sirin and Idreos, SIGMOD
 //! 2024, the search section). Formats are trained only in the sampled buckets; [`Choice`] says how these are
@@ -25,7 +25,7 @@ pub enum Choice {
     Bend,
     /// Evenly spaced, including both ends.
     Uniform,
-    /// Drawn at random from a seed.
+    /// Drawn at random, using a seed.
     Random,
 }
 
@@ -63,7 +63,7 @@ impl Buckets {
 }
 
 /// Returns the buckets to sample next, given the buckets sampled so far and the best accuracy found in each.
-/// The result is empty when `wanted` buckets are sampled or none is left.
+/// The result is empty when `wanted` buckets have been sampled or none are left.
 ///
 /// [`Choice::Bend`] takes both ends first, then the middle between them. After that, it takes the middle of
 /// the interval between two sampled neighbours where linear interpolation is least reliable: the one with the
@@ -127,7 +127,7 @@ fn bend(count: usize, sampled: &[(usize, Option<f64>)]) -> Option<usize> {
         .or_else(|| (0..count).find(|index| !all.contains(index)))
 }
 
-/// The unsampled bucket strictly between two others that is nearest to their middle.
+/// The unsampled bucket strictly between two others that is nearest to their midpoint.
 fn unsampled_middle(left: usize, right: usize, sampled: &[usize]) -> Option<usize> {
     let middle = left.midpoint(right);
     (left + 1..right)

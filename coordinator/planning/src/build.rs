@@ -14,7 +14,7 @@ use imgcalc_shared::task::{Files, Input, Start};
 use imgcalc_shared::training::{Hyper, InputShape, Net, Representation};
 use serde::{Deserialize, Serialize};
 
-/// Identifies a build: the name from its spec, then the first 8 digits of the hash of its content.
+/// Identifies a build: the name from its spec, then the first 8 digits of its content hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BuildId(pub String);
@@ -38,16 +38,16 @@ pub struct Build {
     pub images: Splits,
     pub space: Space,
     pub net: Net,
-    /// Hyper-parameters of trainings from scratch.
+    /// Hyper-parameters for trainings from scratch.
     pub scratch: Hyper,
-    /// Hyper-parameters of trainings that start from another format's weights.
+    /// Hyper-parameters for trainings that start from another format's weights.
     pub transfer: Hyper,
     pub strategy: Strategy,
     /// Other strategies that train the same formats, for comparison in the report.
     pub compared: Vec<Strategy>,
     /// The weights from which trainings "from scratch" start.
     pub start: Start,
-    /// Number of parts of a round's chain that do not wait for each other: see [`crate::chain`].
+    /// Number of independent segments in each round of the chain: see [`crate::chain`].
     pub segments: u16,
     /// Number of buckets that the formats are cut into.
     pub buckets: u16,
@@ -56,11 +56,11 @@ pub struct Build {
     /// Number of formats trained in each sampled bucket.
     pub formats_per_bucket: u16,
     pub choice: Choice,
-    /// Seed of that choice, if it is random.
+    /// Seed for that choice, if it is random.
     pub choice_seed: u64,
     /// The search by embedding that finds the formats to train; `None` if buckets are sampled instead.
     pub embedding: Option<EmbeddingSearch>,
-    /// The sensitivity analysis that names the formats to train; `None` if buckets are sampled instead.
+    /// The sensitivity analysis that specifies the formats to train; `None` if buckets are sampled instead.
     pub sensitivity: Option<Sensitivity>,
     /// A search over nets after the chain.
     pub search_nets: Option<NetSearch>,
@@ -74,12 +74,12 @@ pub struct Build {
     pub baselines: Vec<Files>,
     /// Number of CPU threads per training.
     pub threads: u16,
-    /// Time budgets of the answer. If empty: those that 1/16, 1/8, 1/4, 1/2 and all of the formats meet.
+    /// Time budgets for the answer. If empty, they default to those that 1/16, 1/8, 1/4, 1/2 and all of the formats meet.
     pub times: Vec<TimeBudget>,
-    /// Space budgets of the answer in bytes. If empty, chosen in the same way.
+    /// Space budgets for the answer, in bytes. If empty, they are chosen in the same way.
     pub spaces: Vec<f64>,
-    /// Requests made after the build was submitted, in order. Not part of the identity: they add to what the
-    /// build finds and change none of it.
+    /// Requests made after the build was submitted, in order. Not part of the identity: they add to the build's
+    /// findings but never change them.
     pub amendments: Vec<Amendment>,
 }
 
@@ -87,7 +87,7 @@ pub struct Build {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Amendment {
-    /// Trains more formats of a bucket, sampled or not.
+    /// Trains more formats from a bucket, whether or not it was sampled.
     Refine {
         /// Index of the bucket, fastest first.
         bucket: u16,
@@ -95,17 +95,17 @@ pub enum Amendment {
         /// them.
         formats: Option<u16>,
     },
-    /// Raises the total budget of a search; limits that are not named stay as they are. It applies to the
-    /// search over hyper-parameters, or to the search over nets if there is no other. With both, the
+    /// Raises the total budget of a search; limits that are not specified stay as they are. It applies to the
+    /// search over hyper-parameters, or to the search over nets if that is the only one. If there are both, the
     /// hyper-parameter search depends on the best net, so more nets would force it to start again.
     Budget(Budget),
-    /// Raises the number of trials of the hyper-parameter search that run at the same time.
+    /// Raises the number of concurrent trials in the hyper-parameter search.
     Slots {
         slots: u16,
         /// Sequence number of the last result before the change. The ledger fills it in.
         after: u64,
     },
-    /// Trains the net completely on one format, to deploy it.
+    /// Trains the net in full on one format, for deployment.
     Deploy {
         format: Format,
         /// Number of test images on which its accuracy is measured.
@@ -157,8 +157,8 @@ impl Build {
                 let fits = (now..=PARALLEL_MAX.into()).contains(&usize::from(*slots));
                 (!fits).then(|| {
                     format!(
-                        "{slots} trials at once: must be from {now}, the current number, to {PARALLEL_MAX}; for fewer, give the search \
-                         fewer workers"
+                        "{slots} trials at once: must be from {now}, the current number, to {PARALLEL_MAX}; to run fewer, \
+                         give the search fewer workers"
                     )
                 })
             }
@@ -173,7 +173,7 @@ impl Build {
         })
     }
 
-    /// How many trials of the hyper-parameter search run at the same time, with the changes over time.
+    /// The number of concurrent trials in the hyper-parameter search, and how it has changed over time.
     pub fn search_slots(&self) -> Option<Slots> {
         let mut slots = Slots::new(self.search_hyper.as_ref()?.parallel.into());
         for amendment in &self.amendments {
@@ -244,7 +244,7 @@ impl Build {
             .chain(nets.map(|time| ("search.nets.time", time)))
     }
 
-    /// The budgets that some format has to meet with the net of the build.
+    /// The budgets that some format has to meet with the build's own net.
     pub fn format_time_budgets(&self) -> impl Iterator<Item = (&'static str, TimeBudget)> {
         let answer = self.times.iter().map(|&time| ("answer.times", time));
         let hyper = self.search_hyper.iter().filter_map(|search| search.time);
@@ -259,7 +259,7 @@ impl Build {
         self.shape_of(self.size)
     }
 
-    /// The shape in which the net gets the images of these files.
+    /// The shape of the net's input for images from these files.
     pub fn files_shape(&self, files: Files) -> InputShape {
         let Input::Encoded(encoding) = files.input() else {
             return self.pixel_shape();
@@ -270,7 +270,7 @@ impl Build {
         }
     }
 
-    /// What the net is trained on for the baselines: always the pixels of the dataset, then any other inputs of the files.
+    /// What the net is trained on for the baselines: always the dataset's pixels, then any other inputs that the files need.
     pub fn baseline_inputs(&self) -> Vec<Input> {
         let mut inputs = vec![Input::Pixels];
         for input in self.baselines.iter().map(|files| files.input()) {
@@ -296,7 +296,7 @@ impl Build {
         shape.values() as f64 / self.pixel_shape().values() as f64
     }
 
-    /// Hyper-parameters of a training. `from_parent` says whether it starts from another format's weights.
+    /// Hyper-parameters for a training. `from_parent` says whether it starts from another format's weights.
     /// `batch` is the measured batch size, if it was measured.
     pub fn hyper(&self, from_parent: bool, batch: Option<u32>) -> Hyper {
         let hyper = if from_parent {
@@ -310,7 +310,7 @@ impl Build {
         }
     }
 
-    /// Cost of the training of a link: epochs × [`Build::epoch_cost`].
+    /// Cost of training a link: epochs × [`Build::epoch_cost`].
     pub fn link_cost(&self, link: &Link) -> f64 {
         let epochs = self.hyper(link.parent.is_some(), None).epochs;
         f64::from(epochs) * self.epoch_cost(self.shape(link.format))

@@ -1,5 +1,5 @@
-//! The chain: trainings that pass weights from the densest sampled format to the sparsest. This module also
-//! has the other strategies for the initial weights of the sampled formats.
+//! The chain: trainings that pass weights from the densest sampled format to the sparsest. This module also contains
+//! the other strategies for choosing the initial weights of the sampled formats.
 //!
 //! ```text
 //! one segment       A ─▶ B ─▶ C ─▶ D ─▶ E ─▶ F        6 links in sequence
@@ -20,8 +20,8 @@
 //! first format of a segment starts from the nearest denser format of an earlier round. In the first round of
 //! a build there is none, so it starts from the densest format. A segment therefore waits only for formats
 //! of earlier rounds or the densest one, so each can run on its own worker. The price: the first format of
-//! a segment may start from weights that are farther away than its predecessor's. One segment is the
-//! published chain. Sparse to dense is the mirror image.
+//! a segment may start from weights that are farther away than its predecessor's. The published chain has a single
+//! segment. Sparse to dense is the mirror image.
 
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
@@ -170,9 +170,9 @@ fn one_after_the_other(
     }
 }
 
-/// The largest number of links in a round of a chain that run one after another, however many workers there
-/// are. It can be smaller in practice: if a format of an earlier round falls inside a segment, the links
-/// after it start from that format. `first` marks the first round of a build.
+/// The largest number of links in a round of a chain that run one after another, no matter how many workers there
+/// are. It can be smaller in practice: if a format of an earlier round falls inside a segment, the links after it
+/// start from that format. `first` marks the first round of a build.
 pub fn links_in_sequence(formats: usize, segments: usize, first: bool) -> usize {
     let segments = segments.max(1);
     if first && formats > 0 {

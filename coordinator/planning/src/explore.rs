@@ -24,7 +24,7 @@ pub use refinement::Promising;
 pub use strategies::{CriticalPath, StrategyFacts, StrategyTraining, critical_path};
 pub use trials::{BestTrial, Scored, SearchFacts, SearchFound, TrialContext, TrialFacts, TrialStatus};
 
-/// All results of a build, finished or running.
+/// All results of a build, whether it has finished or is still running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Answer {
@@ -39,7 +39,7 @@ pub struct Answer {
     pub validation_images: u32,
     /// Every feasible format with a known profile, densest first.
     pub candidates: Vec<Candidate>,
-    /// The largest images first.
+    /// Sorted by image size, largest first.
     pub baselines: Vec<Baseline>,
     /// The buckets, fastest first.
     pub buckets: Vec<BucketFacts>,
@@ -74,18 +74,18 @@ pub struct Candidate {
     pub latency_us: f64,
     /// The 95th percentile of the same time.
     pub latency_us_p95: f64,
-    /// The parts of `time_us`.
+    /// The breakdown of `time_us`.
     pub parts: InferenceTime,
-    /// Whether other work has probably disturbed the measurement, so that the times are too long.
+    /// Whether other work probably interfered with the measurement and inflated the times.
     pub doubtful: bool,
     /// Energy per image in µJ when processed in batches. Absent if the worker could not measure it.
     pub energy_uj: Option<f64>,
     /// Bytes per image when stored in columns.
     pub bytes: f64,
-    /// Bytes of a file with a single image.
+    /// Size in bytes of a file containing a single image.
     pub image_bytes: f64,
     /// Measured accuracy if the format was trained, otherwise the predicted one; 0 to 1. Absent until the first
-    /// format is trained.
+    /// format has been trained.
     pub accuracy: Option<f64>,
     /// Lower end of the 95 % interval.
     pub accuracy_low: Option<f64>,
@@ -93,7 +93,7 @@ pub struct Candidate {
     pub accuracy_high: Option<f64>,
     /// Whether `accuracy` was measured by a training.
     pub measured: bool,
-    /// Prediction of the performance model, also for trained formats.
+    /// The performance model's prediction, which is given even for trained formats.
     pub accuracy_predicted: Option<f64>,
 }
 
@@ -108,9 +108,9 @@ pub struct Baseline {
     pub time_us_p95: f64,
     /// Median inference time of a single image in µs.
     pub latency_us: f64,
-    /// The parts of `time_us`.
+    /// The breakdown of `time_us`.
     pub parts: InferenceTime,
-    /// Whether other work has probably disturbed the measurement, so that the times are too long.
+    /// Whether other work probably interfered with the measurement and inflated the times.
     pub doubtful: bool,
     /// Energy per image in µJ when processed in batches. Absent if the worker could not measure it.
     pub energy_uj: Option<f64>,
@@ -129,7 +129,7 @@ pub struct BucketFacts {
     pub time_us_low: f64,
     /// Inference time of its slowest format in µs.
     pub time_us_high: f64,
-    /// First round in which formats of the bucket were chosen for training, from 1.
+    /// First round in which formats from the bucket were chosen for training, starting at 1.
     pub round: Option<usize>,
     /// Last round in which the bucket was refined.
     pub refined: Option<usize>,
@@ -147,7 +147,7 @@ pub struct ChainLink {
     pub format: Format,
     /// The format whose weights it started from; `None` if it was trained from scratch.
     pub parent: Option<Format>,
-    /// Round of the training, from 1.
+    /// The round that the training belongs to, starting at 1.
     pub round: usize,
     /// Index of the format's bucket, fastest first.
     pub bucket: usize,
@@ -162,7 +162,7 @@ pub struct ChainLink {
     pub seconds: f64,
     /// Bytes requested from the base.
     pub bytes_read: u64,
-    /// Images per step, if memory was too small for the planned number.
+    /// Images per step, if there was not enough memory for the planned number.
     pub batch_halved_to: Option<u32>,
     /// One point per epoch.
     pub curve: Vec<EpochPoint>,
@@ -239,7 +239,7 @@ impl Answer {
             .filter(|baseline| baseline.files.is_whole_jpeg())
     }
 
-    /// Number of doubtful inference times, and number of all measured ones. Counts formats, baselines and nets.
+    /// The number of doubtful inference times and the total number measured. Includes formats, baselines and nets.
     pub fn doubtful(&self) -> (usize, usize) {
         let formats = self.candidates.iter().map(|candidate| candidate.doubtful);
         let baselines = self.baselines.iter().map(|baseline| baseline.doubtful);
@@ -252,7 +252,7 @@ impl Answer {
         (all.iter().filter(|doubtful| **doubtful).count(), all.len())
     }
 
-    /// The shortest time and the smallest size of all formats, for the message when nothing fits a budget.
+    /// The shortest time and the smallest size among all formats, for the message shown when nothing fits a budget.
     pub fn lowest_costs(&self) -> Option<(f64, f64)> {
         let least = |of: fn(&Candidate) -> f64| self.candidates.iter().map(of).min_by(f64::total_cmp);
         Some((

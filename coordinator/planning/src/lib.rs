@@ -2,7 +2,7 @@
 //! functions.
 //!
 //! Nothing here uses a clock, unseeded randomness, I/O or stored state: the same spec and the same results
-//! give the same tasks on every coordinator. The modules are declared in the order of the data flow, and each
+//! give the same tasks on every coordinator. The modules are declared in data-flow order, and each
 //! uses only those above it.
 
 pub mod time_budget;

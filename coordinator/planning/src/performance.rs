@@ -3,8 +3,8 @@
 //! There are two predictors, so that reports can compare them:
 //!
 //! - [`PerformanceModel`], a Gaussian process over [`Format::features`], predicts each format with an
-//!   interval. It assumes that similar formats have similar accuracies, but not that more density is better,
-//!   because accuracy is not monotone in density.
+//!   interval. It assumes that similar formats have similar accuracies, but not that denser is better, because
+//!   accuracy is not monotonic in density.
 //! - [`bucket_maxima`], from the paper, takes the best accuracy in each sampled bucket and interpolates
 //!   linearly between sampled buckets (Sirin and Idreos, SIGMOD 2024, equation 3).
 
@@ -16,9 +16,9 @@ use imgcalc_shared::format::{Format, spread};
 use imgcalc_shared::task::Trained;
 use std::collections::BTreeSet;
 
-/// Maximum number of observations that the model uses. The time for a fit grows with the third power of their number, and
-/// this many already describe the space. If there are more, those that cover it best are used (the "subset of data" of
-/// Rasmussen and Williams, "Gaussian Processes for Machine Learning", 2006, section 8.3.2).
+/// Maximum number of observations that the model uses. Fitting time grows with the cube of their number, and this
+/// many are enough to describe the space. If there are more, those that cover it best are used (the "subset of data"
+/// method in Rasmussen and Williams, "Gaussian Processes for Machine Learning", 2006, section 8.3.2).
 const OBSERVED_MAX: usize = 300;
 
 /// Half the width of a two-sided 95 % interval of a normal distribution, in standard deviations.
@@ -43,9 +43,9 @@ pub struct PerformanceModel {
 
 impl PerformanceModel {
     /// Fits the model to trained formats and their validation accuracies, each measured on `images` images.
-    /// Returns `None` without observations.
+    /// Returns `None` if there are no observations.
     ///
-    /// Deterministic: the same observations give the same model in any order.
+    /// Deterministic: the same observations give the same model, whatever their order.
     pub fn fit(observed: &[(Format, f64)], images: u32) -> Option<PerformanceModel> {
         let mut observed = observed.to_vec();
         observed.sort_by_key(|(format, _)| *format);
@@ -75,7 +75,7 @@ impl PerformanceModel {
     }
 }
 
-/// A measured accuracy with its 95 % interval, as a proportion counted over `images` images (Wilson,
+/// A measured accuracy with its 95 % interval, as a proportion of `images` images (Wilson,
 /// "Probable inference, the law of succession, and statistical inference", 1927).
 pub fn measured(accuracy: f64, images: u32) -> Prediction {
     let n = f64::from(images.max(1));
@@ -89,13 +89,13 @@ pub fn measured(accuracy: f64, images: u32) -> Prediction {
     }
 }
 
-/// Whether a net has learned anything: whether the interval of its accuracy, counted over `images` images, lies
-/// above the accuracy of always giving the same answer.
+/// Whether a net has learned anything: whether the confidence interval of its accuracy, measured on `images` images,
+/// is entirely above the accuracy of always giving the same answer.
 pub fn is_better_than_guessing(trained: &Trained, images: u32) -> bool {
     measured(trained.accuracy, images).low > trained.guessing
 }
 
-/// The best accuracy of each bucket. It is measured where formats of the bucket were trained. Elsewhere it is
+/// The best accuracy of each bucket. It is measured for buckets in which formats were trained. Elsewhere it is
 /// interpolated linearly between the nearest sampled buckets, and beyond these it stays constant. All `None`
 /// if nothing was trained.
 pub fn bucket_maxima(buckets: &Buckets, trained: &[(Format, f64)]) -> Vec<Option<f64>> {
@@ -132,7 +132,7 @@ mod tests {
         formats_of(32)
     }
 
-    /// The published formats that fit images with this side.
+    /// The published formats that fit square images with this side length.
     fn formats_of(side: u32) -> Vec<Format> {
         let size = Size {
             height: side,
@@ -141,7 +141,7 @@ mod tests {
         Space::preset("sigmod24").unwrap().split(size).0
     }
 
-    /// A smooth accuracy that peaks at a medium bandwidth.
+    /// A smooth accuracy function that peaks at a medium bandwidth.
     fn truth(format: Format) -> f64 {
         let [rows, columns, _, quant, _] = format.features();
         0.86 - 0.02 * (rows + 1.5).powi(2).min(9.0)

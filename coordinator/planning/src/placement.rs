@@ -10,10 +10,10 @@
 //!    one that was served longest ago. So a new build gets its share as soon as workers become free, and no
 //!    build waits forever.
 //! 3. **A profile runs alone on its machine,** on the hardware class it is valid for. Every idle machine of the
-//!    class may run one. While profiles of a priority wait, one machine of their class is reserved for them: no
-//!    other work of the same or a lower priority starts there. It is the machine with the fewest running tasks.
-//!    It runs the profiles one after another, because draining a machine for each of them would take longer than
-//!    all the profiles together.
+//!    class may run one. While profiles of a given priority are waiting, one machine of their class is reserved for them: no
+//!    other work of the same or a lower priority starts there. The machine with the fewest running tasks is chosen.
+//!    It runs the profiles one after another, because draining a machine for each of them would take longer than all
+//!    the profiles together.
 //! 4. **The longest path goes first.** Within a build, the task with the longest path of dependent tasks is
 //!    next. Tasks that nothing depends on fill the remaining workers.
 //! 5. **A worker reuses what it has loaded.** Of the free workers, a training goes to the one that just ran
@@ -39,7 +39,7 @@ use imgcalc_shared::task::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The input of placement. Pairs are (index of a task, index of a worker).
+/// The input to placement. Pairs are (index of a task, index of a worker).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Problem {
     /// Builds that have ready tasks, in the order in which they were submitted.
@@ -56,11 +56,11 @@ pub struct Problem {
 /// What a build has received so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Share {
-    /// Higher goes first.
+    /// Higher priorities go first.
     pub priority: i32,
     /// Number of its tasks that are running.
     pub held: usize,
-    /// Number of its latest lease, counted over all builds; 0 if it never had one.
+    /// Sequence number of its latest lease, counted across all builds; 0 if it has never had one.
     pub served: u64,
 }
 
@@ -93,7 +93,8 @@ pub struct Worker {
     pub waiting: bool,
     /// Whether it has just finished a task and is about to ask for the next one.
     pub returning: bool,
-    /// Whether it gets no tasks: it is shutting down, or tasks that succeed elsewhere fail on its machine.
+    /// Whether it is barred from getting tasks, because it is shutting down, or tasks that succeed elsewhere fail on
+    /// its machine.
     pub closed: bool,
     pub busy: Option<Busy>,
     /// The task it finished last, whose data may still be loaded.

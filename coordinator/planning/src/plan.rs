@@ -4,9 +4,9 @@
 //! tasks. The stages follow the data: profile → buckets → rounds of the chain → trials of searches → answer.
 //! A task that reads columns also adds the task that makes them.
 //!
-//! Strategies that are compared with the chain follow its rounds. A search on a format that the spec names
-//! does not wait for the chain. The trainings for the baselines wait for nothing, unless the
-//! profile chooses the batch size of trainings.
+//! Strategies that are compared with the chain follow its rounds. A search on a format named in the spec
+//! does not wait for the chain. The baseline trainings do not wait for anything, unless the training batch size is
+//! chosen by profiling.
 
 mod chain;
 mod deploy;
@@ -60,11 +60,11 @@ pub struct Planned {
     pub path: f64,
 }
 
-/// The state of a planned task, as far as the results show it.
+/// The state of a planned task, according to the results so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Readiness {
-    /// Waits for the result of another task.
+    /// Is waiting for the result of another task.
     Blocked,
     /// Can start now.
     Ready,
@@ -83,7 +83,7 @@ pub struct Plan {
     pub chain_expected: usize,
     /// Whether all rounds of the chain have finished, including refinements.
     pub chain_complete: bool,
-    /// Number of trainings for the baselines that may still be added.
+    /// Number of baseline trainings that may still be added.
     pub baselines_unknown: usize,
     /// Number of trials that may still be added, if the budget limits trainings.
     pub trials_unknown: usize,
@@ -140,12 +140,12 @@ impl Planned {
 }
 
 impl Plan {
-    /// The answer from the results so far.
+    /// The answer based on the results so far.
     pub fn answer(&self, build: &Build) -> Answer {
         self.findings.answer(build, &self.feasible)
     }
 
-    /// Whether there are trainings in the chain, and none is better than guessing.
+    /// Whether the chain has trainings but none of them is better than guessing.
     pub fn has_learned_nothing(&self, build: &Build) -> bool {
         let images = build.images.validation;
         let mut trained = self.findings.chain.iter().map(|link| &link.trained);
@@ -165,7 +165,7 @@ impl Plan {
         chain.filter_map(format).collect()
     }
 
-    /// Number of finished tasks of a stage, and of all its tasks known so far.
+    /// The number of finished tasks in a stage, and the total number known so far.
     pub fn progress(&self, stage: Stage) -> (usize, usize) {
         let of_stage = self.tasks.iter().filter(|planned| planned.stage == stage);
         let ended = of_stage.clone().filter(|planned| planned.has_ended());
@@ -215,7 +215,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
             searching = running;
         }
     }
-    // The baselines only wait for their batch size. A refused build must not spend a training on them.
+    // The baselines wait only for their batch size. A refused build must not spend a training on them.
     let mut baselines_unknown = 0;
     match refused {
         None if profiled || !build.scratch.batch_auto => baselines(&mut draft),
@@ -261,7 +261,7 @@ fn unknown_start(build: &Build, results: &dyn Results) -> Option<String> {
     }
 }
 
-/// Says why a search has no best trial or net. `trained` is the most accurate of those that did
+/// Explains why a search has no best trial or net. `trained` is the most accurate of those that did
 /// not fail.
 fn nothing_learned(what: &str, trained: Option<&Trained>) -> String {
     match trained {
@@ -273,8 +273,8 @@ fn nothing_learned(what: &str, trained: Option<&Trained>) -> String {
     }
 }
 
-/// Plans the trainings for the baselines: on the pixels of the dataset, and on the contents of their files. All of them train
-/// the net completely, because a baseline must not suffer from a shorter training.
+/// Plans the baseline trainings: on the dataset's pixels, and on the contents of the baseline files. All of them
+/// train the net in full, so that no baseline is put at a disadvantage by a shorter training.
 fn baselines(draft: &mut Draft) {
     let build = draft.build;
     for input in build.baseline_inputs() {
@@ -293,7 +293,7 @@ fn baselines(draft: &mut Draft) {
     }
 }
 
-/// A training that starts from the weights of `parent`, or from those that the build starts from. `batch` is
+/// A training that starts from the weights of `parent`, or from the build's initial weights. `batch` is
 /// the measured batch size, if it was measured.
 fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u32>) -> Task {
     let mut task = TrainTask {

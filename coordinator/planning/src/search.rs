@@ -11,13 +11,13 @@
 //!
 //! Every algorithm is a pure function of the decisions so far and their results; no other state is kept. A
 //! replayed record therefore gives the same next decision, and so does a record in which the results of
-//! different trials are in another order between the same decisions. If the number of slots is fixed,
+//! different trials are in a different order between the same decisions. If the number of slots is fixed,
 //! [`Search::unfold`] derives all decisions from the results alone.
 //!
 //! | algorithm | points | epochs | same result if the budget is raised later |
 //! |---|---|---|---|
 //! | random | at random | all at once | always |
-//! | grid | in order; the last name changes fastest | all at once | always |
+//! | grid | in order; the last parameter changes fastest | all at once | always |
 //! | hyperband | at random | brackets of successive halving | if the budget limits trainings, apart from the order |
 //! | asha | at random | asynchronous successive halving | with one slot; otherwise a different, equally valid run |
 //! | bohb | by a model, a third at random | brackets, or asynchronous | like asha |
@@ -25,7 +25,7 @@
 //!
 //! With several slots, the last three algorithms use all results available at the time of a decision. If a
 //! slot had to wait for more budget, the next decision uses more results than it would have otherwise. In
-//! Hyperband, trials then run in another order, so a limit on epochs can cut off a different one.
+//! Hyperband, trials then run in a different order, so an epoch limit can cut off a different trial.
 //!
 //! A search over nets chooses from a [`NetSpace`]: at random, by scores of untrained nets, by accuracy with
 //! shared weights, or by a [`Predictor`] fitted to the nets trained so far. [`NetSearch::draw_candidates`]
@@ -79,7 +79,7 @@ pub struct Search {
     pub epochs: Epochs,
     #[serde(default)]
     pub budget: Budget,
-    /// Seed of all random choices.
+    /// Seed for all random choices.
     #[serde(default)]
     pub seed: u64,
 }
@@ -87,9 +87,9 @@ pub struct Search {
 impl Search {
     /// Returns the next decisions, in order, given the history so far. At most `free_slots` of them start or
     /// continue a trial; stops need no slot. The list ends before the first decision that exceeds the budget,
-    /// so a raised budget continues from there. A search that [`Search::check`] refuses has no decisions.
+    /// so a raised budget continues from there. A search that [`Search::check`] refuses makes no decisions.
     ///
-    /// Deciding for two slots gives the same as deciding for one, adding that decision to the history, and
+    /// Deciding for two slots is equivalent to deciding for one, adding that decision to the history, and
     /// deciding for one again.
     ///
     /// # Panics
@@ -103,7 +103,7 @@ impl Search {
             free -= usize::from(next.decision.until().is_some());
             ahead
                 .push(&Event::Decided(next.decision.clone()))
-                .expect("what is decided follows from the history");
+                .expect("a decision is valid in the history it is based on");
             decided.push(next);
         }
         decided

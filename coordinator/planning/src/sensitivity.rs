@@ -1,12 +1,12 @@
-//! Sensitivity analysis: which primitives of the format matter for a dataset, and which design space follows.
+//! Sensitivity analysis: which primitives of the format matter for a dataset, and which design space to use next.
 //!
 //! ```text
 //! primitive           sampling, block size, kept share (keep ÷ block size), quantisation factor
-//! level               a value of a primitive; the grid is the product of all levels in question
+//! level               a value of a primitive; the grid is the product of all levels considered
 //! design              the formats that are trained, all for the same number of epochs
-//! effect              how far a primitive alone moves accuracy, time or bytes
+//! effect              how much a primitive alone changes accuracy, time or bytes
 //! interaction         how much the effect of one primitive depends on another
-//! recommended space   without unneeded levels, with new ones where formats still improve at an end of the space
+//! recommended space   drops unneeded levels and adds new ones where formats are still improving at its edge
 //! ```
 //!
 //! The design is chosen when the spec is resolved, so it belongs to the build and not to its plan.
@@ -33,7 +33,7 @@ pub use recommended::{Change, Recommended, Why};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Design {
-    /// A balanced part of the grid, in which all primitives change at the same time.
+    /// A balanced subset of the grid, in which all primitives change at the same time.
     #[default]
     Factorial,
     /// One format, and those that differ from it in one primitive.
@@ -45,9 +45,9 @@ pub enum Design {
 #[serde(deny_unknown_fields)]
 pub struct Sensitivity {
     pub design: Design,
-    /// The formats to train. One that occurs again is trained again, with the next seed.
+    /// The formats to train. A repeated format is trained again with the next seed.
     pub formats: Vec<Format>,
-    /// Difference in accuracy that does not matter, 0 to 1.
+    /// Largest difference in accuracy that is considered negligible, 0 to 1.
     pub difference: f64,
     /// Largest loss of accuracy that is acceptable for a faster or smaller format, 0 to 1.
     pub loss: f64,

@@ -61,7 +61,7 @@ pub struct Spec {
     /// How times and sizes are measured.
     #[serde(default)]
     pub profile: ProfileSpec,
-    /// The budgets for which the answer recommends a format.
+    /// The budgets for which the answer should recommend a format.
     #[serde(default)]
     pub answer: AnswerSpec,
     /// The local workers that `imgcalc build` starts.
@@ -78,7 +78,7 @@ pub struct SpaceSpec {
     pub preset: Option<String>,
     /// Samplings that replace those of the preset.
     pub samplings: Option<Vec<Sampling>>,
-    /// Block sides that replace those of the preset.
+    /// Block sizes that replace those of the preset.
     pub blocks: Option<Vec<u16>>,
     /// Keeps that replace those of the preset: `"triangle"`, `"whole"`, `{ list = [1, 2, 4] }` or
     /// `{ percent = [25, 100] }`.
@@ -91,7 +91,7 @@ pub struct SpaceSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BucketSpec {
-    /// Number of buckets of equal size into which the formats are cut by inference time.
+    /// Number of equal-sized buckets into which the formats are divided by inference time.
     pub count: u16,
     /// Number of buckets that are sampled by training.
     pub sampled: u16,
@@ -99,7 +99,7 @@ pub struct BucketSpec {
     pub formats_per_bucket: u16,
     /// How the sampled buckets are chosen: `bend`, `uniform` or `random`.
     pub choice: Choice,
-    /// Seed of the choice `random`.
+    /// Seed for the `random` choice.
     pub seed: u64,
 }
 
@@ -107,8 +107,8 @@ pub struct BucketSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ChainSpec {
-    /// Number of parts into which the formats of a round are cut, so that one worker per part can train at the
-    /// same time. 1 is the published chain. [`crate::chain`] describes the gain and the cost.
+    /// Number of segments into which the formats of a round are split, so that they can be trained in parallel, one
+    /// worker per segment. 1 gives the published chain. [`crate::chain`] describes the gain and the cost.
     pub segments: u16,
 }
 
@@ -116,12 +116,12 @@ pub struct ChainSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ProfileSpec {
-    /// Number of images in a batch. Default: 64, or the largest split if it has fewer.
+    /// Number of images in a batch. Default: 64, or the size of the largest split if that is smaller.
     pub batch: Option<u32>,
     /// Hardware class on which times are measured. Default: that of the workers.
     pub hardware: Option<String>,
     /// The files to compare formats with. Default: the original JPEG files if the dataset has them,
-    /// otherwise JPEG files of its size; also JPEG and WebP files of half and a quarter of its height and width.
+    /// otherwise full-size JPEG files; plus JPEG and WebP files at half and a quarter of the height and width.
     pub baselines: Option<Vec<Files>>,
 }
 
@@ -148,7 +148,7 @@ pub struct WorkersSpec {
 /// Why a spec is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
-    /// Not TOML, an unknown key or a value of the wrong type. The text names the line, the key and what is
+    /// Invalid TOML, an unknown key or a value of the wrong type. The text names the line, the key and what is
     /// allowed.
     #[error("{0}")]
     Syntax(String),

@@ -18,9 +18,9 @@ pub enum TimeBudget {
 /// A measured time that a budget can refer to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reference {
-    /// The fastest JPEG files whose images have the dataset's size.
+    /// The fastest full-size JPEG files.
     Jpeg,
-    /// The fastest format of the space with the net of the spec.
+    /// The fastest format in the space, with the spec's net.
     Fastest,
 }
 
@@ -31,14 +31,14 @@ pub struct References {
     pub fastest_us: Option<f64>,
 }
 
-const EXAMPLES: &str = "write for example 200us, 0.5ms, \"0.5x jpeg\" (half the time of JPEG) or \"2x fastest\" \
+const EXAMPLES: &str = "use a value such as 200us, 0.5ms, \"0.5x jpeg\" (half the time of JPEG) or \"2x fastest\" \
                         (twice the time of the fastest format)";
 
 /// A budget in a spec.
 #[derive(Deserialize)]
 #[serde(
     untagged,
-    expecting = "expected a time; write for example \"200us\", \"0.5ms\", \"0.5x jpeg\" or \"2x fastest\""
+    expecting = "expected a time; use a value such as \"200us\", \"0.5ms\", \"0.5x jpeg\" or \"2x fastest\""
 )]
 enum Written {
     Number(f64),
@@ -71,7 +71,7 @@ impl Reference {
 }
 
 impl References {
-    /// The references among the measured times of formats and of JPEG files of the dataset's size, in µs.
+    /// Picks the references from the measured times (in µs) of formats and of full-size JPEG files.
     pub fn among(formats: impl Iterator<Item = f64>, jpegs: impl Iterator<Item = f64>) -> References {
         References {
             jpeg_us: jpegs.min_by(f64::total_cmp),
@@ -220,7 +220,7 @@ mod tests {
         ] {
             let error = text.parse::<TimeBudget>().unwrap_err();
             assert!(
-                error.contains("is not a time; write for example 200us"),
+                error.contains("is not a time; use a value such as 200us"),
                 "{error}"
             );
         }
@@ -233,7 +233,7 @@ mod tests {
             serde_json::from_str::<TimeBudget>("200").unwrap_err().to_string(),
         ] {
             assert!(
-                refused.contains("200 has no unit; write for example 200us"),
+                refused.contains("200 has no unit; use a value such as 200us"),
                 "{refused}"
             );
         }

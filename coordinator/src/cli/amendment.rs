@@ -1,4 +1,4 @@
-//! Requests an amendment of a build and follows it to the end. Running coordinators do the work; if there are
+//! Requests an amendment to a build and waits for it to finish. Running coordinators do the work; if there are
 //! none, this process does it.
 
 use super::first_weights;
@@ -21,8 +21,8 @@ pub(super) struct HowArgs {
     /// Number of local workers to start if no coordinator is running.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: u16,
-    /// If coordinators are running, wait until the build ends and print the answer; Ctrl-C stops the waiting,
-    /// not the build.
+    /// If coordinators are running, wait until the build ends and print the answer; Ctrl-C stops waiting but does not
+    /// stop the build.
     #[arg(long, short)]
     wait: bool,
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub(super) struct HowArgs {
 }
 
 impl HowArgs {
-    /// Waits for the build in any case.
+    /// Always waits for the build.
     pub(super) fn waiting(workers: u16) -> HowArgs {
         HowArgs {
             workers,
@@ -40,8 +40,8 @@ impl HowArgs {
     }
 }
 
-/// Requests an amendment of a build. `before` is the build as last seen, and `verb` is the subcommand that
-/// the user typed. Returns the build once it has ended, or `None` if running coordinators do the work and
+/// Requests an amendment to a build. `before` is the build as last seen, and `verb` is the subcommand that
+/// the user typed. Returns the build once it has ended, or `None` if running coordinators are doing the work and
 /// `--wait` is not set.
 pub(super) async fn amend(
     source: Source,

@@ -23,7 +23,7 @@ pub(super) struct Args {
     /// Number of local workers [default: as in the spec].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: Option<u16>,
-    /// Priority of the build; builds of higher priority get workers first.
+    /// Priority of the build; higher-priority builds get workers first.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     priority: i32,
     #[command(flatten)]
@@ -41,7 +41,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let named = file.spec.profile.hardware.as_ref();
     if let Some(named) = named.filter(|named| recorded.is_none() && **named != hardware) {
         bail!(
-            "profile.hardware = {named:?}: this machine is {hardware:?}; give a recorded profile with --profile"
+            "profile.hardware = {named:?}: this machine is {hardware:?}; supply a recorded profile with --profile"
         );
     }
     let surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
@@ -59,14 +59,14 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         let (profiled, profiles) = plan(&build, &state).progress(Stage::Profile);
         anyhow::ensure!(
             profiled == profiles,
-            "the recorded profile has only {profiled} of the {profiles} results for {}, and this machine is {hardware}; \
+            "the recorded profile has only {profiled} of the {profiles} results for {}, but this machine is {hardware}; \
              export it from a build of the same space, net and batch",
             build.hardware
         );
     }
     anyhow::ensure!(
         build.hardware == hardware || build.search_nets.is_none(),
-        "search.nets: its nets have to be measured on {}, and this machine is {hardware}; use `imgcalc submit` with workers \
+        "search.nets: the nets must be measured on {}, but this machine is {hardware}; use `imgcalc submit` with workers \
          of that class",
         build.hardware
     );

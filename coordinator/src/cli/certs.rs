@@ -1,4 +1,4 @@
-//! `imgcalc certs`: creates a development CA, and folders of credentials that it signs.
+//! `imgcalc certs`: creates a development CA, and folders of credentials signed by it.
 
 mod authority;
 mod files;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// Default host names of a coordinator. They are valid only on its own machine.
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-/// Highest number in a generated folder name.
+/// Highest number allowed in a generated folder name.
 const FOLDERS_MAX: usize = 10_000;
 
 #[derive(Debug, clap::Args)]
@@ -47,7 +47,7 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct Hosts {
-    /// Names and IP addresses at which the coordinator is reached, separated by commas; workers and clients
+    /// Names and IP addresses at which the coordinator can be reached, separated by commas; workers and clients
     /// need none [default: localhost,127.0.0.1,::1].
     #[arg(long, value_delimiter = ',', value_parser = authority::host, value_name = "HOST,…")]
     hosts: Vec<String>,
@@ -86,7 +86,7 @@ fn new(dir: &Path, hosts: &[String]) -> anyhow::Result<()> {
         let folder = dir.join(name);
         ensure!(
             !folder.exists(),
-            "{} exists already and is not overwritten; choose another folder, or create more credentials with `imgcalc certs add {}`",
+            "{} already exists and will not be overwritten; choose another folder, or create more credentials with `imgcalc certs add {}`",
             folder.display(),
             dir.display()
         );
@@ -118,12 +118,7 @@ fn add(dir: &Path, role: Role, name: Option<String>, hosts: &[String]) -> anyhow
         None => (2..=FOLDERS_MAX)
             .map(|number| format!("{role}-{number}"))
             .find(|name| !dir.join(name).exists())
-            .with_context(|| {
-                format!(
-                    "{} has no free number left for a folder; give --name",
-                    dir.display()
-                )
-            })?,
+            .with_context(|| format!("{} has no unused folder numbers left; use --name", dir.display()))?,
     };
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     ensure!(
@@ -168,7 +163,7 @@ fn issue(dir: &Path, authority: &Authority, role: Role, name: &str, hosts: &[Str
     let shown = folder.display();
     match role {
         Role::Peer => note!(
-            "{shown}: for a coordinator reached as {}: --credentials {shown}",
+            "{shown}: for a coordinator reachable at {}: --credentials {shown}",
             hosts.join(", ")
         ),
         Role::Worker => note!("{shown}: for workers: imgcalc-worker --credentials {shown}"),

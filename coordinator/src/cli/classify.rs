@@ -1,4 +1,4 @@
-//! `imgcalc classify`: asks a host for the classes of images. Sends them in the format of the net, and high frequencies only if
+//! `imgcalc classify`: asks a host to classify images. Sends them in the net's format, and sends high frequencies only if
 //! the host needs them.
 
 use super::output::{self, Output, note};
@@ -22,13 +22,13 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 /// Maximum number of images in one request. Encoding them together takes fewer bytes.
 const BATCH: usize = 64;
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-const OTHER_VERSION: &str = "cannot read the host's answer; do the versions differ?";
-/// Maximum size of the file with certificates, in bytes.
+const OTHER_VERSION: &str = "cannot read the host's response; do the versions differ?";
+/// Maximum size of the certificate file, in bytes.
 const CA_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Image files, or .ic files in the format of the net.
+    /// Image files, or .ic files in the net's format.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Address of `imgcalc-host`: HOST:PORT, or https://HOST:PORT.
@@ -37,7 +37,7 @@ pub(super) struct Args {
     /// Name of the net [default: the only one that the host serves].
     #[arg(long, value_name = "NAME")]
     model: Option<String>,
-    /// File with a token that the host accepts.
+    /// File containing a token that the host accepts.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// Certificate of the authority that signed the host's certificate, in PEM format.
@@ -105,7 +105,7 @@ impl Args {
         };
         ensure!(
             is_plain == self.ca.is_none(),
-            "--host {}: TLS needs both https://HOST:PORT and --ca, the certificate of the authority that signed the host's",
+            "--host {}: TLS needs both https://HOST:PORT and --ca, the certificate of the authority that signed the host's certificate",
             self.host
         );
         let token = self.token_file.as_deref().map(Token::read).transpose()?;
@@ -119,7 +119,7 @@ impl Args {
         }
         let channel = endpoint.connect().await.with_context(|| {
             format!(
-                "no host answers at {}; start one with `imgcalc-host PACKAGE`",
+                "no host is responding at {}; start one with `imgcalc-host PACKAGE`",
                 self.host
             )
         })?;
@@ -146,13 +146,13 @@ async fn only_model(client: &mut Client, host: &str) -> anyhow::Result<String> {
     }
 }
 
-/// A net of the host.
+/// A net that the host serves.
 struct Net {
     client: Client,
     package: Package,
 }
 
-/// The host's answer to one batch.
+/// The host's response to one batch.
 struct Answer {
     /// Class and probability of each image.
     classes: Vec<(String, f32)>,
@@ -173,7 +173,7 @@ impl Net {
         Ok(Net { client, package })
     }
 
-    /// The class of each image and its probability. `images` has the values of each image.
+    /// The class of each image and its probability. `images` holds the values of each image.
     async fn classify(&mut self, images: &[Vec<i16>]) -> anyhow::Result<Vec<(String, f32)>> {
         let keep = self.package.format.keep();
         let mut found = vec![(String::new(), 0.0); images.len()];
@@ -239,7 +239,7 @@ impl Net {
 fn read_answer(mut answer: ModelInferResponse) -> Option<Answer> {
     let mut outputs = answer.raw_output_contents.into_iter();
     let (texts, confidences) = (outputs.next()?, outputs.next()?);
-    // Each string starts with its length in four bytes.
+    // Each string starts with a four-byte length.
     let mut texts = texts.as_slice();
     let mut classes = Vec::new();
     for confidence in confidences.as_chunks().0 {

@@ -10,30 +10,30 @@ use imgcalc_planning::build::BuildId;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{self, DirectRequest, RetryRequest};
 
-/// Why a build that can continue does not, and what to do.
+/// Explains why a runnable build is not making progress, and what to do about it.
 pub(super) const NOT_RUNNING: &str = "no coordinator is running; `imgcalc build SPEC` continues the build";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct PriorityArgs {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
-    /// New priority; that of a new build is 0 by default. Builds of higher priority get workers first.
+    /// New priority; builds start at 0 by default. Higher-priority builds get workers first.
     #[arg(allow_negative_numbers = true)]
     priority: i32,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct RetryArgs {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
-    /// Id of the task to retry, or the beginning of it, as shown by `imgcalc status --tasks --json` [default:
-    /// all tasks that the build has given up on, except measurements of formats once trainings have begun].
+    /// Id (or id prefix) of the task to retry, as shown by `imgcalc status --tasks --json` [default:
+    /// all tasks that the build has given up on, except format measurements once trainings have begun].
     #[arg(long)]
     task: Option<String>,
 }
@@ -65,7 +65,7 @@ pub(super) async fn retry(arguments: RetryArgs, target: &Target) -> anyhow::Resu
         let left = target.source().await?.view(&id).await?.quarantined().count();
         if left > 0 {
             note!(
-                "measurements of formats that were left out: {left}; with their times, other formats may be chosen and trained; \
+                "format measurements that were not retried: {left}; their results could cause other formats to be chosen and trained; \
                  name one with --task to retry it anyway"
             );
         }
@@ -73,7 +73,7 @@ pub(super) async fn retry(arguments: RetryArgs, target: &Target) -> anyhow::Resu
     Ok(())
 }
 
-/// Retries a task of a build, or those that it has given up on. Returns the build's id and the number of tasks.
+/// Retries one task, or the tasks that the build has given up on. Returns the build's id and the number of tasks.
 pub(super) async fn retry_tasks(
     build: &str,
     task: Option<String>,

@@ -15,7 +15,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Import images as a dataset into a base.
+    /// Import images into a base as a dataset.
     Import(import::Args),
     /// Check every object of a dataset and of its columns in a base.
     Verify(verify::Args),

@@ -1,4 +1,4 @@
-//! The data directory of a coordinator: ledger, log files, reports, and the lock of the process that uses it.
+//! The data directory of a coordinator: ledger, log files, reports, and the lock held by the process using it.
 
 use anyhow::{Context, bail};
 use imgcalc_data::local_files::create_folder;
@@ -11,15 +11,15 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub(super) struct DataDir(pub(super) PathBuf);
 
-/// The process that uses a data directory. Stored in the lock file by that process.
+/// The process that is using a data directory. Stored in the lock file by that process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Holder {
     pub(super) pid: u32,
-    /// Address of its coordinator; `None` until the coordinator listens.
+    /// Address of its coordinator; `None` until the coordinator is listening.
     pub(super) address: Option<String>,
     /// Whether its coordinator requires credentials.
     pub(super) is_secure: bool,
-    /// The command that it runs, for messages.
+    /// The command that it is running, for use in messages.
     pub(super) what: String,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Holder {
 pub(super) struct Lock(File);
 
 impl DataDir {
-    /// The directory named by an option or the environment, otherwise the user's default one.
+    /// The directory named by an option or the environment, otherwise the user's default directory.
     pub(super) fn of(named: Option<&Path>) -> anyhow::Result<DataDir> {
         if let Some(named) = named {
             return Ok(DataDir(std::path::absolute(named)?));
@@ -39,7 +39,7 @@ impl DataDir {
         let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".local/share"));
         let share = share
             .or_else(home)
-            .context("no home directory; name a data directory with --data-dir")?;
+            .context("no home directory; specify a data directory with --data-dir")?;
         Ok(DataDir(share.join("imgcalc")))
     }
 
@@ -47,7 +47,7 @@ impl DataDir {
         crate::peer::ledger_folder(&self.0)
     }
 
-    /// The report that a build writes at its end.
+    /// The report that a build writes when it ends.
     pub(super) fn report(&self, build: &BuildId) -> PathBuf {
         self.reports().join(format!("{build}.html"))
     }
@@ -73,7 +73,7 @@ impl DataDir {
             .open(&path)
             .with_context(|| format!("cannot write {}; use another --data-dir", path.display()))?;
         let mut locked = file.try_lock();
-        // A shared lock belongs to a process that is calling `holder()`, which releases it at once.
+        // A shared lock belongs to a process that is calling `holder()`, which releases it immediately.
         while matches!(locked, Err(TryLockError::WouldBlock)) && file.try_lock_shared().is_ok() {
             locked = file.try_lock();
         }
@@ -104,11 +104,11 @@ impl DataDir {
     /// The process that holds the directory, if there is one.
     pub(super) fn holder(&self) -> anyhow::Result<Option<Holder>> {
         let path = self.0.join("lock");
-        // Opened only for reading, so that everybody who may read the directory can ask.
+        // Opened read-only, so that anyone who can read the directory can look up the holder.
         let file = match File::open(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => bail!(
-                "this user may not read {}; ask its owner for access, or use another --data-dir",
+                "you do not have permission to read {}; ask its owner for access, or use another --data-dir",
                 path.display()
             ),
             opened => opened.with_context(|| format!("cannot read {}", path.display()))?,
@@ -149,7 +149,7 @@ impl Lock {
             .set_len(0)
             .and_then(|()| file.seek(SeekFrom::Start(0)))
             .and_then(|_| file.write_all(&text));
-        written.context("cannot write the lock file of the data directory; is its disk full?")
+        written.context("cannot write the data directory's lock file; is the disk full?")
     }
 }
 

@@ -1,4 +1,4 @@
-//! `imgcalc deploy`: trains the net for a format completely, and writes it to a package.
+//! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
 use super::amendment::{HowArgs, amend};
 use super::explore::{LimitArgs, why_none_fits};
@@ -21,7 +21,7 @@ use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
     /// The package to write, an ONNX file [default: BUILD.onnx in the current folder].
     #[arg(long, value_name = "FILE")]
@@ -32,11 +32,11 @@ pub(super) struct Args {
     format: Option<Format>,
     #[command(flatten)]
     limits: LimitArgs,
-    /// Also deploy a net for a smaller format, which answers first. Clients send the rest of the larger format only for images
-    /// about which the first net is unsure.
+    /// Also deploy a net for a smaller format, which answers first. Clients send the remaining values of the larger
+    /// format only for images that the first net is unsure about.
     #[arg(long)]
     incremental: bool,
-    /// Maximum loss of accuracy due to --incremental. The limit holds with 95 % certainty.
+    /// Maximum loss of accuracy due to --incremental. The limit holds with 95 % confidence.
     #[arg(long, default_value = "1%", value_parser = units::parse_share, value_name = "SHARE", requires = "incremental")]
     lose: f64,
     /// Number of local workers to start if no coordinator is running.
@@ -46,13 +46,13 @@ pub(super) struct Args {
     output: Output,
 }
 
-/// For each image that only the last net gets right, about this many are sent completely. This rough estimate only serves to
-/// choose the first format; what that format saves is measured.
+/// For each image that only the last net gets right, about this many are sent in full. This rough estimate is used only
+/// to choose the first format; the actual saving is measured.
 const SENT_PER_MISTAKE: f64 = 4.0;
-/// Maximum number of bytes that both steps together may send, as a share of what the larger format alone takes.
+/// Maximum number of bytes that both steps together may send, as a share of the bytes for the larger format alone.
 const SENT_SHARE_MAX: f64 = 0.9;
 
-/// The answer of the worker program.
+/// The worker program's reply.
 #[derive(Deserialize)]
 struct Written {
     bytes: u64,
@@ -101,7 +101,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let test = manifest.splits.test;
     ensure!(
         arguments.lose > 0.0,
-        "--lose 0%: no test can prove that nothing is lost; allow some, such as 1%"
+        "--lose 0%: no test can prove that nothing is lost; allow a small loss, such as 1%"
     );
     // Only half of the test images are used to prove this limit.
     let least = 2.0 * cascade::images_min(arguments.lose);
@@ -114,7 +114,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     );
     if test == 0 {
         note!(
-            "dataset {} has no test images, so the accuracy comes from the validation images, which also decided the format",
+            "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
             manifest.name
         );
     }
@@ -140,7 +140,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     };
     if arguments.incremental && found.is_none() {
         note!(
-            "only one package is written: a smaller format would save too little, or lose more than --lose allows"
+            "writing only one package: a smaller format would save too little, or lose more than --lose allows"
         );
     }
     let (link, incremental) = found.unzip();
@@ -157,7 +157,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The format that probably saves the most if its net answers first. Its values are a prefix of those of the larger format.
+/// The format that is likely to save the most if its net answers first. Its values are a prefix of those of the larger
+/// format.
 fn smaller(answer: &Answer, format: Format) -> Option<&Candidate> {
     let large = candidate(answer, format)?;
     let accuracy = |candidate: &Candidate| candidate.accuracy.unwrap_or(0.0);
@@ -173,8 +174,8 @@ fn smaller(answer: &Answer, format: Format) -> Option<&Candidate> {
     small.min_by(|a, b| expected(a).total_cmp(&expected(b)))
 }
 
-/// Bytes sent per image if the first net is sure about this share of them. Clients send many images together, so an image takes
-/// about as many bytes as in columns.
+/// Bytes sent per image if the first net is sure about this share of the images. Clients send many images together, so
+/// an image takes about as many bytes as it does in columns.
 fn sent(small: &Candidate, large: &Candidate, sure: f64) -> f64 {
     small.bytes + (1.0 - sure) * (large.bytes - small.bytes)
 }
@@ -202,7 +203,7 @@ impl Args {
         let answer = plan.answer(&view.build);
         let query = self.limits.query(&answer)?;
         let mut found = answer.within(query);
-        // Without accuracies, the first one would only be the fastest.
+        // Without accuracies, the first candidate would simply be the fastest.
         found.retain(|candidate| candidate.accuracy.is_some());
         let chosen = match query.min_accuracy {
             Some(_) => found.iter().min_by(|a, b| a.time_us.total_cmp(&b.time_us)),
@@ -230,7 +231,7 @@ impl Args {
         let amendment = Amendment::Deploy { format, test };
         let how = HowArgs::waiting(self.workers);
         let after = amend(target.source().await?, before, &amendment, "deploy", &how, target).await?;
-        let after = *after.context("the build was not followed to its end")?;
+        let after = *after.context("stopped waiting before the build ended")?;
         let deployed = after.plan().findings.deployed;
         let deployed = deployed.into_iter().find(|deployed| deployed.format == format);
         let id = &before.id;
@@ -258,7 +259,7 @@ impl Args {
             name: format!("{}-first", last.name),
             ..*last
         };
-        // Hosts may serve the packages of an earlier deployment, so those are replaced only at the end.
+        // Hosts may be serving the packages from an earlier deployment, so those are replaced only at the end.
         let scratch = tempfile::tempdir()?;
         let answers = |net: &Packing<'_>| {
             let tested = Packing {
@@ -269,7 +270,7 @@ impl Args {
             anyhow::Ok(tested.write(None, &scratch.path().join("net.onnx"))?.answers)
         };
         let judged = answers(&first)?.into_iter().zip(answers(last)?);
-        // Half of the images set the threshold, and the others show what it leads to.
+        // Half of the images are used to set the threshold, and the other half to measure its effect.
         let (mut set, mut rest) = (Vec::new(), Vec::new());
         for (at, ((first, confidence), (last, _))) in judged.enumerate() {
             let half = if at % 2 == 0 { &mut set } else { &mut rest };

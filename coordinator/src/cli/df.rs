@@ -1,4 +1,4 @@
-//! `imgcalc df`: shows how much space everything takes.
+//! `imgcalc df`: shows how much space is used.
 
 use super::gc::bases;
 use super::output::{self, Output, note};
@@ -14,7 +14,7 @@ use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Base to look into: file:///folder or s3://bucket/prefix [default: those of all builds].
+    /// Base to examine: file:///folder or s3://bucket/prefix [default: the bases of all builds].
     #[arg(long, value_name = "URL")]
     base: Vec<String>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         });
         let contents = match read {
             Ok(contents) => contents,
-            // The others can still be shown.
+            // The other bases can still be shown.
             Err(failure) if arguments.base.is_empty() => {
                 note!("warning: {}", failure.message);
                 continue;
@@ -94,7 +94,7 @@ fn data_dir(folder: &Path) -> anyhow::Result<Option<DataDirUsage>> {
     }))
 }
 
-/// Total length of the files at and below a path. What disappears meanwhile counts as nothing.
+/// Total size of the files at or below a path. Files that disappear during the scan count as zero.
 fn size(path: &Path) -> u64 {
     let Ok(facts) = std::fs::symlink_metadata(path) else {
         return 0;

@@ -12,7 +12,7 @@ pub(super) fn text(plan: &Plan, answer: &Answer) -> String {
     let Some(facts) = &plan.findings.embedding else {
         return match plan.progress(Stage::Embedding) {
             (_, 0) => String::new(),
-            _ => "embedding  waits for its training".into(),
+            _ => "embedding  waiting to be trained".into(),
         };
     };
     let row = |step: &Step| {
@@ -48,7 +48,7 @@ pub(super) fn story(facts: &EmbeddingFacts) -> Vec<String> {
             ),
         };
         format!(
-            "{}: {why}; cosine {:.3} to the step before, {:.3} to the densest",
+            "{}: {why}; cosine {:.3} to the previous step, {:.3} to the densest",
             step.format, step.to_previous, step.to_densest
         )
     };

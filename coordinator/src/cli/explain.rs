@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
     /// Number of the trial [default: the whole search].
     trial: Option<u32>,
@@ -130,11 +130,11 @@ fn hyper_search<'a>(view: &BuildView, plan: &'a Plan) -> anyhow::Result<&'a Sear
     }
 }
 
-/// Says that a search has no findings: it waits for other results, or it cannot start.
+/// Says that a search has no findings: it is waiting for other results, or it cannot start.
 fn not_started(view: &BuildView, what: &str) -> String {
     let id = &view.id;
     format!(
-        "the search over {what} of {id} has not started; `imgcalc status {id}` shows the progress of the build and what is \
+        "the search over {what} in {id} has not started; `imgcalc status {id}` shows the progress of the build and what is \
          missing"
     )
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name [default: the latest build].
+    /// The build: its id, a prefix of its id, or its name [default: the latest build].
     build: Option<String>,
     #[command(flatten)]
     limits: LimitArgs,
@@ -29,7 +29,7 @@ pub(super) struct Args {
     output: ListOutput,
 }
 
-/// Limits on formats.
+/// Limits that a format must meet.
 #[derive(Debug, clap::Args)]
 pub(super) struct LimitArgs {
     /// Maximum inference time per image: a time such as 200us or 0.5ms, or a multiple of a measured one, such as
@@ -105,14 +105,14 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     if let Some(predicted) = found.iter().find(|candidate| !candidate.measured) {
         let bucket = predicted.bucket;
-        // A refinement without a number of formats would only repeat the last one.
+        // A refinement without `--formats` would only repeat the previous one.
         let is_refined = answer
             .buckets
             .get(bucket)
             .is_some_and(|facts| facts.refined.is_some());
         let more = if is_refined { " --formats all" } else { "" };
         note!(
-            "the accuracy of {} is predicted: `imgcalc refine {id} --bucket {bucket}{more}` trains formats of its bucket",
+            "the accuracy of {} is predicted: `imgcalc refine {id} --bucket {bucket}{more}` trains formats in its bucket",
             predicted.format
         );
     }
@@ -129,12 +129,12 @@ pub(super) fn time_us(answer: &Answer, time: TimeBudget) -> anyhow::Result<f64> 
     })
 }
 
-/// Says how many inference times were probably disturbed by other work; `None` if there are none.
+/// Says how many inference times were probably affected by other work; `None` if there are none.
 pub(super) fn doubt(answer: &Answer) -> Option<String> {
     let (doubtful, all) = answer.doubtful();
     (doubtful > 0).then(|| {
         format!(
-            "a `?` marks {doubtful} of {all} inference times as doubtful: other work ran while they were measured, so they may \
+            "a `?` marks {doubtful} of {all} inference times as doubtful: other work was running when they were measured, so they may \
              be too long; to measure again on a quiet machine, use another --data-dir"
         )
     })
@@ -207,7 +207,7 @@ pub(super) fn why_none_fits(answer: &Answer, query: Query) -> String {
                     .into(),
             ),
             Some(least) if budget < least => {
-                reasons.push(format!("the most economical format takes {}", units::energy(least)));
+                reasons.push(format!("the most energy-efficient format uses {}", units::energy(least)));
             }
             Some(_) => {}
         }
@@ -235,7 +235,7 @@ pub(super) fn why_none_fits(answer: &Answer, query: Query) -> String {
         reasons.push("no format has an accuracy, because none has been trained".into());
     }
     if reasons.is_empty() {
-        reasons.push("each budget can be met, but not all at once; relax one".into());
+        reasons.push("each budget can be met, but not all of them together; relax one".into());
     }
     format!("no format meets these budgets: {}", reasons.join("; "))
 }

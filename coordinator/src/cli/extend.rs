@@ -1,4 +1,4 @@
-//! `imgcalc extend`: gives a search a larger budget, or lets more of its trials run at once.
+//! `imgcalc extend`: gives a search a larger budget, or lets more of its trials run concurrently.
 
 use super::amendment::{HowArgs, amend};
 use super::target::Target;
@@ -8,7 +8,7 @@ use imgcalc_planning::search::{Budget, Hours};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
     /// Maximum number of trials or nets that the search may start in total, including those already started.
     #[arg(long, value_name = "N")]
@@ -16,13 +16,13 @@ pub(super) struct Args {
     /// Maximum number of epochs that the search may train in total, including those already trained.
     #[arg(long, value_name = "N")]
     epochs: Option<u64>,
-    /// Maximum wall-clock hours of training, however many trials run at once, including hours already used.
+    /// Maximum wall-clock hours of training, regardless of how many trials run concurrently, including hours already used.
     #[arg(long, value_name = "HOURS")]
     wall_hours: Option<Hours>,
     /// Maximum device hours of training, summed over all devices, including hours already used.
     #[arg(long, value_name = "HOURS")]
     gpu_hours: Option<Hours>,
-    /// Number of trials that a search over hyper-parameters runs at once from now on.
+    /// Number of trials that a search over hyper-parameters runs concurrently from now on.
     #[arg(long, value_name = "N", conflicts_with_all = ["trainings", "epochs", "wall_hours", "gpu_hours"])]
     parallel: Option<u16>,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(now) =
         now.filter(|now| now.raised(more) == *now && !before.build.amendments.contains(&amendment))
     {
-        bail!("the search of {id} already has a budget of {now}; ask for more");
+        bail!("the search in {id} already has a budget of {now}; ask for more");
     }
     match amend(source, &before, &amendment, "extend", &arguments.how, target).await? {
         Some(after) => arguments.how.answer.give(&after, None, target),

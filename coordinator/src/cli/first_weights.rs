@@ -9,8 +9,8 @@ use imgcalc_shared::task::TaskId;
 use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
-/// Fails if weights are missing that the next trainings start from. Results count in all builds on a dataset, but their
-/// weights may be in the base of another build, or deleted.
+/// Fails if the weights that the next trainings start from are missing. Results are shared by all builds on a dataset,
+/// but their weights may be in another build's base or may have been deleted.
 pub(super) fn check(view: &BuildView) -> anyhow::Result<()> {
     if view.phase != BuildPhase::Running {
         return Ok(());
@@ -20,7 +20,7 @@ pub(super) fn check(view: &BuildView) -> anyhow::Result<()> {
     let ready = ready.filter(|planned| planned.status == Readiness::Ready);
     let parents: BTreeSet<TaskId> = ready.filter_map(|planned| planned.task.parent()).collect();
     let url = &view.build.base;
-    // If the base cannot be read from here, workers may still reach it.
+    // If the base cannot be read from here, workers may still be able to reach it.
     let Ok(base) = block_in_place(|| Base::open_existing(url)) else {
         return Ok(());
     };
@@ -37,7 +37,7 @@ pub(super) fn check(view: &BuildView) -> anyhow::Result<()> {
             let owner = took.map_or(&view.id, |(owner, _)| owner);
             bail!(
                 "the next trainings start from weights that are not in {url}: {key}\n  they were trained for build {owner}; copy the \
-                 folder `tasks` from where its base was, or train them again with another --data-dir"
+                 `tasks` folder from that build's base, or train them again with another --data-dir"
             );
         }
     }

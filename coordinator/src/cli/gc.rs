@@ -1,4 +1,4 @@
-//! `imgcalc gc`: deletes what nothing needs.
+//! `imgcalc gc`: deletes unused data.
 
 use super::data_dir::DataDir;
 use super::output::{self, note};
@@ -16,17 +16,16 @@ use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Base to clean up: file:///folder or s3://bucket/prefix [default: those of all builds].
+    /// Base to clean up: file:///folder or s3://bucket/prefix [default: the bases of all builds].
     #[arg(long, value_name = "URL")]
     base: Vec<String>,
-    /// Keep everything that was written or replaced more recently, because other programs may still work with
-    /// it.
+    /// Keep everything that was written or replaced more recently than this, because other programs may still be using it.
     #[arg(long, value_name = "TIME", default_value = "1d", value_parser = humantime::parse_duration)]
     older_than: Duration,
-    /// Also delete columns that no build reads. Builds make them again if they need them.
+    /// Also delete columns that no build reads. Builds recreate them when needed.
     #[arg(long)]
     columns: bool,
-    /// Also delete what was left behind by another data directory that no longer exists. PLACE is the name of
+    /// Also delete data left behind by another data directory that no longer exists. PLACE is the name of
     /// that directory in `imgcalc df`.
     #[arg(long, value_name = "PLACE")]
     gone: Vec<String>,
@@ -43,7 +42,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         });
         let (base, contents) = match read {
             Ok(read) => read,
-            // The others can still be cleaned up.
+            // The other bases can still be cleaned up.
             Err(failure) if arguments.base.is_empty() => {
                 note!("warning: {}; nothing in it is deleted", failure.message);
                 continue;
@@ -115,13 +114,13 @@ pub(super) fn bases(named: &[String], needs: Option<&Needs>) -> anyhow::Result<V
     bases.sort();
     bases.dedup();
     if bases.is_empty() {
-        note!("there is no build that uses a base; name one with --base");
+        note!("no build uses a base; name one with --base");
     }
     Ok(bases)
 }
 
 /// Logs of workers that a scaler has started, and logs and reports of builds that are no longer in the ledger, with their
-/// sizes. Removing a build deletes only the leader's log of it. `needs` are those of the ledger in this directory.
+/// sizes. Removing a build deletes its log only on the leader. `needs` comes from the ledger in this directory.
 fn unused_files(data_dir: &DataDir, needs: Option<&Needs>, before_ms: u64) -> Vec<(PathBuf, u64)> {
     let folders = [data_dir.logs(), data_dir.reports()];
     let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok());

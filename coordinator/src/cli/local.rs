@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
 const POLL: Duration = Duration::from_millis(500);
-/// Time that workers get to shut down by themselves.
+/// How long workers are given to shut down on their own.
 const GRACE: Duration = Duration::from_secs(10);
-/// How long to wait while another subcommand reads the ledger.
+/// How long to wait while another subcommand is reading the ledger.
 const LEDGER_WAIT: Duration = Duration::from_secs(5);
 
 /// A coordinator inside this process, the only peer of its data directory.
@@ -38,9 +38,9 @@ impl LocalCoordinator {
     pub(super) async fn open(data_dir: &DataDir, what: &str) -> anyhow::Result<LocalCoordinator> {
         let lock = data_dir.lock(what)?;
         let peer = open_alone(data_dir).await?;
-        // Workers of an earlier process ended with it, so release their tasks without waiting for the leases
+        // Workers started by an earlier process exited with it, so release their tasks without waiting for the leases
         // to expire.
-        let why = "the build's process ended".to_string();
+        let why = "the build's process exited".to_string();
         peer.gone(None, Failure::new(FailureClass::Preempted, why))
             .await?;
         let listener = server::listen("127.0.0.1:0".parse()?, None).await?;
@@ -64,7 +64,7 @@ impl LocalCoordinator {
         let mut pool = self.pool(workers, threads)?;
         let end = watch(&self.peer, id, &mut pool).await;
         tokio::task::block_in_place(|| pool.stop(GRACE));
-        // The coordinator answers in order: after this, the last reports of the workers are in the ledger.
+        // The coordinator handles requests in order, so after this call the workers' final reports are in the ledger.
         let view = self.peer.view(id.clone()).await;
         self.peer.close().await;
         if end.as_ref().is_err_and(|error| error.is::<Exit>()) {
@@ -112,16 +112,16 @@ impl LocalCoordinator {
     }
 }
 
-/// Restarts workers that have ended, and releases their tasks.
+/// Restarts workers that have exited, and releases their tasks.
 async fn restart_ended(peer: &Peer, pool: &mut Pool, say: impl Fn(&str)) -> anyhow::Result<()> {
     for report in pool.check() {
         match report {
             Report::Ended { worker, how } => {
-                // The worker has certainly ended, so there is no need to wait for its lease to expire.
-                let why = format!("the worker ended: {how}");
+                // The worker has definitely exited, so there is no need to wait for its lease to expire.
+                let why = format!("the worker exited: {how}");
                 peer.gone(Some(worker.clone()), Failure::new(FailureClass::WorkerLost, why))
                     .await?;
-                say(&format!("worker {worker} ended ({how}) and is being restarted"));
+                say(&format!("worker {worker} exited ({how}) and is being restarted"));
             }
             Report::NotStarted { worker, reason } => say(&format!("worker {worker} cannot start: {reason}")),
         }
@@ -136,7 +136,7 @@ pub(super) async fn open_alone(data_dir: &DataDir) -> anyhow::Result<Peer> {
         let options = Options {
             data_dir: data_dir.0.clone(),
             identity: Identity::alone(),
-            // All workers are on this machine, so a failed task need not wait for a worker on another one.
+            // All workers are on this machine, so a failed task need not wait for a worker on another machine.
             terms: LeaseTerms {
                 second_opinion: Duration::ZERO,
                 ..LeaseTerms::default()
@@ -196,12 +196,14 @@ async fn watch(peer: &Peer, id: &BuildId, pool: &mut Pool) -> anyhow::Result<Box
             failure = machine_failure(&peer.overview().await?.workers);
         }
         if let Some(why) = failure {
-            bail!("{why}\n  the build has stopped and lost nothing; run the same command to continue it");
+            bail!(
+                "{why}\n  the build has stopped, but nothing was lost; run the same command to continue it"
+            );
         }
     }
 }
 
-/// The fault of this machine, if it keeps all workers from running any task.
+/// The problem with this machine, if any, that prevents all workers from running tasks.
 fn machine_failure(workers: &[WorkerView]) -> Option<String> {
     let broken = |worker: &WorkerView| {
         let mut troubles = worker.troubles.iter();
@@ -212,7 +214,7 @@ fn machine_failure(workers: &[WorkerView]) -> Option<String> {
     broken?.pop()
 }
 
-/// The storage error that made an unfinished task fail since `started_at`, in milliseconds since 1970.
+/// The storage error, if any, that made an unfinished task fail after `started_at` (milliseconds since the Unix epoch).
 fn storage_failure(view: &BuildView, started_at: u64) -> Option<String> {
     let open = view
         .attempts

@@ -1,4 +1,4 @@
-//! `imgcalc logs`: prints the log of a build, collected from every coordinator that led while it ran.
+//! `imgcalc logs`: prints the log of a build, collected from every coordinator that was the leader while the build ran.
 
 use super::output::{self, Exit};
 use super::source::Source;
@@ -19,19 +19,19 @@ use tonic::Status;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name [default: the latest build].
+    /// The build: its id, a prefix of its id, or its name [default: the latest build].
     build: Option<String>,
     /// Keep printing new lines until the build ends.
     #[arg(long, short)]
     follow: bool,
 }
 
-/// Lines of a coordinator that takes longer than this to answer are left out.
+/// If a coordinator takes longer than this to respond, its lines are left out.
 const PAST_MAX: Duration = Duration::from_secs(5);
 /// How long to keep following a group that has no leader.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How many times each line occurs. Lines of the same second can be equal.
+/// How many times each line occurs. Lines written in the same second can be identical.
 type Counts = BTreeMap<String, usize>;
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
@@ -46,7 +46,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
                 return Ok(());
             }
             loop {
-                // Lines written while another coordinator led are stored on that coordinator.
+                // Lines written while another coordinator was the leader are stored on that coordinator.
                 let followed = match print_new(&group, &id, &mut printed).await {
                     Ok(()) => follow(&group, &id, &mut printed, &mut led_at).await,
                     Err(error) => Err(error),
@@ -78,7 +78,7 @@ fn offline(build: &BuildId, target: &Target) -> anyhow::Result<Vec<String>> {
         .with_context(|| format!("the log of {build} in {} cannot be read", folder.display()))
 }
 
-/// Prints the lines of all coordinators that are not in `printed`, and adds them to it.
+/// Collects the lines from all coordinators, prints those not yet in `printed`, and adds them to it.
 async fn print_new(group: &LeaderClient, build: &BuildId, printed: &mut Counts) -> anyhow::Result<()> {
     let mut read = Counts::new();
     for line in collect(group, build).await? {
@@ -89,8 +89,8 @@ async fn print_new(group: &LeaderClient, build: &BuildId, printed: &mut Counts) 
     Ok(())
 }
 
-/// Whether a line of a log that is read from the start is missing from `known`. Adds it to `known`, and to the lines `read`
-/// so far.
+/// Whether a line is missing from `known`; the log must be read from the start. Adds the line to `known` and to `read`,
+/// the lines read so far.
 fn is_new(line: &str, read: &mut Counts, known: &mut Counts) -> bool {
     let nth = read.entry(line.into()).or_default();
     *nth += 1;
@@ -100,7 +100,7 @@ fn is_new(line: &str, read: &mut Counts, known: &mut Counts) -> bool {
     is_new
 }
 
-/// The lines of all coordinators, ordered by time.
+/// The lines from all coordinators, ordered by time.
 async fn collect(group: &LeaderClient, build: &BuildId) -> anyhow::Result<Vec<String>> {
     let mut lines: Vec<String> = Vec::new();
     let (mut known, mut answered) = (Counts::new(), 0);
@@ -108,20 +108,20 @@ async fn collect(group: &LeaderClient, build: &BuildId) -> anyhow::Result<Vec<St
         let client = group.client_of(&address)?;
         if let Ok(Ok(stored)) = tokio::time::timeout(PAST_MAX, stored_lines(client, build)).await {
             answered += 1;
-            // The same coordinator may answer at two addresses.
+            // The same coordinator may be reachable at two addresses.
             let mut read = Counts::new();
             let stored = stored.into_iter();
             lines.extend(stored.filter(|line| is_new(line, &mut read, &mut known)));
         }
     }
-    anyhow::ensure!(answered > 0, "no coordinator answers");
-    // Each line begins with its time, to the second. The sort is stable, so the lines of one coordinator stay
+    anyhow::ensure!(answered > 0, "no coordinator is responding");
+    // Each line begins with its time, to the second. The sort is stable, so each coordinator's lines stay
     // in order.
     lines.sort_by(|one, other| time(one).cmp(time(other)));
     Ok(lines)
 }
 
-/// Addresses of all coordinators: those given by the user and, if the group answers, all its members.
+/// Addresses of all coordinators: those given by the user and, if the group responds, those of all its members.
 async fn all_addresses(group: &LeaderClient) -> BTreeSet<String> {
     let mut addresses = BTreeSet::from_iter(group.addresses());
     if let Ok(reply) = group.call(PeersClient::members, MembersRequest {}).await
@@ -151,8 +151,8 @@ async fn stored_lines(mut client: BuildsClient<Line>, build: &BuildId) -> Result
     Ok(lines)
 }
 
-/// Prints the lines that the leader writes until the build ends. Fails if the leader changes. `led_at` becomes the last time
-/// at which there was a leader.
+/// Prints the lines that the leader writes until the build ends. Fails if the leader changes. Sets `led_at` to the last
+/// time there was a leader.
 async fn follow(
     group: &LeaderClient,
     build: &BuildId,

@@ -1,10 +1,10 @@
-//! Finds out why a build makes no progress: which kind of worker its ready tasks wait for.
+//! Finds out why a build is making no progress: which kind of worker its ready tasks are waiting for.
 
 use crate::view::{BuildView, Overview, PoolView, WorkerView};
 use imgcalc_planning::plan::{Plan, Planned, Readiness};
 use std::collections::BTreeSet;
 
-/// Maximum number of troubles that are listed.
+/// Maximum number of worker problems listed.
 const TROUBLES_MAX: usize = 3;
 
 /// Describes the missing worker, if none of the registered workers can run any of the ready tasks.
@@ -35,7 +35,7 @@ pub(super) fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> O
             "a worker that may use {base}: the registered workers were started for other bases (--base)"
         ));
     }
-    // A worker without a class has not reported it to the new leader yet.
+    // A worker without a class has not yet reported its class to the new leader.
     let is_of_class = |planned: &Planned, worker: &WorkerView| {
         let (wanted, class) = (planned.task.hardware(), worker.hardware.as_deref());
         wanted.is_none() || class.is_none() || wanted == class
@@ -68,12 +68,12 @@ pub(super) fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> O
     };
     troubles.truncate(TROUBLES_MAX);
     Some(format!(
-        "a worker that can continue; the registered ones try again later: {}{more}",
+        "a worker that can continue; the registered ones will try again later: {}{more}",
         troubles.join("; ")
     ))
 }
 
-/// What a pool without workers does.
+/// Describes the state of a pool that has no workers.
 fn pool_words(pool: &PoolView) -> String {
     match pool.note() {
         Some(why) => format!("pool {} has none ({why})", pool.name),

@@ -1,4 +1,4 @@
-//! Nets and weights that a base stores under names.
+//! Nets and weights that are stored in a base by name.
 
 use super::output::note;
 use imgcalc_shared::task::Failure;
@@ -12,7 +12,7 @@ pub(super) struct Named<T> {
     pub(super) facts: T,
 }
 
-/// Reads the facts of all names. A damaged entry only causes a warning, because the others remain usable.
+/// Reads the facts for each name. A damaged entry only causes a warning, because the others remain usable.
 pub(super) fn all<T>(names: Vec<String>, read: impl Fn(&str) -> Result<T, Failure>) -> Vec<Named<T>> {
     let read = |name: String| match read(&name) {
         Ok(facts) => Some(Named { name, facts }),

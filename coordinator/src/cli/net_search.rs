@@ -20,7 +20,7 @@ pub(super) fn text(build: &Build, plan: &Plan) -> String {
                     Some(_) => "the profile",
                     None => "the chain to find the format to train on",
                 };
-                format!("nets  {}, waits for {what}", search.algorithm)
+                format!("nets  {}, waiting for {what}", search.algorithm)
             }
             _ => String::new(),
         };
@@ -150,7 +150,7 @@ pub(super) fn story(build: &Build, facts: &NetSearchFacts, at: usize) -> anyhow:
     lines.push(match (&candidate.reason, status) {
         (Some(reason), _) => format!("chosen for training: {reason}"),
         (None, NetStatus::NotChosen) => not_chosen(facts),
-        (None, _) => "is not trained".to_string(),
+        (None, _) => "not trained".to_string(),
     });
     if let Some(accuracy) = candidate.accuracy {
         let tested = candidate.test_accuracy.map(|tested| percent(Some(tested)));
@@ -213,7 +213,7 @@ pub(super) fn stage_words(plan: &Plan) -> Option<String> {
     ))
 }
 
-/// Number of ended tasks of one kind in the search, and number of all tasks of that kind.
+/// How many of the search's tasks of one kind have ended, and how many there are in total.
 fn tasks(plan: &Plan, is_wanted: fn(&Task) -> bool) -> (usize, usize) {
     let of_nets = plan.tasks.iter().filter(|planned| planned.stage == Stage::Nets);
     let wanted: Vec<&Planned> = of_nets.filter(|planned| is_wanted(&planned.task)).collect();
@@ -263,7 +263,7 @@ fn time_words(facts: &NetSearchFacts, candidate: &NetCandidate) -> String {
     let Some(time) = candidate.time_us else {
         return match facts.status(candidate) {
             NetStatus::Failed => "could not be measured".into(),
-            _ => "waits for its measurement".into(),
+            _ => "waiting to be measured".into(),
         };
     };
     let took = format!("takes {} per image on {}", units::time(time), facts.format);
@@ -283,10 +283,10 @@ fn time_words(facts: &NetSearchFacts, candidate: &NetCandidate) -> String {
 fn not_chosen(facts: &NetSearchFacts) -> String {
     match (facts.is_over, facts.chosen().len()) {
         (true, trained) => format!(
-            "is not trained: the budget went to {trained} others; algorithm: {}",
+            "was not trained: the budget went to {trained} others; algorithm: {}",
             facts.algorithm
         ),
-        (false, 0) => "it is not known yet whether it will be trained".to_string(),
+        (false, 0) => "it is not yet known whether it will be trained".to_string(),
         (false, _) => "has not been trained so far".to_string(),
     }
 }

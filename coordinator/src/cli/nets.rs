@@ -68,7 +68,7 @@ struct AddArgs {
     /// Base to add the net to: a folder or s3://bucket/prefix.
     #[arg(long)]
     base: String,
-    /// Name of the net in specs; if the name exists, it refers to this file from then on.
+    /// Name of the net in specs; an existing name is reassigned to this file.
     #[arg(long)]
     name: String,
     /// Number of channels that the net takes [default: found by trying 3 and 1].
@@ -78,7 +78,7 @@ struct AddArgs {
     #[arg(long, value_name = "PIXELS", default_value_t = 256)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(SCRIPT_SIDE_MAX)))]
     side_max: u16,
-    /// Seconds to spend on trying image sides; sides not tried by then are refused.
+    /// Seconds to spend trying image sides; sides not tried by then are refused.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     seconds_max: u64,
     #[command(flatten)]
@@ -91,7 +91,7 @@ struct List {
     shape: InputShape,
     classes: u16,
     nets: Vec<BuiltIn>,
-    /// Nets of the base; absent without `--base`.
+    /// Nets in the base; absent without `--base`.
     #[serde(skip_serializing_if = "Option::is_none")]
     scripts: Option<Vec<Named<ScriptFacts>>>,
 }
@@ -167,7 +167,7 @@ fn built_in(net: Net, shape: InputShape, classes: u16) -> anyhow::Result<BuiltIn
     })
 }
 
-/// A net in one line, with its settings in a spec.
+/// A net in one line, with its settings as written in a spec.
 pub(super) fn words(net: &Net) -> String {
     fn staged(net: &Net, stem: u16, stages: &[impl ToString]) -> String {
         let stages: Vec<String> = stages.iter().map(ToString::to_string).collect();

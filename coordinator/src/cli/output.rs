@@ -11,7 +11,7 @@ use std::io::{self, BufWriter, ErrorKind, Write};
 pub(super) struct Exit(pub(super) u8);
 
 impl Exit {
-    /// Exit status of a program that Ctrl-C ended, by the convention of shells: 128 + SIGINT.
+    /// Exit status after Ctrl-C, by shell convention: 128 + SIGINT.
     pub(super) const INTERRUPTED: Exit = Exit(130);
 }
 
@@ -88,7 +88,7 @@ pub(super) fn table<R: Into<Row>>(headings: &str, rows: impl IntoIterator<Item =
     plain(table)
 }
 
-/// Maximum number of rows that `status` shows of a long list.
+/// Maximum number of rows of a long list that `status` shows.
 const ROWS_MAX: usize = 20;
 
 /// A table of the first rows of a long list, followed by the number of rows left out.
@@ -97,11 +97,11 @@ pub(super) fn first_rows<R: Into<Row>>(headings: &str, rows: impl ExactSizeItera
     let table = table(headings, rows.take(ROWS_MAX));
     match more {
         0 => table.to_string(),
-        more => format!("{table}\nand {more} more: --json lists all, `imgcalc report` draws them"),
+        more => format!("{table}\nand {more} more: --json lists them all, and `imgcalc report` plots them"),
     }
 }
 
-/// One name and value per line. Further lines of a value are aligned below its first.
+/// One name and value per line. Continuation lines of a value are aligned with its first line.
 pub(super) fn facts<N: Display>(facts: impl IntoIterator<Item = (N, String)>) -> String {
     let mut table = Table::new();
     table.add_rows(facts.into_iter().map(|(name, value)| [name.to_string(), value]));
@@ -119,7 +119,7 @@ pub(super) fn line(text: impl Display) -> anyhow::Result<()> {
     write(|out| writeln!(out, "{text}"))
 }
 
-/// Writes to stdout. If the reader has closed the pipe, as `| head -1` does, the program ends quietly.
+/// Writes to stdout. If the reader has closed the pipe, as `| head -1` does, the program exits quietly.
 pub(super) fn write(fill: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<()> {
     let mut out = BufWriter::new(io::stdout().lock());
     match fill(&mut out).and_then(|()| out.flush()) {

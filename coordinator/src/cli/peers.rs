@@ -19,7 +19,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// List the coordinators of a group: which one leads, which ones vote, and how much of the ledger each has.
+    /// List the coordinators of a group: which one is the leader, which ones vote, and how much of the ledger each has.
     List {
         #[command(flatten)]
         output: ListOutput,
@@ -43,7 +43,7 @@ enum Verb {
 const POLL: Duration = Duration::from_millis(100);
 /// A peer that has not caught up after this time is unreachable or too slow.
 const CATCH_UP_MAX: Duration = Duration::from_secs(600);
-/// A peer that lacks at most this many entries has caught up; it receives the rest while it votes.
+/// A peer that lacks at most this many entries has caught up; it receives the rest after becoming a voter.
 const ENTRIES_BEHIND_MAX: u64 = 64;
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
@@ -53,7 +53,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             let members = leaders_view(&group).await?;
             output.print(&members, table)?;
             if members.changing {
-                note!("the members are changing right now");
+                note!("a membership change is in progress");
             }
         }
         Verb::Add { peer, replace } => add(&group, peer, replace).await?,
@@ -75,7 +75,7 @@ async fn add(
     let find = |id: PeerId| known.iter().find(|member| member.id == id);
     if let Some(other) = find(id).filter(|member| member.address != address) {
         anyhow::bail!(
-            "peer {id} is a member already, at {}; remove it with `imgcalc peers remove {id}`, and give the new coordinator \
+            "peer {id} is already a member, at {}; remove it with `imgcalc peers remove {id}`, and give the new coordinator \
              another id",
             other.address
         );
@@ -94,7 +94,7 @@ async fn add(
         catch_up(group, id, &address).await?;
         steps.push(Step::Vote { peer: id });
     }
-    // A peer that votes may have replaced the other one already.
+    // A peer that is already voting may also have replaced the old peer already.
     let left = replace.filter(|peer| !votes || find(*peer).is_some());
     steps.extend(left.map(|peer| Step::Remove { peer }));
     if !steps.is_empty() {
@@ -132,7 +132,7 @@ async fn catch_up(group: &LeaderClient, id: PeerId, address: &str) -> anyhow::Re
     }
 }
 
-/// Waits until the change of members is complete.
+/// Waits until the membership change is complete.
 async fn settled(group: &LeaderClient) -> anyhow::Result<()> {
     while leaders_view(group).await?.changing {
         tokio::time::sleep(POLL).await;
@@ -147,7 +147,7 @@ async fn change(group: &LeaderClient, steps: Vec<Step>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The members as the leader sees them or, without a leader, as the first peer that answers sees them.
+/// The members as the leader sees them or, without a leader, as the first peer to respond sees them.
 async fn leaders_view(group: &LeaderClient) -> anyhow::Result<Members> {
     let mut last = None;
     let mut seen: Option<Members> = None;
@@ -171,13 +171,13 @@ async fn leaders_view(group: &LeaderClient) -> anyhow::Result<Members> {
                 seen.get_or_insert(members);
             }
             Ok(Err(status)) => last = Some(CallError::refused(status).into()),
-            Err(_) => last = Some(anyhow::anyhow!("{address} does not answer")),
+            Err(_) => last = Some(anyhow::anyhow!("{address} is not responding")),
         }
     }
     match (seen, last) {
         (Some(members), _) => Ok(members),
-        (None, Some(error)) => Err(error.context("no coordinator answers")),
-        (None, None) => anyhow::bail!("no address of a coordinator was given"),
+        (None, Some(error)) => Err(error.context("no coordinator is responding")),
+        (None, None) => anyhow::bail!("no coordinator address was given"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `imgcalc plan`: a dry run. Feeds the real planner with made-up results to show what a build would do.
+//! `imgcalc plan`: a dry run. Feeds made-up results to the real planner to show what a build would do.
 
 mod words;
 
@@ -38,11 +38,11 @@ pub(super) struct Args {
 pub(super) struct DryRun {
     /// The field names are part of the public interface.
     pub(super) value: Value,
-    /// The same in words, with a name for each line.
+    /// The same information as text, with a label for each line.
     pub(super) facts: Vec<(&'static str, String)>,
 }
 
-/// `target` is where this build may have run before; its measured times then show what relative budgets come to.
+/// `target` is where this build may have run before; its measured times are then used to resolve relative budgets.
 pub(super) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Result<()> {
     let file = spec_file::read(&arguments.spec)?;
     let earlier = match target {
@@ -183,7 +183,7 @@ pub(super) fn dry_run(
         facts.push(("input", words::input(&build, training)));
         let part = match build.sensitivity {
             Some(_) => "in the design",
-            None => "of the chain",
+            None => "in the chain",
         };
         let trainings = format!("{trainings} {part}{more}, {baselines} for the baselines");
         facts.push(("trainings", trainings));
@@ -209,7 +209,7 @@ pub(super) fn dry_run(
         facts.extend(names.zip(budgets.iter().map(budget)));
         let ratio = brute_force / cost.max(f64::MIN_POSITIVE);
         let segments = match build.segments {
-            1 => "one segment; `chain.segments` divides it".to_string(),
+            1 => "one segment; use `chain.segments` to split it".to_string(),
             segments => format!("{segments} segments"),
         };
         facts.extend([
@@ -221,13 +221,13 @@ pub(super) fn dry_run(
                 "hours",
                 hours.map_or("known once a build of this name has trained this net".into(), |hours| {
                     let time = duration(3600.0 * hours);
-                    format!("about {time} of training on one worker, at the speed of the last build")
+                    format!("about {time} of training on one worker, at the speed of the previous build")
                 }),
             ),
             (
                 "in sequence",
                 format!(
-                    "{} trainings of the chain, about {:.0} epochs: more workers do not shorten this ({segments})",
+                    "{} trainings in the chain, about {:.0} epochs: more workers will not shorten this ({segments})",
                     critical.trainings, critical.cost
                 ),
             ),
@@ -237,8 +237,8 @@ pub(super) fn dry_run(
     Ok(DryRun { value, facts })
 }
 
-/// Estimates the hours of all trainings on one worker, at the speed of an earlier build. `None` if that build trained
-/// another net, used other images, or has finished no training.
+/// Estimates how many hours all trainings would take on one worker, at the speed of an earlier build. `None` if that
+/// build trained a different net, used different images, or has not finished any training.
 fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
     let earlier = &before.build;
     if (earlier.dataset, earlier.images, &earlier.net) != (build.dataset, build.images, &build.net) {
@@ -260,8 +260,8 @@ fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
     (cost > 0.0).then(|| seconds / cost * all / 3600.0)
 }
 
-/// The time budgets of a build with their fields, and what they come to in µs, as far as an earlier run of the same build
-/// measured that.
+/// The time budgets of a build with their fields, and their values in µs where an earlier run of the same build
+/// measured the reference times.
 fn budgets(build: &Build, earlier: Option<Earlier>) -> Vec<(&'static str, TimeBudget, Option<f64>)> {
     // A dry run does not know the hardware class.
     let is_same = |(_, earlier): &Earlier| {

@@ -1,4 +1,4 @@
-//! `imgcalc profile export`: writes measured times and sizes to a file, for builds elsewhere, even on
+//! `imgcalc profile export`: writes measured times and sizes to a file, for use by builds elsewhere, even on
 //! machines of another hardware class.
 
 use super::output::note;
@@ -24,7 +24,7 @@ pub(super) struct Args {
 enum Verb {
     /// Write the profile of a build to a file for the --profile option of `imgcalc build` and `imgcalc submit`.
     Export {
-        /// The build: its id, the beginning of its id, or its name [default: the latest build].
+        /// The build: its id, a prefix of its id, or its name [default: the latest build].
         build: Option<String>,
         /// File to write.
         #[arg(long, short, value_name = "FILE")]
@@ -53,7 +53,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let bytes = envelope::seal(PROFILE.0, PROFILE.1, &records);
     local_files::write(&out, &bytes)?;
     note!(
-        "wrote {} profile results of {} to {}",
+        "wrote {} profile results for {} to {}",
         records.len(),
         view.build.hardware,
         out.display()
@@ -98,7 +98,7 @@ impl Recorded {
     pub(super) fn of(self, build: &Build) -> anyhow::Result<Vec<Record>> {
         anyhow::ensure!(
             self.hardware == build.hardware,
-            "the profile {} was measured on {}, but the build is for {}; leave out the hardware class to use that of the \
+            "the profile {} was measured on {}, but the build is for {}; leave out the hardware class to use the one from the \
              profile",
             self.path.display(),
             self.hardware,

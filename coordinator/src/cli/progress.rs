@@ -99,7 +99,7 @@ pub(super) fn bytes_beside(view: &BuildView, plan: &Plan) -> BytesRead {
     BytesRead::of(&view.build, &plan.findings, trained)
 }
 
-/// The comparison in words; `None` if there is nothing to compare with yet.
+/// Describes how the bytes read compare with the alternatives; `None` if there is nothing to compare with yet.
 pub(super) fn bytes_words(bytes: &BytesRead) -> Option<String> {
     let beside = |other: Option<f64>, times: Option<f64>, what: &str| {
         Some(format!("{} {what} ({:.1}×)", units::bytes(other?), times?))
@@ -107,7 +107,7 @@ pub(super) fn bytes_words(bytes: &BytesRead) -> Option<String> {
     let own = beside(
         bytes.own_files,
         bytes.own_files_ratio(),
-        "as files of each format",
+        "as separate files in each format",
     );
     let reference = bytes.reference.map_or(String::new(), |jpeg| format!("as {jpeg}"));
     let jpeg = beside(bytes.jpeg, bytes.jpeg_ratio(), &reference);
@@ -122,9 +122,9 @@ pub(super) fn bytes_words(bytes: &BytesRead) -> Option<String> {
     })
 }
 
-/// Estimates the seconds until the workers that are busy with the build have done all trainings, based on the time that
-/// finished ones took. Known trainings are counted at their cost, and those not chosen yet at the mean cost of the
-/// chosen ones. `None` until a training has finished.
+/// Estimates the seconds until the build's current workers have completed all trainings, based on how long the finished
+/// trainings took. Known trainings are counted at their cost, and those not chosen yet at the mean cost of the chosen
+/// ones. `None` until a training has finished.
 pub(super) fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
     if plan.complete {
         return None;
@@ -144,7 +144,7 @@ pub(super) fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
                 spent += seconds;
                 cost_done += cost;
             }
-            // It was given up.
+            // The build gave up on it.
             None if planned.has_ended() => {}
             None => cost_left += cost,
         }

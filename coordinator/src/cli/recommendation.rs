@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 
 pub(super) const LEARNED_NOTHING: &str = "no trained format is better than guessing, so the accuracies say \
-                                          nothing about the formats; train for longer, or check images and labels";
+                                          nothing about the formats; train for longer, or check the images and labels";
 
 #[derive(Debug, Default, clap::Args)]
 pub(super) struct AnswerArgs {
@@ -26,7 +26,7 @@ pub(super) struct AnswerArgs {
 }
 
 impl AnswerArgs {
-    /// Refuses options that need the answer, because the program ends before the build does.
+    /// Refuses options that need the answer, because the program exits before the build ends.
     pub(super) fn refuse_report_without_wait(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.report.is_none(),
@@ -41,8 +41,8 @@ impl AnswerArgs {
     }
 
     /// Prints the answer of a build that has ended, and writes its report. `changed` is the effect of a
-    /// refinement: its JSON replaces that of the answer, and its text is printed above the answer. Without it, this
-    /// fails if a search or the chain has no result.
+    /// refinement: its JSON replaces that of the answer, and its text is printed above the answer. Without `changed`,
+    /// this fails if a search or the chain has no result.
     pub(super) fn give(
         self,
         view: &BuildView,
@@ -76,7 +76,7 @@ impl AnswerArgs {
     }
 }
 
-/// A search of a finished build that has no result.
+/// The search, if any, that produced no result in a finished build.
 fn fruitless(build: &Build, answer: &Answer) -> Option<&'static str> {
     let nets = answer.nets.as_ref().and_then(|nets| nets.best);
     let trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
@@ -123,11 +123,11 @@ fn text(view: &BuildView, answer: &Answer) -> String {
     let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
     let nets = answer.nets.as_ref();
     let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));
-    let best_net = best_net.map(|(words, format)| format!("best of the nets: {words}, on {format}"));
+    let best_net = best_net.map(|(words, format)| format!("best net: {words}, on {format}"));
     let best_trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
     let best_trial = best_trial.map(|best| {
         format!(
-            "best of the search: {} in {} after {} epochs, with {}",
+            "best trial: {} in {} after {} epochs, with {}",
             percent(Some(best.accuracy)),
             best.trial,
             best.epochs,
@@ -190,7 +190,7 @@ fn row(recommendation: &Recommendation, reference: Option<&Baseline>) -> Vec<Str
     ]
 }
 
-/// How many times less time and space something takes than the reference.
+/// How many times faster and smaller something is than the reference.
 fn ratios(reference: Option<&Baseline>, time_us: f64, bytes: f64) -> [String; 2] {
     let ratio = |baseline: f64, own: f64| format!("{:.1}×", baseline / own);
     reference.map_or(["-".into(), "-".into()], |reference| {

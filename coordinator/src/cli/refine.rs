@@ -1,4 +1,4 @@
-//! `imgcalc refine`: trains formats of a bucket, to measure their accuracy instead of predicting it.
+//! `imgcalc refine`: trains formats in a bucket, to measure their accuracy instead of predicting it.
 
 use super::amendment::{HowArgs, amend};
 use super::candidate;
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name.
+    /// The build: its id, a prefix of its id, or its name.
     build: String,
     #[command(flatten)]
     choice: ChoiceArgs,
@@ -35,7 +35,8 @@ pub(super) struct ChoiceArgs {
     #[arg(long, conflicts_with = "bucket")]
     pub(super) time: Option<TimeBudget>,
     /// Number of formats in the bucket to train in total, including those already trained, or `all` [default:
-    /// those already trained plus `formats_per_bucket` of the spec, or the last total if --bucket names a refined bucket].
+    /// those already trained plus the spec's `formats_per_bucket`, or the previous total if --bucket names a refined
+    /// bucket].
     #[arg(long, value_name = "N|all")]
     pub(super) formats: Option<Formats>,
 }
@@ -44,7 +45,7 @@ pub(super) struct ChoiceArgs {
 pub(super) enum Formats {
     All,
     Some(u16),
-    /// Those already trained plus `formats_per_bucket` of the spec.
+    /// Those already trained plus the spec's `formats_per_bucket`.
     More,
 }
 
@@ -74,7 +75,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 /// The bucket to refine, and the total number of formats to train in it; `None` stands for all. Fails if that is
-/// impossible or if the formats are trained already.
+/// impossible or if the formats have already been trained.
 pub(super) fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u16, Option<u16>)> {
     let id = &view.id;
     let plan = view.plan();
@@ -84,7 +85,7 @@ pub(super) fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Re
     let Some(buckets) = &plan.findings.buckets else {
         let (done, all) = plan.progress(Stage::Profile);
         bail!(
-            "build {id} has no buckets until its profile is complete: {done} of {all} results exist; let it continue, \
+            "build {id} has no buckets until its profile is complete: {done} of {all} results are in; let it continue, \
              and try again"
         );
     };
@@ -134,18 +135,18 @@ pub(super) fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Re
         formats: wanted,
     });
     if !known && trained >= inside {
-        bail!("all {inside} formats of bucket {bucket} are trained; nothing in it is predicted");
+        bail!("all {inside} formats in bucket {bucket} have been trained; nothing in it is predicted");
     }
     if !known && wanted.is_some_and(|wanted| trained >= usize::from(wanted)) {
         bail!(
-            "{trained} of the {inside} formats of bucket {bucket} are trained already; give a larger total with \
+            "{trained} of the {inside} formats in bucket {bucket} have already been trained; specify a larger total with \
              --formats, for example --formats all"
         );
     }
     Ok((bucket, wanted))
 }
 
-/// The bucket where measurements can improve the answer most. Says why.
+/// The bucket where measurements can improve the answer most. Prints the reason.
 fn most_useful(view: &BuildView, plan: &Plan, time: Option<TimeBudget>) -> anyhow::Result<u16> {
     let answer = plan.answer(&view.build);
     let time_us = time.map(|time| explore::time_us(&answer, time)).transpose()?;
@@ -163,7 +164,7 @@ fn most_useful(view: &BuildView, plan: &Plan, time: Option<TimeBudget>) -> anyho
     })?;
     let beside = measured.map_or(String::new(), |measured| {
         let measured = percent(Some(measured));
-        format!("; the best measured format that is as fast reaches {measured}")
+        format!("; the best measured format that is at least as fast reaches {measured}")
     });
     note!(
         "chose bucket {}: {} has a predicted accuracy of {} and may reach {}{beside}",
@@ -212,7 +213,7 @@ fn changed(before: &BuildView, after: &BuildView, bucket: u16) -> (Value, String
     (value, output::table(&headings, rows).to_string())
 }
 
-/// The format of a bucket with the highest accuracy, measured or predicted.
+/// The format with the highest accuracy in a bucket, measured or predicted.
 fn best(answer: &Answer, bucket: u16) -> Option<&Candidate> {
     let inside = answer.candidates.iter();
     let inside = inside.filter(|candidate| candidate.bucket == usize::from(bucket));

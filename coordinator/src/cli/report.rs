@@ -15,7 +15,7 @@ use std::time::SystemTime;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name [default: the latest build].
+    /// The build: its id, a prefix of its id, or its name [default: the latest build].
     build: Option<String>,
     /// File to write [default: BUILD.html].
     #[arg(long, short, value_name = "FILE")]
@@ -44,7 +44,7 @@ pub(super) fn save(
     target: &Target,
 ) -> anyhow::Result<PathBuf> {
     let path = path.unwrap_or_else(|| target.data_dir.report(&view.id));
-    write(view, plan, answer, &path).context("the build is done, but its report cannot be written")?;
+    write(view, plan, answer, &path).context("the build is done, but its report could not be written")?;
     Ok(path)
 }
 

@@ -1,4 +1,4 @@
-//! `imgcalc rm`: removes builds, datasets, nets and weights, and deletes what only they need.
+//! `imgcalc rm`: removes builds, datasets, nets and weights, and deletes the objects that nothing else needs.
 
 use super::local::open_alone;
 use super::output::{self, note};
@@ -26,7 +26,7 @@ pub(super) struct Args {
 enum Verb {
     /// Remove builds that are not running, with the results, weights and columns that no other build uses.
     Build {
-        /// The builds: the id of each, the beginning of its id, or its name.
+        /// Builds to remove, each given by its id, a prefix of its id, or its name.
         #[arg(required = true, value_name = "BUILD")]
         builds: Vec<String>,
         #[command(flatten)]
@@ -42,13 +42,13 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct NamedArgs {
-    /// Names of what to remove, as `imgcalc df` lists them.
+    /// Names of the items to remove, as listed by `imgcalc df`.
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
     /// Base that holds them: file:///folder or s3://bucket/prefix.
     #[arg(long, value_name = "URL")]
     base: String,
-    /// Remove them even if builds use them. These builds keep their results, but can train nothing more.
+    /// Remove them even if builds use them. Those builds keep their results, but cannot run any more trainings.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -73,7 +73,7 @@ async fn remove_builds(builds: &[String], delete: Delete, target: &Target) -> an
     let ids: Vec<BuildId> = ids.into_iter().collect();
     let before = source.needs().await?;
     let planned = source.removal(&ids).await?;
-    // Listed before the commit, so that what a new build writes in the meantime is left alone.
+    // Listed before the commit, so that anything a new build writes in the meantime is left alone.
     let bases: Vec<(Base, Contents)> =
         block_in_place(|| planned.bases.iter().filter_map(|url| read(url)).collect());
     let removed = match delete.yes {
@@ -87,7 +87,7 @@ async fn remove_builds(builds: &[String], delete: Delete, target: &Target) -> an
         parts.extend(space::parts(&freed));
         if delete.yes {
             block_in_place(|| space::delete(base, &freed)).context(
-                "the builds are removed, but not everything that only they needed; `imgcalc gc --columns` deletes \
+                "the builds were removed, but some of their data could not be deleted; `imgcalc gc --columns` deletes \
                  the rest",
             )?;
         }
@@ -126,7 +126,7 @@ fn read(url: &str) -> Option<(Base, Contents)> {
         let contents = space::contents(&base)?;
         Ok((base, contents))
     });
-    read.map_err(|failure| note!("warning: {}; nothing in it is deleted", failure.message))
+    read.map_err(|failure| note!("warning: {}; nothing in it will be deleted", failure.message))
         .ok()
 }
 
@@ -185,13 +185,13 @@ async fn remove_named(
     ensure!(
         users.is_empty() || force,
         "{kind} {}: still used by {}; remove these builds first with `imgcalc rm build`, or use --force: they then keep \
-         their results, but can train nothing more",
+         their results, but cannot run any more trainings",
         names.join(", "),
         users.into_iter().collect::<Vec<_>>().join(", ")
     );
     let freed = contents.freed(&before, &after);
     if delete.yes {
-        // The names first: if the rest is interrupted, nothing refers to a missing object.
+        // Delete the names first: if the rest is interrupted, nothing refers to a missing object.
         block_in_place(|| {
             after.without.iter().try_for_each(|key| base.delete(key))?;
             space::delete(&base, &freed)

@@ -1,8 +1,8 @@
-//! `imgcalc scale`: starts workers while tasks wait for them, on this machine, on a cluster or on a cloud.
+//! `imgcalc scale`: starts workers on this machine, on a cluster or in the cloud while tasks are waiting for them.
 //!
 //! It keeps no state that matters. Workers carry the name of their pool, so after a restart it finds those that it
-//! started before. Workers end by themselves when they have been idle for a while. A busy worker is ended only if the
-//! hours of its pool are used up, or if it runs on this machine and this command ends.
+//! started before. Workers exit on their own after being idle for a while. A busy worker is stopped only if its pool's
+//! hours are used up, or if it is running on this machine when this command exits.
 
 mod pool;
 mod pools;
@@ -28,9 +28,9 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
 
-/// Time between two checks of the tasks and the workers.
+/// Interval between checks of the tasks and the workers.
 const POLL: Duration = Duration::from_secs(5);
-/// Time between two reports during a check. A worker may be registered for only ten seconds, and must not be missed.
+/// Interval between reports during a check. A worker may be registered for only ten seconds, and must not be missed.
 const REPORT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
@@ -76,7 +76,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     let names: Vec<String> = pools.iter().map(|pool| pool.view().name).collect();
     note!(
-        "scaling {}; workers on other machines keep running when this command ends",
+        "scaling {}; workers on other machines keep running after this command exits",
         names.join(", ")
     );
     // Some JSON readers represent integers exactly only up to 2^53.
@@ -86,7 +86,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let mut terminate = signal(SignalKind::terminate())?;
     let begin = Instant::now();
     let mut is_silent = false;
-    // Workers that the leader has named during the last check and this one.
+    // Workers that the leader has reported during the previous check and this one.
     let met: Arc<Mutex<Vec<WorkerView>>> = Arc::default();
     loop {
         let views: Vec<PoolView> = pools.iter().map(Pool::view).collect();
@@ -105,7 +105,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
                     .drain(..of_last_check);
                 for worker in leaving {
                     let cancel = false;
-                    // If this fails, the next check repeats it.
+                    // If this fails, the next check tries again.
                     let _ = group
                         .call(BuildsClient::drain, DrainRequest { worker, cancel })
                         .await;
@@ -113,7 +113,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             }
             // Without an answer, nothing is known about the tasks, so nothing is started or withdrawn.
             Err(error) if !is_silent => {
-                note!("no worker is started until a coordinator answers: {error:#}");
+                note!("no workers will be started until a coordinator answers: {error:#}");
                 is_silent = true;
             }
             Err(_) => {}
@@ -135,7 +135,7 @@ fn is_private(address: &str) -> bool {
 }
 
 /// Repeats the last report during a long check. Otherwise, the leader would give the pools to another scaler. Adds the
-/// workers that the leader names to `met`.
+/// workers that the leader reports to `met`.
 async fn keep_reporting(
     group: LeaderClient,
     scaler: u64,
@@ -153,7 +153,7 @@ async fn keep_reporting(
     }
 }
 
-/// Tells the leader about the pools and about workers that have ended. Returns the demand and the id of the group.
+/// Tells the leader about the pools and about workers that have exited. Returns the demand and the id of the group.
 async fn ask(
     group: &LeaderClient,
     scaler: u64,

@@ -1,4 +1,4 @@
-//! A sensitivity analysis, as `explain` and the answer of a build show it.
+//! A sensitivity analysis, as shown by `explain` and in a build's answer.
 
 use super::output;
 use super::units::{self, percent};

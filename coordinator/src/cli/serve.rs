@@ -38,7 +38,7 @@ pub(super) struct Args {
     /// Name of the group; distinguishes groups that use the same addresses at different times.
     #[arg(long, default_value = "imgcalc")]
     group: String,
-    /// Milliseconds between two heartbeats of the leader.
+    /// Milliseconds between the leader's heartbeats.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(5..=60_000))]
     heartbeat_ms: u64,
     /// Milliseconds without a heartbeat before the leader is replaced; the actual time is random, up to twice
@@ -51,7 +51,7 @@ pub(super) struct Args {
     /// Seconds after a lease expires until its task is given to another worker.
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u64).range(0..=86_400))]
     grace_seconds: u64,
-    /// Seconds that workers keep working while no coordinator answers.
+    /// Seconds that workers keep working while no coordinator is responding.
     #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     orphan_seconds: u64,
 }
@@ -59,7 +59,7 @@ pub(super) struct Args {
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     anyhow::ensure!(
         arguments.election_ms >= arguments.heartbeat_ms * 2,
-        "--election-ms {} is too short for --heartbeat-ms {}: at least two heartbeats must be missing before a leader is \
+        "--election-ms {} is too short for --heartbeat-ms {}: at least two heartbeats must be missed before a leader is \
          replaced",
         arguments.election_ms,
         arguments.heartbeat_ms
@@ -129,7 +129,7 @@ async fn identity(arguments: &Args, target: &Target) -> anyhow::Result<(Identity
             .listen
             .clone()
             .context("--join needs --listen: the address at which the others reach this coordinator")?;
-        // A peer that joined earlier knows its group, even if no other coordinator answers now.
+        // A peer that joined earlier knows its group, even if no other coordinator is responding now.
         if let Some(known) = known.filter(|known| known.id == id) {
             return Ok((known, listen));
         }
@@ -153,7 +153,7 @@ async fn identity(arguments: &Args, target: &Target) -> anyhow::Result<(Identity
     let id = match (arguments.id, &known) {
         (Some(id), _) => id,
         (None, Some(known)) => known.id,
-        (None, None) => bail!("--peers needs --id: which of them is this one?"),
+        (None, None) => bail!("--peers needs --id: which of the peers is this coordinator?"),
     };
     let own = founders.get(&id).with_context(|| {
         let ids: Vec<String> = founders.keys().map(PeerId::to_string).collect();

@@ -25,7 +25,7 @@ pub(super) enum Source {
 }
 
 impl Source {
-    /// Finds the coordinator that runs on a data directory or, if there is none, reads the ledger.
+    /// Finds the coordinator that is running on a data directory or, if there is none, reads the ledger.
     pub(super) async fn of(data_dir: &DataDir, credentials: Option<&Credentials>) -> anyhow::Result<Source> {
         let since = Instant::now();
         loop {
@@ -103,8 +103,8 @@ impl Source {
         }
     }
 
-    /// Finds the build that `text` refers to: by id, by name (the latest build of that name), or by the
-    /// beginning of an id if only one build matches. Without `text`, returns the latest build.
+    /// Finds the build that `text` refers to: by id, by name (the latest build of that name), or by an id prefix if only
+    /// one build matches. Without `text`, returns the latest build.
     pub(super) async fn find(&mut self, text: Option<&str>) -> anyhow::Result<BuildId> {
         let ids: Vec<BuildId> = match self {
             // An overview would plan every build, and only the ids are needed here.
@@ -125,7 +125,7 @@ impl Source {
     }
 }
 
-/// Finds a build as [`Source::find`] does. `ids` are those of all builds, oldest first.
+/// Finds a build as [`Source::find`] does. `ids` lists all builds, oldest first.
 pub(super) fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId> {
     let Some(text) = text else {
         return ids
@@ -141,7 +141,7 @@ pub(super) fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<
     {
         return Ok(found.clone());
     }
-    // An unset shell variable gives an empty string, with which every id begins.
+    // An unset shell variable gives an empty string, which is a prefix of every id.
     let begins = |id: &&BuildId| !text.is_empty() && id.0.starts_with(text);
     let matching: Vec<&BuildId> = ids.iter().filter(begins).collect();
     let list = |ids: &[&BuildId]| ids.iter().map(|id| id.0.as_str()).collect::<Vec<_>>().join(", ");

@@ -15,10 +15,10 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::task::block_in_place;
 
-/// By default, what was written or replaced less than this long ago is not treated as unused.
+/// By default, objects written or replaced within this period are not treated as unused.
 const RECENT: Duration = Duration::from_secs(24 * 3600);
 
-/// The option that every verb needs to delete something.
+/// The option that every verb needs before it deletes anything.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(super) struct Delete {
     /// Delete; without this option, only show what would be deleted.
@@ -62,7 +62,7 @@ pub(super) fn parts(sorted: &Sorted) -> Vec<Part> {
     sorted.iter().map(part).collect()
 }
 
-/// What is assumed if the user says nothing else. `needs` are those of the ledger in use.
+/// The default assumptions. `needs` comes from the ledger in use.
 pub(super) fn usual(needs: Option<&Needs>) -> Case<'_> {
     Case {
         needs,
@@ -89,19 +89,19 @@ pub(super) fn table(parts: &[Part]) -> String {
     output::table("what | >objects | >size", rows.chain([total])).trim_fmt()
 }
 
-/// Reads everything that decides which objects of a base are in use. Warns about what is damaged.
+/// Reads everything that determines which objects in a base are in use. Warns about damaged objects.
 pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
     let contents = Contents::read(base)?;
     for (key, why) in &contents.damaged {
         note!(
-            "warning: {key} in {} is damaged: {why}; what it may refer to is kept",
+            "warning: {key} in {} is damaged: {why}; anything it may refer to will be kept",
             base.url()
         );
     }
     Ok(contents)
 }
 
-/// Leaves a note on a build in its base, so that others who use the base keep what it needs.
+/// Leaves a note about a build in its base, so that other users of the base keep the objects that the build needs.
 pub(super) fn leave_note(build: &Build, needs: &Needs, target: &Target) {
     let note = Note {
         ledger: *needs.tokens.start(),
@@ -111,7 +111,7 @@ pub(super) fn leave_note(build: &Build, needs: &Needs, target: &Target) {
     let left = block_in_place(|| imgcalc_data::space::note(&Base::open_existing(&build.base)?, &note));
     if let Err(failure) = left {
         note!(
-            "warning: {}; `imgcalc rm` and `imgcalc gc` with other data directories do not know that the build uses \
+            "warning: {}; `imgcalc rm` and `imgcalc gc` with other data directories will not know that the build uses \
              its dataset",
             failure.message
         );
@@ -124,7 +124,7 @@ pub(super) fn delete(base: &Base, sorted: &Sorted) -> Result<(), Failure> {
     base.sweep(&objects)
 }
 
-/// Deletes a file of the data directory, if it exists.
+/// Deletes a file in the data directory, if it exists.
 pub(super) fn delete_file(path: &Path) -> anyhow::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -153,9 +153,9 @@ fn words(what: &What) -> String {
             Unused::Datasets => "unused: datasets without a name".into(),
             Unused::Imports => "unused: interrupted imports".into(),
             Unused::Nets => "unused: nets and weights without a name".into(),
-            Unused::Attempts => "unused: left by trainings".into(),
+            Unused::Attempts => "unused: left behind by trainings".into(),
             Unused::Remains => {
-                "unused: temporary files, old logs of workers, and notes and logs of removed builds".into()
+                "unused: temporary files, old worker logs, and notes and logs of removed builds".into()
             }
         },
     }

@@ -43,11 +43,11 @@ pub(super) fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
     })
 }
 
-/// The text of a file, without the byte order mark that some editors put before it.
+/// The text of a file, without the byte order mark that some editors put at the start.
 fn text(bytes: &[u8]) -> anyhow::Result<&str> {
     let start = &bytes[..bytes.len().min(2)];
     if [&b"\xff\xfe"[..], b"\xfe\xff"].contains(&start) || start.contains(&0) {
-        bail!("it is written in UTF-16; save it as UTF-8");
+        bail!("it is encoded in UTF-16; save it as UTF-8");
     }
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     str::from_utf8(bytes).map_err(|error| {
@@ -85,7 +85,7 @@ pub(super) fn surroundings(
     })
 }
 
-/// Looks up an object in the base by the name that a field of the spec gives.
+/// Looks up an object in the base by the name given in a field of the spec.
 fn find<T>(
     file: &SpecFile,
     field: &str,

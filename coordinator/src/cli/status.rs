@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The build: its id, the beginning of its id, or its name [default: the latest build].
+    /// The build: its id, a prefix of its id, or its name [default: the latest build].
     build: Option<String>,
     /// Also show every task that was attempted, with its attempts and how they ended.
     #[arg(long)]
@@ -54,7 +54,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         }
         if matches!(view.phase, BuildPhase::Ended { .. }) && !plan.complete {
             let words = format!(
-                "results that came in later allow more tasks; run them with `imgcalc retry {}`",
+                "late results have made more tasks possible; run them with `imgcalc retry {}`",
                 view.id
             );
             facts.push(("", words));

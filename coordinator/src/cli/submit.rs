@@ -31,7 +31,7 @@ const WORKER_LOOKS: usize = 20;
 pub(super) struct Args {
     /// Build spec, a TOML file; the workers must be able to reach its base.
     spec: PathBuf,
-    /// Priority of the build; builds of higher priority get workers first.
+    /// Priority of the build; builds with higher priority get workers first.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     priority: i32,
     /// Hardware class to profile on [default: the one in the spec, or else that of the recorded profile, or else
@@ -41,7 +41,7 @@ pub(super) struct Args {
     /// Use a profile recorded with `imgcalc profile export` instead of measuring.
     #[arg(long, value_name = "FILE")]
     profile: Option<PathBuf>,
-    /// Wait until the build ends and print the answer; Ctrl-C stops the waiting, not the build.
+    /// Wait until the build ends and print the answer; Ctrl-C stops waiting, but the build continues.
     #[arg(long, short)]
     wait: bool,
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     )
     .await?;
     if known {
-        note!("build {id} already exists; it continues unless it has ended");
+        note!("build {id} already exists; it will continue unless it has ended");
     } else {
         note!("submitted build {id}");
     }
@@ -119,7 +119,7 @@ pub(super) async fn submit(
     Ok((id, reply.known))
 }
 
-/// Watches a build on running coordinators until it ends. Ctrl-C stops only the watching.
+/// Watches a build on running coordinators until it ends. Ctrl-C stops watching, but the build continues.
 pub(super) async fn watched(source: &mut Source, id: &BuildId) -> anyhow::Result<BuildView> {
     tokio::select! {
         view = watch(source, id) => view,
@@ -174,7 +174,7 @@ async fn only_class(source: &mut Source) -> anyhow::Result<String> {
 }
 
 /// Waits until the hardware class of a worker or a pool is known, and returns the overview. Workers may be starting,
-/// or the leader may be new. While a pool can still provide a worker, the wait has no limit.
+/// or the leader may be new. While a pool can still provide a worker, there is no timeout.
 async fn with_workers(source: &mut Source) -> anyhow::Result<Overview> {
     let mut looks = 0;
     loop {

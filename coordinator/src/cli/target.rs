@@ -57,7 +57,7 @@ pub(super) struct TargetArgs {
 impl Target {
     pub(super) fn of(arguments: TargetArgs) -> anyhow::Result<Target> {
         let data_dir = DataDir::of(arguments.data_dir.as_deref())?;
-        // A ledger named on the command line counts more than coordinators named only in the environment.
+        // A ledger named on the command line takes precedence over coordinators named only in the environment.
         let is_typed = |option: &str| {
             std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(option))
         };
@@ -69,7 +69,7 @@ impl Target {
         })
     }
 
-    /// The data directory on this machine, whatever coordinators are named.
+    /// The data directory on this machine, regardless of any coordinators specified.
     pub(super) fn here(&self) -> Target {
         Target {
             data_dir: self.data_dir.clone(),
@@ -129,7 +129,7 @@ impl Target {
         self.source().await?.needs().await.map(Some)
     }
 
-    /// The build that `build` refers to, as described at [`Source::find`].
+    /// The build that `build` refers to, as described in [`Source::find`].
     pub(super) async fn view(&self, build: Option<&str>) -> anyhow::Result<BuildView> {
         let mut source = self.source().await?;
         let id = source.find(build).await?;

@@ -1,4 +1,4 @@
-//! A search over hyper-parameters, as `status` and `explain` show it.
+//! A search over hyper-parameters, as shown by `status` and `explain`.
 
 use super::output;
 use super::units::{self, percent};

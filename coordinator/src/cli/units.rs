@@ -8,8 +8,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 pub(super) use crate::report::text::bytes;
 
-/// Parses a size, for example `300B` or `1.5KiB`, and returns bytes. Fractions are allowed, because the mean
-/// size of images has them.
+/// Parses a size, for example `300B` or `1.5KiB`, and returns bytes. Fractions are allowed, because a mean image size need
+/// not be a whole number.
 pub(super) fn parse_bytes(text: &str) -> Result<f64, String> {
     let unit = |unit: &str| {
         if unit.is_empty() {
@@ -26,7 +26,7 @@ pub(super) fn parse_bytes(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Parses an energy, for example `300uJ` or `2mJ`, and returns µJ.
+/// Parses an energy value, for example `300uJ` or `2mJ`, and returns µJ.
 pub(super) fn parse_energy(text: &str) -> Result<f64, String> {
     let scale = |unit: &str| match unit {
         "uJ" | "µJ" => Some(1.0),
@@ -35,7 +35,7 @@ pub(super) fn parse_energy(text: &str) -> Result<f64, String> {
         _ => None,
     };
     let energy = number_and_unit(text).and_then(|(number, unit)| Some(number * scale(unit)?));
-    energy.ok_or_else(|| format!("{text:?} is not an energy; write for example 300uJ or 2mJ"))
+    energy.ok_or_else(|| format!("{text:?} is not an energy value; write for example 300uJ or 2mJ"))
 }
 
 /// Parses a share, written as `0.85` or `85%`.
@@ -74,7 +74,7 @@ pub(super) fn time(us: f64) -> String {
     format!("{value:.decimals$} {unit}")
 }
 
-/// Formats an energy in µJ.
+/// Formats an energy value in µJ.
 pub(super) fn energy(uj: f64) -> String {
     match uj {
         uj if uj < 1e3 => format!("{uj:.1} µJ"),
@@ -83,7 +83,7 @@ pub(super) fn energy(uj: f64) -> String {
     }
 }
 
-/// Formats a measured time. A question mark says that other work has probably disturbed the measurement.
+/// Formats a measured time. A question mark indicates that other work probably interfered with the measurement.
 pub(super) fn measured(us: f64, doubtful: bool) -> String {
     let mark = if doubtful { "?" } else { "" };
     time(us) + mark
@@ -112,7 +112,7 @@ pub(super) fn count(value: u64) -> String {
     }
 }
 
-/// Formats a share in per cent, or a dash for `None`.
+/// Formats a share as a percentage, or a dash for `None`.
 pub(super) fn percent(share: Option<f64>) -> String {
     share.map_or("-".into(), |share| format!("{:.1} %", 100.0 * share))
 }

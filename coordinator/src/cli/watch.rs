@@ -17,7 +17,7 @@ pub(super) struct Watch {
     /// Results that were in the first view or have been reported since; `None` before the first view.
     reported: Option<BTreeSet<TaskId>>,
     stages: BTreeMap<Stage, (usize, usize)>,
-    /// What the build waited for when last checked, and whether that has been printed.
+    /// What the build was waiting for when last checked, and whether that has been printed.
     waits: Option<(String, bool)>,
 }
 
@@ -49,11 +49,11 @@ impl Watch {
         }
     }
 
-    /// Prints what the build waits for, once, if it is the same in two successive calls.
+    /// Prints what the build is waiting for, once, if it is the same in two successive calls.
     pub(super) fn waits(&mut self, reason: Option<String>) {
         let is_printed = match (&self.waits, &reason) {
             (Some((before, false)), Some(now)) if before == now => {
-                self.say(&format!("the build waits for {now}"));
+                self.say(&format!("the build is waiting for {now}"));
                 true
             }
             (Some((before, is_printed)), Some(now)) => *is_printed && before == now,
@@ -163,7 +163,7 @@ fn left_words(view: &BuildView, plan: &Plan) -> String {
     })
 }
 
-/// Progress of the trials in words. A trial is trained in legs, with one task for each.
+/// Progress of the trials in words. A trial is trained in legs, with one task per leg.
 fn trial_count(plan: &Plan) -> String {
     let (ended, known) = plan.progress(Stage::Trials);
     match plan.trials_unknown {

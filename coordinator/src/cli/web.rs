@@ -4,9 +4,9 @@
 //! speak gRPC, and this way coordinators need no extra port for them.
 //!
 //! - [`page`]: the files of the page, from `coordinator/web`.
-//! - [`builds`]: reads builds; [`brief`], [`tasks`] and [`work`] are the parts of them that only the page needs.
+//! - [`builds`]: reads builds; [`brief`], [`tasks`] and [`work`] provide the details that only the page needs.
 //! - [`changes`]: starts and changes builds; [`spec`]: checks specs.
-//! - [`gateway`]: what all of these use: the coordinators, and builds as last seen, which [`latest`] keeps current.
+//! - [`gateway`]: shared access to the coordinators and to cached builds, which [`latest`] keeps up to date.
 //! - [`access`]: who may call what; [`reply`]: errors, compression and security headers.
 
 mod access;
@@ -51,10 +51,10 @@ pub(super) struct Args {
     /// Also run a coordinator and this many workers on this machine, so that builds can be started from the page.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024), conflicts_with_all = ["to", "read_only"])]
     workers: Option<u16>,
-    /// Number of threads of each of these workers.
+    /// Number of threads for each of these workers.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=1024), requires = "workers")]
     threads: u16,
-    /// End when stdin is closed, so that this process does not outlive the program that started it.
+    /// Exit when stdin is closed, so that this process does not outlive the program that started it.
     #[arg(long, hide = true)]
     until_stdin_closes: bool,
 }
@@ -84,7 +84,7 @@ pub(super) async fn run(arguments: Args, target: Target) -> anyhow::Result<()> {
     tokio::spawn(async move { axum::serve(listener, router).await });
     output::line(format!("http://{address}/#token={}", token.expose()))?;
     note!(
-        "open this link in a browser; whoever has it can do what you can. Ctrl-C ends this command and loses nothing"
+        "open this link in a browser; anyone who has it can do everything you can. Ctrl-C stops this command safely"
     );
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -110,7 +110,7 @@ async fn closed() {
     while matches!(stdin().read(&mut ignored).await, Ok(1..)) {}
 }
 
-/// Everything below `api` needs the token. Addresses are relative, so a proxy can put all of it below any path.
+/// Everything under `api` needs the token. URLs are relative, so a proxy can mount the whole site under any path.
 fn router(gateway: Arc<Gateway>, access: Arc<Access>) -> Router {
     let may_change = from_fn_with_state(access.clone(), access::may_change);
     let changes = changes::router(gateway.clone()).layer(may_change);
@@ -133,7 +133,7 @@ mod tests {
     use std::path::Path;
     use tower::ServiceExt;
 
-    /// The status of the answer to a request, with an empty data directory.
+    /// The status of the response to a request, with an empty data directory.
     async fn status(read_only: bool, request: Request<Body>) -> StatusCode {
         let folder = tempfile::tempdir().unwrap();
         let target = Target::in_folder(folder.path());
@@ -221,7 +221,7 @@ mod tests {
         );
     }
 
-    /// The answer to a request for a file of the page.
+    /// The response to a request for one of the page's files.
     async fn file(name: &str, headers: &[(&str, &str)]) -> Response {
         let token = Token::parse(&"t".repeat(32)).unwrap();
         let target = Target::in_folder(Path::new("/nowhere"));

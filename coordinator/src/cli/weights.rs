@@ -23,13 +23,13 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Add a file of weights to a base, for trainings to start from.
+    /// Add a weights file to a base, for trainings to start from.
     Add(AddArgs),
 }
 
 #[derive(Debug, clap::Args)]
 struct AddArgs {
-    /// Safetensors file with the parameter names of torchvision, weights written by a training of the same net, or
+    /// Safetensors file with torchvision's parameter names, weights written by a training of the same net, or
     /// the name of a model on the Hugging Face Hub, such as timm/resnet18.a1_in1k.
     file: PathBuf,
     /// Base to add the weights to: a folder or s3://bucket/prefix.
@@ -42,11 +42,11 @@ struct AddArgs {
     /// has in a spec, for example '{"name": "small_resnet", "width": 16, "blocks": [1, 1, 1]}'.
     #[arg(long, value_name = "NET", visible_alias = "net-json")]
     net: String,
-    /// Mean of red, green and blue that was subtracted from the pixels, scaled to 0..1, when the weights were
-    /// trained. Default: what the Hub says, or that of torchvision's weights, 0.485,0.456,0.406.
+    /// Red, green and blue means that were subtracted from the pixels (scaled to 0..1) when the weights were trained.
+    /// Default: the values from the Hub, or those for torchvision's weights, 0.485,0.456,0.406.
     #[arg(long, value_name = "R,G,B")]
     mean: Option<String>,
-    /// Standard deviation by which the pixels were then divided. Default: what the Hub says, or 0.229,0.224,0.225.
+    /// Standard deviation by which the pixels were then divided. Default: the values from the Hub, or 0.229,0.224,0.225.
     #[arg(long, value_name = "R,G,B")]
     std: Option<String>,
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
     if let Some(Verb::Add(arguments)) = arguments.verb {
         return add(arguments);
     }
-    let base = Base::open_existing(&arguments.base.context("give --base")?)?;
+    let base = Base::open_existing(&arguments.base.context("--base is required")?)?;
     let names = imgcalc_data::nets::weights_names(&base)?;
     let all = named::all(names, |name| imgcalc_data::nets::weights_by_name(&base, name));
     arguments.output.print(&all, |all| table(all))

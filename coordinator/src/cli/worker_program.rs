@@ -9,8 +9,8 @@ use std::process::Stdio;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Runs a subcommand of `imgcalc-worker` on a file and returns its JSON answer. Its stderr is shown as it
-/// arrives. If it fails, this program ends with the same exit status. SIGINT and SIGTERM end both programs.
+/// Runs a subcommand of `imgcalc-worker` on a file and returns its JSON output. Its stderr is shown as it
+/// arrives. If it fails, this program exits with the same status. SIGINT and SIGTERM stop both programs.
 pub(super) fn ask<T: DeserializeOwned>(
     verb: &str,
     options: impl IntoIterator<Item = (&'static str, String)>,
@@ -41,7 +41,7 @@ pub(super) fn ask<T: DeserializeOwned>(
         match (output.status.code(), output.status.signal()) {
             (Some(0), _) => serde_json::from_slice(&output.stdout).with_context(|| {
                 format!(
-                    "the answer of {} cannot be read; is it another version?",
+                    "the output of {} cannot be parsed; is it a different version?",
                     program.display()
                 )
             }),

@@ -40,7 +40,8 @@ enum Verb {
 
 /// How often to check the drain and repeat it if necessary: a new leader does not know about it.
 const DRAIN_POLL: Duration = Duration::from_secs(1);
-/// A worker is gone if it is missing from the list this many times in a row. An idle worker needs a moment to find a new leader.
+/// A worker is gone if it is missing from the list this many times in a row. An idle worker needs a moment to find a new
+/// leader.
 const MISSED_MAX: u32 = 3;
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
@@ -84,7 +85,7 @@ fn words(trouble: &Trouble) -> String {
 async fn drain(target: &Target, worker: &str, cancel: bool, no_wait: bool) -> anyhow::Result<()> {
     let group = target.group().await?;
     let mut source = Source::Running(group.clone());
-    // Asked before the drain, so a leader that does not know about the drain has a later term than this one.
+    // Fetched before the drain, so a leader that does not know about the drain has a later term than this one.
     let before = source.overview().await?;
     let process = find(&before, worker).map(|known| known.process);
     let process = process.with_context(|| {
@@ -96,7 +97,7 @@ async fn drain(target: &Target, worker: &str, cancel: bool, no_wait: bool) -> an
     };
     group.call(BuildsClient::drain, request.clone()).await?;
     if cancel {
-        note!("worker {worker} keeps working");
+        note!("worker {worker} will keep working");
         return Ok(());
     }
     note!("worker {worker} will store a checkpoint, return its task and shut down");
@@ -115,12 +116,12 @@ async fn drain(target: &Target, worker: &str, cancel: bool, no_wait: bool) -> an
             Some(known) if known.process == process => {
                 anyhow::ensure!(
                     overview.term != term,
-                    "worker {worker} keeps working: the drain was cancelled"
+                    "worker {worker} will keep working: the drain was cancelled"
                 );
                 term = overview.term;
                 group.call(BuildsClient::drain, request.clone()).await?;
             }
-            // Another process may already have its name.
+            // Another process may already have taken its name.
             _ => {
                 note!("worker {worker} is gone");
                 return Ok(());

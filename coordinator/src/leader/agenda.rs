@@ -1,11 +1,11 @@
 //! The plan of a build, in the form from which the leader assigns work.
 //!
 //! A plan follows from results alone, and deriving it takes time proportional to its number of tasks. Most
-//! results do not change the set of tasks: one task is done, and tasks that waited for it become ready. In
-//! this case the agenda is updated in place, at the cost of a look-up. A result of a search over
-//! hyper-parameters continues the search, which adds tasks. Other results may change the set of tasks in any
-//! way: the last one of a stage, one of a search over nets, or a late one for a quarantined task. Then
-//! [`Agenda::commit`] returns true, and the plan is derived again.
+//! results do not change the set of tasks: one task is done, and tasks that were waiting for it become ready. In
+//! this case the agenda is updated in place, at the cost of a look-up. A result in a search over hyper-parameters advances
+//! the search, which adds tasks. Other results may change the set of tasks in any way: the last result of a stage, a
+//! result in a search over nets, or a late result for a quarantined task. Then [`Agenda::commit`] returns true, and the
+//! plan is derived again.
 
 #[cfg(test)]
 mod tests;
@@ -22,9 +22,9 @@ pub(super) struct Agenda {
     /// In the order of the plan, followed by those that a search has added since.
     tasks: Vec<Planned>,
     at: BTreeMap<TaskId, usize>,
-    /// For each task that has not ended: the indices of the tasks that wait for it.
+    /// For each task that has not ended: the indices of the tasks that are waiting for it.
     dependants: BTreeMap<TaskId, Vec<usize>>,
-    /// For each task: how many of the tasks that it waits for have not ended.
+    /// For each task: how many of the tasks that it depends on have not ended.
     awaits: Vec<usize>,
     /// Profiles that are ready and not leased. They have their own queue because few workers may take one.
     profiles: BTreeSet<Urgency>,
@@ -102,7 +102,7 @@ impl Agenda {
         &self.pace
     }
 
-    /// Expected time until a task ends that has been running for `so_far`; `None` if nothing is known about it.
+    /// Expected time until a task ends, given that it has been running for `so_far`; `None` if nothing is known about it.
     pub(super) fn ends_in(&self, task: &TaskId, so_far: Duration) -> Option<Duration> {
         let planned = &self.tasks[*self.at.get(task)?];
         self.pace.left(planned, so_far)
@@ -118,7 +118,7 @@ impl Agenda {
         self.trials_unknown
     }
 
-    /// Number of tasks of a stage that have not ended.
+    /// Number of tasks in a stage that have not ended.
     pub(super) fn left(&self, stage: Stage) -> usize {
         self.left.get(&stage).copied().unwrap_or(0)
     }
@@ -198,7 +198,7 @@ impl Agenda {
             match self.at.get(&planned.id) {
                 // Another trial at the same point.
                 Some(&at) if self.tasks[at].stage == Stage::Trials => continue,
-                // It belongs to another stage. From now on, its result also decides how the search continues.
+                // It belongs to another stage. From now on, its result also determines how the search continues.
                 Some(_) => return false,
                 None => {}
             }
@@ -221,7 +221,7 @@ impl Agenda {
         goes_on
     }
 
-    /// Fills in which tasks wait for which.
+    /// Records the dependencies between tasks.
     fn connect(&mut self) {
         for (at, planned) in self.tasks.iter().enumerate() {
             for need in &planned.needs {

@@ -7,10 +7,10 @@ use crate::ledger::{Command, Effect};
 use imgcalc_shared::attempt::Verdict;
 use imgcalc_shared::task::{ColumnsMade, Failure, FailureClass, Outcome, TaskId};
 
-/// First back-off of a failed task, ms. It doubles with every further failure of the same class.
+/// Initial back-off for a failed task, in ms. It doubles with every further failure of the same class.
 const BACK_OFF_MS: u64 = 1_000;
 const BACK_OFF_MS_MAX: u64 = 60_000;
-/// A task can be leased again at once after it has lost this many workers or fewer.
+/// A task can be leased again immediately if it has lost no more than this many workers.
 const LOST_MAX: usize = 3;
 
 impl Core {
@@ -82,7 +82,7 @@ impl Core {
             }
             Effect::AlreadyCommitted { .. } => Verdict::AlreadyCommitted,
             Effect::Refused { reason } => {
-                // The worker reports nothing more, so end the attempt here if it still holds the lease.
+                // The worker will send no more reports, so end the attempt here if it still holds the lease.
                 let failure = Failure::application(format!("the result was refused: {reason}"));
                 if let Some(held) = &held {
                     let line = format!("{}: {failure}", held.what);
@@ -119,7 +119,7 @@ impl Core {
         let record = &self.state.tasks()[&task];
         let failures = record.workers_failed(class).len();
         let counted = match class {
-            // The task is not to blame, so it can be leased again at once.
+            // The task is not to blame, so it can be leased again immediately.
             FailureClass::Preempted | FailureClass::Storage | FailureClass::Machine => 0,
             FailureClass::WorkerLost => failures.saturating_sub(LOST_MAX),
             FailureClass::OutOfMemory
@@ -137,7 +137,7 @@ impl Core {
         }
     }
 
-    /// Removes a running attempt. What it has read still counts for its worker.
+    /// Removes a running attempt. Its reads still count towards its worker's total.
     pub(super) fn take_held(&mut self, token: u64) -> Option<Held> {
         let held = self.workers.held.remove(token)?;
         self.workers.charge(&held.worker.name, held.reads);

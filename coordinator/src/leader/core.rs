@@ -15,15 +15,15 @@ use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_shared::task::TaskId;
 use std::collections::BTreeMap;
 
-/// Time between two checks for what changes without requests, ms; a quarter of a heartbeat if that is shorter.
+/// Interval between checks for changes that happen without a request, in ms; a quarter of a heartbeat if that is shorter.
 const LOOK_MS: u64 = 50;
-/// Longest command, in bytes of JSON: one entry of the log must hold it, together with a version.
+/// Maximum size of a command, in bytes of JSON: it must fit in one log entry, together with a version.
 const COMMAND_BYTES_MAX: usize = ENTRY_BYTES_MAX - 1024;
 
 /// An answer that is sent once the commands that it depends on are durable.
 pub(crate) type Answer = Box<dyn FnOnce(Result<(), LeaderError>) + Send>;
 
-/// The leader's decisions since the last call of [`Core::take`].
+/// The leader's decisions since the previous call to [`Core::take`].
 pub(crate) struct Decided {
     /// To be proposed in this order.
     pub(crate) commands: Vec<Command>,
@@ -49,7 +49,7 @@ pub(crate) struct Core {
     pub(super) exclusions: Exclusions,
     /// Time of the last check of leases.
     pub(super) looked_at_ms: u64,
-    /// Time of the last search for workers that can end.
+    /// Time of the last search for workers that can shut down.
     pub(super) released_at_ms: u64,
     /// Whether a request has come in, or a plan has changed, since the last assignment of work.
     must_assign: bool,
@@ -93,7 +93,7 @@ impl Core {
         }
     }
 
-    /// Takes the commands to propose and the answers that wait for them.
+    /// Takes the commands to propose and the answers that are waiting for them.
     pub(crate) fn take(&mut self) -> Decided {
         Decided {
             commands: std::mem::take(&mut self.commands),
@@ -181,7 +181,7 @@ impl Core {
                 self.reply(reply, Ok(needs));
             }
             Request::Adopt { records, reply } => {
-                // One command for each, because the length of an entry is limited.
+                // One command per record, because the length of an entry is limited.
                 let adopt = |record| {
                     self.propose_all(Command::Adopt {
                         records: vec![record],

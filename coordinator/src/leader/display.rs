@@ -44,7 +44,7 @@ impl Core {
         }
     }
 
-    /// The registered workers, and those that hold attempts from the time of an earlier leader and have not
+    /// The registered workers, and those that hold attempts granted by an earlier leader and have not
     /// registered with this one yet.
     pub(super) fn worker_views(&self) -> Vec<WorkerView> {
         let held = &self.workers.held;

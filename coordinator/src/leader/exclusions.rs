@@ -1,5 +1,6 @@
 //! After a failure, a worker may be kept from similar tasks for a while, and a machine gets no work at all if it fails
-//! tasks which succeed elsewhere. A new leader derives the excluded workers from the ledger and starts with no excluded machines.
+//! tasks that succeed elsewhere. A new leader derives the excluded workers from the ledger and starts with no excluded
+//! machines.
 
 use super::held::Held;
 use super::request::WorkerId;
@@ -10,10 +11,10 @@ use imgcalc_shared::task::{FailureClass, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A machine is excluded after this many tasks failed on it and succeeded elsewhere. A success
+/// A machine is excluded after this many tasks have failed on it and succeeded elsewhere. A success
 /// on the machine resets the count.
 const STRIKES_MAX: u32 = 3;
-/// How long an excluded machine gets no work, ms.
+/// How long an excluded machine gets no work, in ms.
 const EXCLUDED_MS: u64 = 600_000;
 /// A task that has cost a worker this many processes or runners is better tried elsewhere.
 const LOST_MAX: usize = 2;
@@ -103,7 +104,7 @@ impl Exclusions {
         self.machines.failed.remove(task);
     }
 
-    /// Whether a machine gets no work at present.
+    /// Whether a machine is currently excluded from work.
     pub(super) fn is_excluded(&self, machine: &str, now_ms: u64) -> bool {
         self.machines.is_excluded(machine, now_ms)
     }
@@ -144,7 +145,7 @@ impl Machines {
             if *strikes >= STRIKES_MAX {
                 tracing::warn!(
                     machine = other,
-                    "tasks fail on this machine and succeed elsewhere; it gets no work for {} minutes",
+                    "tasks are failing on this machine but succeeding elsewhere; it will get no work for {} minutes",
                     EXCLUDED_MS / 60_000
                 );
                 self.strikes.remove(&other);

@@ -128,7 +128,7 @@ impl HeldAttempts {
         self.of_task.get(task).into_iter().flatten().copied()
     }
 
-    /// Number of running attempts of a build.
+    /// Number of running attempts for a build.
     pub(super) fn count_of(&self, build: &BuildId) -> usize {
         self.of_build.get(build).copied().unwrap_or(0)
     }

@@ -1,4 +1,4 @@
-//! Expiry of leases: an attempt counts as lost only after its lease and a grace period have passed without a report.
+//! Lease expiry: an attempt counts as lost only after its lease and a grace period have passed without a report.
 
 use super::core::Core;
 use imgcalc_shared::task::{Failure, FailureClass};
@@ -6,8 +6,8 @@ use imgcalc_shared::task::{Failure, FailureClass};
 impl Core {
     pub(super) fn expire(&mut self, now_ms: u64) {
         let patience = (self.terms.lease + self.terms.grace).as_millis() as u64;
-        // Reports cannot arrive while this process is suspended, and a change to the clock says nothing about
-        // workers. Such a gap does not count against a lease.
+        // Reports cannot arrive while this process is suspended, and a clock change is no evidence that a worker has
+        // failed. Such a gap does not count against a lease.
         let unseen_ms = now_ms.saturating_sub(std::mem::replace(&mut self.looked_at_ms, now_ms));
         let is_gap = u128::from(unseen_ms) > self.terms.heartbeat.as_millis();
         let missed_ms = if is_gap { unseen_ms } else { 0 };

@@ -19,7 +19,7 @@ pub(crate) struct Logbook {
 }
 
 pub(crate) fn file(folder: &Path, build: &BuildId) -> PathBuf {
-    // Clients send ids as text, and none may lead out of the folder.
+    // Clients send ids as text, and an id must not be able to escape the folder.
     folder.join(format!("{}.log", build.0.replace('/', "_")))
 }
 
@@ -38,7 +38,7 @@ fn read_last(path: &Path, bytes_max: u64) -> io::Result<Vec<String>> {
     let mut text = Vec::new();
     file.read_to_end(&mut text)?;
     let text = String::from_utf8_lossy(&text);
-    // The first line is probably not complete.
+    // The first line is probably incomplete.
     let cut = usize::from(start > 0);
     Ok(text.lines().skip(cut).map(str::to_string).collect())
 }
@@ -68,8 +68,8 @@ impl Logbook {
         }
     }
 
-    /// The lines so far, and a channel for new ones. The channel closes when the build ends or is cancelled, or at once
-    /// unless the build `is_open`: running or paused.
+    /// The lines so far, and a channel for new ones. The channel closes when the build ends or is cancelled, or
+    /// immediately unless the build `is_open`: running or paused.
     pub(super) fn follow(
         &mut self,
         build: &BuildId,
@@ -88,7 +88,7 @@ impl Logbook {
         self.readers.remove(build);
     }
 
-    /// Deletes the log of a build that is removed.
+    /// Deletes the log of a build that is being removed.
     pub(super) fn remove(&mut self, build: &BuildId) {
         self.end(build);
         let removed = self

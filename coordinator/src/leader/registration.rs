@@ -1,6 +1,6 @@
 //! How workers come and go. Each name belongs to one process.
 //!
-//! A worker keeps its name when it is started again. Its new process may register before the old one is known to
+//! A worker keeps its name when it is restarted. Its new process may register before the old one is known to
 //! be gone, and two running workers may have been given the same name. In both cases the new process waits. If the old
 //! one is heard from in the meantime, the new one is refused; otherwise it takes over.
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// A process that is silent for this many heartbeats loses its name to a new process.
 const SILENT_HEARTBEATS: u32 = 3;
 
-/// A process that wants the name of another one.
+/// A process that wants a name held by another process.
 #[derive(Debug)]
 pub(super) struct Claim {
     facts: WorkerFacts,
@@ -30,7 +30,7 @@ impl Core {
             let machine = claim.facts.machine.to_string();
             return self.reply(reply, Err(LeaderError::NameTaken { name, machine }));
         }
-        // The same process may ask again because the answer takes too long.
+        // The same process may ask again because the answer is taking too long.
         let earlier = self.workers.claims.remove(&name);
         let earlier = earlier.filter(|claim| claim.facts.id == facts.id);
         if self.workers.rival(&facts.id).is_none() {
@@ -39,7 +39,7 @@ impl Core {
         }
         let patience_ms = (SILENT_HEARTBEATS * self.terms.heartbeat).as_millis() as u64;
         let until_ms = earlier.map_or(now_ms + patience_ms, |claim| claim.until_ms);
-        // An idle worker asks again at once, which shows that it is still running.
+        // An idle worker asks again immediately, which shows that it is still running.
         if let Some(question) = self.workers.take_question(&name) {
             let _ = question.reply.send(Ok(WorkReply::Nothing));
         }
@@ -53,15 +53,15 @@ impl Core {
 
     /// Registers a process, which from now on is the only one with its name.
     ///
-    /// If it runs on the same machine as the one before it, that one has ended: otherwise, it would have been heard
-    /// from too. One on another machine may merely be cut off, so it keeps its tasks until their leases expire.
+    /// If its predecessor ran on the same machine, the predecessor has exited: otherwise, it would have been heard from
+    /// too. A predecessor on another machine may merely be cut off, so it keeps its tasks until their leases expire.
     fn welcome(&mut self, facts: WorkerFacts, now_ms: u64) {
         let id = facts.id.clone();
         if !self.workers.has_name(&id) {
             self.workers.drain(&id.name, false);
         }
         self.exclusions.troubles.restarted(&id);
-        let failure = Failure::new(FailureClass::WorkerLost, "the worker ended and was started again");
+        let failure = Failure::new(FailureClass::WorkerLost, "the worker exited and was restarted");
         let of_name = self.workers.held.of_worker(&id.name);
         let ended = of_name.filter(|(_, held)| held.worker != id && *held.machine == *facts.machine);
         let lost: Vec<(u64, TaskId)> = ended.map(|(token, held)| (token, held.task)).collect();
@@ -103,7 +103,7 @@ impl Core {
         }
     }
 
-    /// Keeps a worker's request for work until there is some.
+    /// Holds a worker's request until work is available.
     pub(super) fn ask_for_work(
         &mut self,
         worker: &WorkerId,
@@ -137,8 +137,8 @@ impl Core {
                 self.fail_all(|held| held.worker.name == worker, failure, now_ms);
                 self.workers.forget(worker);
             }
-            // All of them ended with an earlier coordinator. Its last command is the last sign of them, and the time since
-            // then must not count as work.
+            // All of them exited along with an earlier coordinator. Its last command is their last sign of life, and the
+            // time since then must not count as work.
             None => {
                 self.fail_all(|_| true, failure, self.state.last_ms());
                 self.workers.forget_all();

@@ -9,9 +9,9 @@ use imgcalc_planning::plan::{Plan, Planned, Readiness, Stage, plan};
 use imgcalc_shared::task::{Task, TaskId};
 
 impl Core {
-    /// Gives quarantined tasks of a build a new failure budget: those whose ids start with `task`, or all
-    /// except measurements of formats once trainings have begun. If there are none, but the plan has grown since the build ended, the build continues.
-    /// Returns the number of tasks that can be attempted again.
+    /// Gives quarantined tasks of a build a new failure budget: those whose ids start with `task`, or all except format
+    /// measurements once trainings have begun. If there are none, but the plan has grown since the build ended, the build
+    /// continues. Returns the number of tasks that can be attempted again.
     pub(super) fn retry(
         &mut self,
         build: &BuildId,
@@ -66,12 +66,12 @@ impl Core {
         }
         let retried = |effect: &&Effect| matches!(effect, Effect::Retried { .. });
         let count = effects.iter().filter(retried).count();
-        let words = format!("quarantined tasks that are tried again: {count}");
+        let words = format!("quarantined tasks to be retried: {count}");
         self.logbook.write(build, "coordinator", &words);
         Ok(count)
     }
 
-    /// Removes builds, with the results that no other build uses. Workers that still work for them are told to
+    /// Removes builds, with the results that no other build uses. Workers that are still working on them are told to
     /// stop at their next report.
     pub(super) fn remove(
         &mut self,
@@ -131,8 +131,8 @@ impl Core {
     }
 }
 
-/// Whether this quarantined task measures formats, and trainings have begun without them. If it succeeds after all, all buckets
-/// are cut again, and other formats may be trained.
+/// Whether this quarantined task measures formats, and trainings have begun without those measurements. If it does
+/// succeed, all buckets are recomputed, and other formats may be trained.
 fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
     let measures_formats = match &quarantined.task {
         Task::ProfileFiles(_) => false,

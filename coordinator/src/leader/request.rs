@@ -18,8 +18,8 @@ pub enum LeaderError {
     Stopped(String),
     /// This peer is not the leader, or is no longer the leader. The request may or may not have taken
     /// effect; it is safe to repeat it.
-    #[error("this coordinator does not lead the group; {}", match .leader {
-        Some(address) => format!("{address} does"),
+    #[error("this coordinator is not the leader of the group; {}", match .leader {
+        Some(address) => format!("the leader is {address}"),
         None => "an election is under way, or no majority can be reached".into(),
     })]
     NotLeader {
@@ -29,7 +29,7 @@ pub enum LeaderError {
     /// The request is invalid.
     #[error("{0}")]
     Refused(String),
-    /// Another running worker has the name of the one that wants to register.
+    /// Another running worker has the same name as the one that is trying to register.
     #[error(
         "there is already a running worker {name:?}, on machine {machine}; give each worker its own --name, or start it \
          without --name"
@@ -37,7 +37,7 @@ pub enum LeaderError {
     NameTaken { name: String, machine: String },
 }
 
-/// One process of a worker. A worker keeps its name when it is started again.
+/// One process of a worker. A worker keeps its name when it is restarted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkerId {
     /// Unique among running workers.
@@ -46,7 +46,7 @@ pub struct WorkerId {
     pub process: u32,
 }
 
-/// What a worker says about itself when it registers.
+/// What a worker reports about itself when it registers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkerFacts {
     pub id: WorkerId,
@@ -55,7 +55,7 @@ pub struct WorkerFacts {
     pub hardware: Arc<str>,
     /// The only base that it works on; `None` means any.
     pub base: Option<Arc<str>>,
-    /// Whether it is to end when no task for it is expected soon.
+    /// Whether it should shut down when no task for it is expected soon.
     pub temporary: bool,
 }
 
@@ -74,11 +74,11 @@ pub enum WorkReply {
 /// The leader's answer to a progress report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directive {
-    /// Why the worker must stop the attempt; `None` if it is to continue.
+    /// Why the worker must stop the attempt; `None` if it should continue.
     pub stop: Option<String>,
     /// Whether the worker must hand the task back and shut down.
     pub drain: bool,
-    /// Whether the worker must register again; it continues nevertheless.
+    /// Whether the worker must register again; the attempt continues regardless.
     pub unknown_worker: bool,
 }
 
@@ -138,7 +138,7 @@ pub(crate) enum Request {
     },
     Retry {
         build: BuildId,
-        /// Prefix of a task id; `None` means all quarantined tasks, except measurements of formats once trainings have begun.
+        /// Prefix of a task id; `None` means all quarantined tasks, except format measurements once trainings have begun.
         task: Option<String>,
         reply: Reply<usize>,
     },
@@ -166,7 +166,7 @@ pub(crate) enum Request {
         /// A random number that distinguishes scalers.
         scaler: u64,
         pools: Vec<PoolView>,
-        /// Names of workers that have certainly ended.
+        /// Names of workers that are known to have exited.
         gone: Vec<String>,
         reply: Reply<Demand>,
     },
@@ -190,7 +190,7 @@ pub(crate) enum Request {
     Lease {
         worker: WorkerId,
         wait: Duration,
-        /// Rises with every request of the worker.
+        /// Increases with every request from the worker.
         sequence: u64,
         reply: Reply<WorkReply>,
     },
@@ -226,7 +226,7 @@ pub(crate) enum Request {
         worker: WorkerId,
         reply: Reply<()>,
     },
-    /// Workers are certainly gone: the one with this name, or all of them.
+    /// Workers are known to be gone: the one with this name, or all of them.
     Gone {
         worker: Option<String>,
         failure: Failure,

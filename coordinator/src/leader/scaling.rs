@@ -1,4 +1,4 @@
-//! What scalers ask for and report: the tasks that wait for workers, and the scalers' pools.
+//! What scalers ask for and report: the tasks that are waiting for workers, and the scalers' pools.
 
 use super::core::Core;
 use super::held::Held;
@@ -13,10 +13,10 @@ use imgcalc_shared::task::{Failure, FailureClass, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A scaler that is silent for this long loses its pools to another one, ms.
+/// A scaler that is silent for this many ms loses its pools to another scaler.
 const SILENT_MS_MAX: u64 = 15_000;
 
-/// Time between two searches for workers that can end, ms. Each may derive a plan for every running build.
+/// Interval between searches for workers that can shut down, in ms. Each search may derive a plan for every running build.
 const RELEASE_MS: u64 = 5_000;
 
 /// The pools that scalers have reported, by name.
@@ -31,7 +31,7 @@ struct Reported {
 }
 
 impl Pools {
-    /// Keeps what a scaler reports. Returns the names of the pools that another scaler serves.
+    /// Stores a scaler's report. Returns the names of the pools that another scaler is serving.
     fn report(&mut self, scaler: u64, views: Vec<PoolView>, now_ms: u64) -> Vec<String> {
         self.0
             .retain(|_, pool| now_ms.saturating_sub(pool.heard_at_ms) < SILENT_MS_MAX);
@@ -66,7 +66,7 @@ impl Core {
         }
     }
 
-    /// Frees the tasks of workers that a scaler knows to have ended. Otherwise, they would be held until the leases expire.
+    /// Frees the tasks of workers that a scaler knows to have exited. Otherwise, they would be held until the leases expire.
     pub(super) fn taken_away(&mut self, pools: &[PoolView], gone: &[String], now_ms: u64) {
         let failure = Failure::new(
             FailureClass::Preempted,
@@ -87,7 +87,7 @@ impl Core {
         pools.map(|pool| pool.view.clone()).collect()
     }
 
-    /// For each pool, the hours for which its workers have had tasks.
+    /// For each pool, the hours that its workers have spent on tasks.
     fn hours(&self, pools: &[PoolView], now_ms: u64) -> BTreeMap<String, f64> {
         let held = self.workers.held.iter().map(|(_, held)| held);
         let running = held.map(|held| (&held.worker.name, held.so_far(now_ms)));
@@ -102,7 +102,7 @@ impl Core {
         hours
     }
 
-    /// The tasks that could start now if there were workers. Those that wait for other tasks do not count.
+    /// The tasks that could start now if there were workers. Those that are waiting for other tasks do not count.
     pub(super) fn waiting(&self, now_ms: u64) -> Vec<Waiting> {
         // For each class and base, the expected duration of every task.
         let mut tasks: BTreeMap<(Option<&str>, &str), Vec<Option<Duration>>> = BTreeMap::new();
@@ -130,7 +130,7 @@ impl Core {
         waiting.collect()
     }
 
-    /// When the busy workers that can run tasks of a hardware class and a base will be free.
+    /// When the busy workers that can run tasks for this hardware class and base will be free.
     fn free_in(&self, hardware: Option<&str>, base: &str, now_ms: u64) -> Vec<Option<Duration>> {
         let suits = |held: &&Held| {
             let known = self.workers.known.get(&held.worker.name);
@@ -150,7 +150,7 @@ impl Core {
         agenda.ends_in(&held.task, held.so_far(now_ms))
     }
 
-    /// Ends temporary workers for which there will be no task before a new worker could replace them.
+    /// Shuts down temporary workers for which there will be no task before a new worker could replace them.
     pub(super) fn release_idle(&mut self, now_ms: u64) {
         // The clock may also have been set back.
         if self.released_at_ms.abs_diff(now_ms) < RELEASE_MS {
@@ -187,7 +187,7 @@ impl Core {
         }
     }
 
-    /// Number of further workers that a build can use before a new one would be ready. Returns `None` if a plan had to be
+    /// Number of additional workers that a build can use before a new one would be ready. Returns `None` if a plan had to be
     /// derived to find out; the next call then has the answer.
     fn wanted_soon(&mut self, id: &BuildId, now_ms: u64) -> Option<usize> {
         let agenda = &self.agendas[id];
@@ -202,7 +202,7 @@ impl Core {
         if let Some((at_ms, ready)) = agenda.foreseen
             && at_ms.abs_diff(now_ms) < RELEASE_MS
         {
-            // Each busy worker runs one of them or will take one.
+            // Each busy worker is either running one of these tasks or will take one.
             return Some(ready.saturating_sub(running.len()));
         }
         let build = &self.state.builds()[id].build;
@@ -211,7 +211,7 @@ impl Core {
         None
     }
 
-    /// Whether a worker can reach one of these bases and gets its tasks at present.
+    /// Whether a worker can reach one of these bases and is currently allowed to take that base's tasks.
     fn can_help(&self, worker: &str, bases: &BTreeSet<String>, now_ms: u64) -> bool {
         let Some(Known { facts, .. }) = self.workers.known.get(worker) else {
             return false;
@@ -233,13 +233,13 @@ impl Core {
         let search = self.state.builds()[id].build.hyper_search();
         let trials = match search.and_then(|search| search.search.budget.trainings) {
             Some(_) => self.agendas[id].trials_unknown(),
-            // Epochs and hours do not say how many trials they allow, so workers are added one by one.
+            // A budget in epochs or hours does not determine the number of trials, so workers are added one by one.
             None => 1,
         };
         trials.min(usize::from(PARALLEL_MAX).saturating_sub(slots))
     }
 
-    /// The slots of a search that uses all of them and may get more.
+    /// Number of slots in a search, if all of them are in use and it may get more.
     pub(super) fn full_search(&self, id: &BuildId) -> Option<usize> {
         let build = &self.state.builds()[id].build;
         let widens = build.search_hyper.as_ref().is_some_and(|search| search.widens);
@@ -291,7 +291,7 @@ mod tests {
         }
     }
 
-    /// When the first of these workers is told to end, ms; `None` if that does not happen within a minute.
+    /// When the first of these workers is told to shut down, in ms; `None` if that does not happen within a minute.
     fn ends_at_ms(workers: Vec<WorkerFacts>, builds: Vec<Build>) -> Option<u64> {
         let mut core = Core::new(State::default(), Logbook::new(None), 1, LeaseTerms::default());
         for build in builds {
@@ -331,14 +331,14 @@ mod tests {
         let ends_at_ms = |temporary, builds| ends_at_ms(vec![worker("a-1", temporary)], builds);
         assert_eq!(ends_at_ms(false, Vec::new()), None);
         assert_eq!(ends_at_ms(true, Vec::new()), Some(REGISTERED_MS_MIN));
-        // Tasks wait, so the worker may be needed.
+        // Tasks are waiting, so the worker may be needed.
         assert_eq!(ends_at_ms(true, vec![build()]), None);
     }
 
     #[test]
     fn idle_workers_that_cannot_reach_the_base_replace_no_others() {
         let far = (0..64).map(|number| worker(&format!("far-{number}"), false));
-        // There are more of them than tasks at first.
+        // Initially, these workers outnumber the tasks.
         let near = (0..12).map(|number| WorkerFacts {
             base: None,
             ..worker(&format!("near-{number}"), true)

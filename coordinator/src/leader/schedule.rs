@@ -51,7 +51,7 @@ impl Core {
     /// Returns the number of plans.
     pub(super) fn replan(&mut self, now_ms: u64) -> usize {
         let mut unplanned: Vec<BuildId> = self.unplanned().cloned().collect();
-        // Workers wait for running builds only.
+        // Only running builds can keep workers waiting.
         unplanned.sort_by_key(|id| !self.is_running(id));
         unplanned.truncate(PLANS_PER_TURN);
         let count = unplanned.len();
@@ -101,7 +101,7 @@ impl Core {
     }
 
     /// Ready tasks by build, enough for `room` workers. The builds are in order of priority, then of
-    /// submission. A task that several builds with the same base want counts for the first of them.
+    /// submission. A task that several builds with the same base want is assigned to the first of them.
     fn ready(&self, room: usize, now_ms: u64) -> Vec<(BuildId, Vec<&Planned>)> {
         let mut builds: Vec<&BuildId> = self.running_agendas().map(|(id, _)| id).collect();
         builds.sort_by_key(|id| {
@@ -121,7 +121,7 @@ impl Core {
                     }
                     if self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
                         tasks.push(planned);
-                        // A task that failed somewhere may not suit every worker, so it does not use up room.
+                        // A task that failed somewhere may not suit every worker, so it does not count against `room`.
                         left -= usize::from(self.exclusions.failed_on(&planned.id).next().is_none());
                     }
                 }
@@ -246,7 +246,7 @@ impl Core {
         }
     }
 
-    /// Raises the slots of a search to the number of workers if workers are idle while all its slots are in
+    /// Raises the number of slots in a search to the number of workers if workers are idle while all its slots are in
     /// use. Returns whether any search got more.
     pub(super) fn add_slots(&mut self, now_ms: u64) -> bool {
         if !self.workers.any_waits() {

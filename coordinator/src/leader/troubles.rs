@@ -1,15 +1,15 @@
-//! What keeps workers from tasks that others can do, such as a disk that is not mounted.
+//! Problems that keep a worker from doing tasks that others can do, such as a disk that is not mounted.
 //!
-//! The trouble belongs to the worker and not to the task. For a while, the worker gets none of the tasks
-//! concerned, and other workers do them. Then it tries one again. When its process is started again, it has a
-//! clean record.
+//! The problem lies with the worker, not the task. For a while, the worker gets none of the affected tasks, and other
+//! workers do them. Then it tries one again. A restarted worker begins with a clean record.
 
 use super::request::WorkerId;
 use crate::view::{Scope, Trouble};
 use imgcalc_shared::task::{Failure, FailureClass, TaskId};
 use std::collections::BTreeMap;
 
-/// How long a worker gets no tasks of a base, or none at all, after the first failure, in ms. It doubles with each further failure.
+/// How long a worker gets no tasks for a base, or none at all, after the first failure, in ms. It doubles with each
+/// further failure.
 const PAUSE_MS: u64 = 10_000;
 const PAUSE_MS_MAX: u64 = 600_000;
 
@@ -30,7 +30,7 @@ struct Noted {
 pub(super) struct Tried<'a> {
     pub(super) worker: &'a WorkerId,
     pub(super) task: TaskId,
-    /// URL of the base with the data of the task.
+    /// URL of the base that holds the task's data.
     pub(super) base: &'a str,
 }
 
@@ -86,7 +86,7 @@ impl Troubles {
         self.0.retain(|_, of_worker| !of_worker.is_empty());
     }
 
-    /// Forgets the troubles of earlier processes with the name of this one.
+    /// Forgets the troubles of earlier processes with the same name.
     pub(super) fn restarted(&mut self, worker: &WorkerId) {
         if let Some(of_worker) = self.0.get_mut(&worker.name) {
             of_worker.retain(|noted| noted.process == worker.process);
@@ -124,7 +124,7 @@ mod tests {
     fn a_failure_keeps_the_worker_from_what_it_concerns_until_the_pause_ends_or_a_success_or_a_restart() {
         use FailureClass::*;
         let none = [false; 3];
-        // Whether the worker is kept from the same task, another one of the same base, and one of another base.
+        // Whether the worker is kept from the same task, another task on the same base, and a task on another base.
         let cases = [
             (Preempted, none),
             (WorkerLost, none),

@@ -10,17 +10,17 @@ use imgcalc_shared::task::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How long a training waits for the worker that just finished its parent to ask for work again, ms. That
+/// How long a training waits for the worker that just finished its parent to ask for work again, in ms. That
 /// takes one round trip; another worker would need longer to start a runner and to load columns and weights.
 const RETURN_MS: u64 = 500;
 
-/// A worker keeps asking for this long before it may be told to end, ms. Its last result may lead to new tasks.
+/// How long a worker keeps asking before it may be told to shut down, in ms. Its last result may lead to new tasks.
 pub(super) const IDLE_MS_MIN: u64 = 2_000;
 
-/// A new worker stays at least this long, ms. If its scaler never saw it, it would count as one that failed to start.
+/// Minimum time that a new worker stays registered, in ms. If its scaler never saw it, it would count as a failed start.
 pub(super) const REGISTERED_MS_MIN: u64 = 10_000;
 
-/// A worker that holds nothing is forgotten after this long without a message, ms.
+/// A worker that holds nothing is forgotten after this many ms without a message.
 const SILENT_MS_MAX: u64 = 60_000;
 
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ pub(super) struct Workers {
     /// All known workers by machine.
     of_machine: BTreeMap<Arc<str>, BTreeSet<String>>,
     pub(super) held: HeldAttempts,
-    /// Processes that want the name of another one.
+    /// Processes that want a name held by another process.
     pub(super) claims: BTreeMap<String, Claim>,
     /// Workers that must shut down.
     draining: BTreeSet<String>,
@@ -48,7 +48,7 @@ pub(super) struct Known {
     pub(super) heard_at_ms: u64,
     /// Its open request for work.
     pub(super) asking: Option<Question>,
-    /// Since when it has been asking for work without getting any.
+    /// Start of the period in which it has been asking for work without getting any.
     idle_since_ms: Option<u64>,
     /// Its last finished task, whose data its runner may still hold.
     pub(super) finished: Option<Finished>,
@@ -61,7 +61,7 @@ pub(super) struct Known {
 pub(super) struct Question {
     pub(super) reply: Reply<WorkReply>,
     pub(super) sequence: u64,
-    /// When the worker must have an answer.
+    /// Deadline for answering the worker.
     pub(super) until_ms: u64,
 }
 
@@ -120,12 +120,12 @@ impl Workers {
         names.iter().for_each(|name| self.forget(name));
     }
 
-    /// Whether any worker waits for work.
+    /// Whether any worker is waiting for work.
     pub(super) fn any_waits(&self) -> bool {
         !self.asking.is_empty()
     }
 
-    /// Workers that wait for work or will probably ask for it soon.
+    /// Workers that are waiting for work or will probably ask for it soon.
     pub(super) fn candidates(&mut self, now_ms: u64) -> BTreeSet<String> {
         let known = &self.known;
         self.returning
@@ -147,14 +147,14 @@ impl Workers {
         known.map(|known| known.heard_at_ms = now_ms).is_some()
     }
 
-    /// Machine of another process that uses the name of this one and may still be running.
+    /// Machine of another process that uses the same name and may still be running.
     pub(super) fn rival(&self, worker: &WorkerId) -> Option<String> {
         let mut held = self.held.of_worker(&worker.name);
         if let Some((_, held)) = held.find(|(_, held)| held.worker != *worker) {
             return Some(held.machine.clone());
         }
         let known = self.known.get(&worker.name)?;
-        // The connection of an idle worker closes when its process ends.
+        // The connection of an idle worker closes when its process exits.
         let question = known.asking.as_ref();
         let gone = question.is_some_and(|question| question.reply.is_closed());
         (known.facts.id != *worker && !gone).then(|| known.facts.machine.to_string())
@@ -165,7 +165,7 @@ impl Workers {
         known.is_some_and(|known| known.facts.id == *worker)
     }
 
-    /// Whether this process has its name: it is registered, or it holds an attempt.
+    /// Whether this process owns its name: it is registered, or it holds an attempt.
     pub(super) fn has_name(&self, worker: &WorkerId) -> bool {
         self.is_registered(worker) || self.held.of_process(worker).next().is_some()
     }
@@ -202,7 +202,7 @@ impl Workers {
         self.known.get_mut(worker)?.asking.take()
     }
 
-    /// The workers that wait for work: temporary ones that may be told to end, and all others.
+    /// The workers that are waiting for work: temporary ones that may be told to shut down, and all others.
     pub(super) fn idle(&self, now_ms: u64) -> (Vec<String>, Vec<String>) {
         let may_end = |known: &Known| {
             known.facts.temporary
@@ -215,7 +215,7 @@ impl Workers {
         asking.partition(|name| self.known.get(name).is_some_and(may_end))
     }
 
-    /// Whether a worker is registered, or holds an attempt from the time of an earlier leader.
+    /// Whether a worker is registered, or holds an attempt granted by an earlier leader.
     fn exists(&self, worker: &str) -> bool {
         self.known.contains_key(worker) || self.held.of_worker(worker).next().is_some()
     }

@@ -11,7 +11,7 @@ pub enum Command {
     /// Submits a build. A paused or cancelled build resumes when it is submitted again.
     Submit {
         build: Box<Build>,
-        /// Builds of higher priority get workers first.
+        /// Builds with higher priority get workers first.
         priority: i32,
         /// A random number. Fencing tokens start after the one that came with the ledger's first build.
         tokens_after: u64,
@@ -35,7 +35,7 @@ pub enum Command {
     /// Gives quarantined tasks a new failure budget, and lets builds that have ended run again.
     Retry {
         tasks: Vec<TaskId>,
-        /// Builds that ended without results for these tasks. Without tasks: builds whose plans have grown since they
+        /// Builds that ended without results for these tasks. If `tasks` is empty: builds whose plans have grown since they
         /// ended.
         builds: Vec<BuildId>,
         at_ms: u64,

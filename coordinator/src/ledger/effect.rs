@@ -5,7 +5,7 @@ use imgcalc_shared::task::TaskId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The build is in the ledger and runs, unless it is already done.
+    /// The build is in the ledger and is running, unless it is already done.
     Submitted {
         build: BuildId,
         /// Whether it was in the ledger before.
@@ -42,7 +42,7 @@ pub enum Effect {
     Committed {
         task: TaskId,
     },
-    /// The task already had a result, which stays.
+    /// The task already had a result, which is kept.
     AlreadyCommitted {
         task: TaskId,
     },

@@ -27,14 +27,14 @@ pub fn budget(class: FailureClass) -> Option<usize> {
     }
 }
 
-/// Whether failures of one class, given by the names of their workers, use up the budget of the class. Data
-/// that two workers find damaged is damaged; one worker alone may have a bad copy of it.
+/// Whether failures of one class, given by the names of their workers, use up the budget of the class. Data counts as
+/// damaged once two workers report it; a single worker may just have a bad copy.
 fn is_spent(class: FailureClass, workers: &[&str]) -> bool {
     let confirmed = class == FailureClass::BadData && workers.iter().any(|worker| *worker != workers[0]);
     confirmed || budget(class).is_some_and(|budget| workers.len() >= budget)
 }
 
-/// The state after all commands of the log so far.
+/// The state after all commands in the log so far.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct State {
@@ -56,9 +56,9 @@ pub struct State {
 pub struct BuildState {
     pub build: Build,
     pub phase: BuildPhase,
-    /// Time of the first submission, milliseconds since 1970.
+    /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
-    /// Builds of higher priority get workers first.
+    /// Builds with higher priority get workers first.
     pub priority: i32,
 }
 
@@ -107,7 +107,7 @@ pub enum TaskState {
 /// One lease of a task to one worker.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// Fencing token; it rises over all attempts of all tasks.
+    /// Fencing token; it increases across all attempts at all tasks.
     pub token: u64,
     pub worker: String,
     /// Distinguishes processes that used the worker's name.
@@ -178,7 +178,7 @@ impl Results for State {
 }
 
 impl State {
-    /// How long each worker had tasks, in ms, including tasks that were removed. An attempt counts when it ends.
+    /// How long each worker has spent on tasks, in ms, including tasks that were removed. An attempt counts when it ends.
     pub fn worked_ms(&self) -> &BTreeMap<String, u64> {
         &self.worked_ms
     }
@@ -360,7 +360,7 @@ impl State {
             return Effect::AlreadyCommitted { task: id };
         }
         if !record.attempts.iter().any(|attempt| attempt.token == token) {
-            return refused(format!("no attempt of {} has token {token}", record.task));
+            return refused(format!("no attempt at {} has token {token}", record.task));
         }
         if !record.task.accepts(outcome) {
             return refused(format!("the result does not match {}", record.task));
@@ -404,7 +404,7 @@ impl State {
     }
 }
 
-/// Adds the time of the running attempt at a task, which ends now, to that of its worker.
+/// Adds the duration of a task's running attempt, which is ending now, to its worker's total.
 fn charge(worked_ms: &mut BTreeMap<String, u64>, record: &TaskRecord, at_ms: u64) {
     if let (TaskState::Leased, Some(attempt)) = (&record.state, record.attempts.last()) {
         let took_ms = at_ms.saturating_sub(attempt.started_at_ms);
@@ -412,7 +412,7 @@ fn charge(worked_ms: &mut BTreeMap<String, u64>, record: &TaskRecord, at_ms: u64
     }
 }
 
-/// The time that a task took, from all attempts for the same build as the attempt with this token. Attempts
+/// The time that a task took, over all attempts for the same build as the attempt with this token. Attempts
 /// for other builds are not included.
 fn took(attempts: &[Attempt], token: u64, until_ms: u64) -> Option<(BuildId, MachineTime)> {
     let last = attempts.iter().find(|attempt| attempt.token == token)?;

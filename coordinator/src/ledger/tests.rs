@@ -177,7 +177,7 @@ proptest! {
         }
         prop_assert_eq!(&replayed, &state);
         let bytes = serde_json::to_vec(&state).unwrap();
-        prop_assert_eq!(serde_json::from_slice::<State>(&bytes).unwrap(), state, "serialising keeps the whole state");
+        prop_assert_eq!(serde_json::from_slice::<State>(&bytes).unwrap(), state, "the state survives a round trip");
     }
 }
 
@@ -328,7 +328,7 @@ fn an_amendment_reopens_a_finished_build_under_the_same_id_and_is_kept() {
     assert_eq!(
         state.builds()[&id].build.amendments,
         kept,
-        "another submission keeps the amendments"
+        "resubmitting keeps the amendments"
     );
     let forged = state.builds()[&id].build.clone();
     let mut other = State::default();
@@ -416,7 +416,7 @@ fn the_first_build_decides_where_tokens_start_and_a_removed_one_gives_none_back(
     assert!(
         matches!(&state.apply(&removal)[0], Effect::Refused { reason } if reason.contains("there is no build"))
     );
-    // A late result of the removed task is refused.
+    // A late result for the removed task is refused.
     let late = Command::Complete {
         task: task.id(),
         token: 501,

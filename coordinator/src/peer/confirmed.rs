@@ -1,4 +1,4 @@
-//! Reads and progress reports across a change of leader: three nodes, whose messages the test delivers itself.
+//! Reads and progress reports across a change of leader. The tests deliver the messages between three nodes by hand.
 
 use super::node::{Bugs, Node};
 use crate::leader::{
@@ -68,7 +68,7 @@ fn a_read_shows_nothing_that_is_not_committed() {
     settle(&mut nodes, |_| true);
     assert!(empty.try_recv().unwrap().unwrap().builds.is_empty());
 
-    // Entries do not arrive. Everything else does, so a majority still confirms the leader.
+    // Entries are dropped. Everything else is delivered, so a majority still confirms the leader.
     let (reply, mut submitted) = oneshot::channel();
     let build = Box::new(testing::build());
     nodes[leader].request(
@@ -83,7 +83,7 @@ fn a_read_shows_nothing_that_is_not_committed() {
     settle(&mut nodes, |message| !message.is_append());
     let mut early = ask_for_overview(&mut nodes[leader]);
     pass_time(&mut nodes, 10, |message| !message.is_append());
-    assert!(nodes[leader].leads(), "heartbeats preserve its leadership");
+    assert!(nodes[leader].leads(), "heartbeats keep it the leader");
     assert!(submitted.try_recv().is_err(), "no majority has the entry");
     assert!(
         early.try_recv().is_err(),
@@ -222,6 +222,6 @@ fn these_tests_would_notice_an_unconfirmed_read() {
     settle(&mut nodes, |_| false);
     assert!(
         late.try_recv().unwrap().is_ok(),
-        "with this fault, the read is answered at once"
+        "with this bug, the read is answered immediately"
     );
 }

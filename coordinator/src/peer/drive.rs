@@ -1,4 +1,4 @@
-//! The task that owns a node. It passes requests, messages and time to the node, and sends its messages.
+//! The task that owns a node. It passes requests, messages and time to the node, and sends the node's outgoing messages.
 
 use super::node::Node;
 use super::transport::Transport;
@@ -11,16 +11,16 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 
-/// Maximum number of inputs that are handled with one sync of the log.
+/// Maximum number of inputs handled per log sync.
 const BATCH_MAX: usize = 512;
-/// A leader that shuts down waits at most this long for another peer to take over.
+/// A leader that is shutting down waits at most this long for another peer to take over.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) enum Input {
     /// A request to the leader.
     Request(Request),
-    /// A request to change the members.
+    /// A request for a membership change.
     Change { change: Change, reply: Reply<()> },
     /// A request for the list of members.
     Members(oneshot::Sender<Members>),
@@ -42,8 +42,7 @@ pub(super) async fn drive<D: Disk + Send + 'static>(
     stop: watch::Sender<Option<String>>,
 ) {
     let mut ticks = tokio::time::interval(tick);
-    // After a pause of the whole process, ticks continue from now: a burst of ticks
-    // would look like a silent leader.
+    // If the whole process was paused, skip the missed ticks: a burst of them would make the leader appear silent.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut closing: Vec<oneshot::Sender<()>> = Vec::new();
     let mut close_by = None;

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 const IMAGE: &str = "imgcalc-state";
 const IMAGE_VERSION: u32 = 1;
-/// A peer that reads any other version stops, because it must not guess.
+/// A peer that encounters any other version stops rather than guess.
 const BATCH_VERSION: u32 = 1;
 
-/// Bytes of a log that this release cannot read.
+/// Log data that this release cannot read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}; the ledger was written by another release: use that release or a newer one")]
 pub(crate) struct Unreadable(String);

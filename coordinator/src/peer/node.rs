@@ -1,11 +1,11 @@
-//! A peer without sockets or a clock: its copy of the log, the state that follows from the log, and, while it
-//! leads, the leader's decisions.
+//! A peer without sockets or a clock: its copy of the log, the state that follows from the log, and, while it is the
+//! leader, the leader's decisions.
 //!
 //! A leader keeps two states. `state` follows from the committed log. The state in [`Core`] is ahead of it by
 //! the commands that the leader has proposed. During a term only its leader appends entries, in the order of
-//! its proposals. So either exactly these commands are committed, or the peer no longer leads and discards
-//! the state that is ahead. An answer is sent only after everything it says is committed. The answer to a
-//! read also waits until a majority has confirmed that this peer still led when the request arrived.
+//! its proposals. So either exactly these commands are committed, or the peer loses leadership and discards the
+//! speculative state. An answer is sent only after everything it reflects is committed. The answer to a read also
+//! waits until a majority has confirmed that this peer was still the leader when the request arrived.
 
 use super::entry::{Unreadable, read_batch, read_image, write_batch, write_image};
 use super::waiting::Waiting;
@@ -55,14 +55,14 @@ pub(crate) struct Node<D: Disk> {
     bugs: Bugs,
 }
 
-/// The state at one moment, for an image.
+/// A point-in-time copy of the state, from which an image is written.
 pub(crate) struct StateCopy<D> {
     applied: Applied<D>,
     state: State,
 }
 
 impl<D: Disk> StateCopy<D> {
-    /// Writes the image. With many results, this takes longer than the other peers wait for a leader.
+    /// Writes the image. With many results, this takes longer than the election timeout.
     pub(crate) fn write(self) -> Result<Image, LogError> {
         let image = write_image(&self.state);
         tracing::debug!(
@@ -79,14 +79,14 @@ impl<D: Disk> StateCopy<D> {
 pub(crate) struct Bugs {
     /// Answers are sent before the commit.
     pub(crate) answers_early: bool,
-    /// Reads are answered without a check that this peer still leads.
+    /// Reads are answered without checking that this peer is still the leader.
     pub(crate) reads_unconfirmed: bool,
     /// Peer 2 skips an entry now and then.
     pub(crate) skips_entries: bool,
 }
 
 enum Role {
-    /// Not leading: another peer leads, or none does, or this one was elected but has not yet applied all
+    /// Not leading: another peer is the leader, there is no leader, or this peer was elected but has not yet applied all
     /// entries from before its term.
     Following,
     Leading {
@@ -96,7 +96,7 @@ enum Role {
 }
 
 impl<D: Disk> Node<D> {
-    /// Opens a peer on its disk. Without `log_folder`, no log lines of builds are kept.
+    /// Opens a peer on its disk. Without `log_folder`, build logs are not kept.
     pub(crate) fn open(
         disk: D,
         identity: &Identity,
@@ -134,7 +134,7 @@ impl<D: Disk> Node<D> {
         &mut self.replica
     }
 
-    /// Whether it leads and can answer.
+    /// Whether this peer is the leader and can serve requests.
     pub(crate) fn leads(&self) -> bool {
         matches!(self.role, Role::Leading { .. })
     }
@@ -150,7 +150,7 @@ impl<D: Disk> Node<D> {
         self.bugs = bugs;
     }
 
-    /// Passes a request to the [`Core`], or refuses it if this peer does not lead.
+    /// Passes a request to the [`Core`], or refuses it if this peer is not the leader.
     pub(crate) fn request(&mut self, request: Request, now_ms: u64) {
         match &mut self.role {
             Role::Leading { core, .. } => core.handle(request, now_ms),
@@ -158,7 +158,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// The members of the group, as far as this peer knows. Followers answer this too.
+    /// The members of the group, as far as this peer knows. This also works on followers.
     pub(crate) fn members(&self) -> Members {
         let members = self.replica.members();
         let progress = self.replica.progress();
@@ -185,7 +185,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Changes the members of the group.
+    /// Changes the group's membership.
     pub(crate) fn change(&mut self, change: &Change, reply: Reply<()>) {
         let refused = if !self.leads() {
             Some(self.not_leader())
@@ -196,7 +196,7 @@ impl<D: Disk> Node<D> {
         }) {
             let only = self.replica.members().is_only(self.replica.id());
             if only {
-                let words = "no other peer could remove this one; add another first, then remove this one";
+                let words = "this is the only peer that votes; add another peer first, then remove this one";
                 Some(LeaderError::Refused(words.into()))
             } else {
                 // A leader cannot remove itself; the next leader does it.
@@ -216,13 +216,13 @@ impl<D: Disk> Node<D> {
                 self.waiting.for_entry(index, vec![answer]);
             }
             Err(_) => {
-                let busy = "the members are changing right now; try again in a moment";
+                let busy = "a membership change is in progress; try again in a moment";
                 let _ = reply.send(Err(LeaderError::Refused(busy.into())));
             }
         }
     }
 
-    /// Hands leadership over, if this peer leads and another can take it.
+    /// Hands over leadership if this peer is the leader and another peer can take over.
     pub(crate) fn hand_over(&mut self) {
         if self.leads() {
             self.replica.hand_over();
@@ -247,8 +247,8 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// A copy of the state, if an image of it should replace the log. There is no other copy until [`Node::keep`]
-    /// gets the image.
+    /// A copy of the state, if an image of it should replace the log. No further copy is made until [`Node::keep`]
+    /// receives the image.
     pub(crate) fn copy(&mut self) -> Option<StateCopy<D>> {
         if self.writes_image || !self.replica.wants_image(self.log_bytes_max) {
             return None;
@@ -260,7 +260,7 @@ impl<D: Disk> Node<D> {
         })
     }
 
-    /// Replaces the log with the image of the last copy.
+    /// Replaces the log with the image written from the latest copy.
     pub(crate) fn keep(&mut self, image: Image) -> Result<(), NodeError> {
         self.writes_image = false;
         Ok(self.replica.keep_image(image)?)
@@ -287,8 +287,8 @@ impl<D: Disk> Node<D> {
             answers,
             reports,
         } = core.take();
-        // A peer that was replaced as leader and does not know it yet must not tell workers to continue. They
-        // would stay with it while the new leader takes their tasks away.
+        // A peer that does not yet know that it has been replaced as leader must not tell workers to continue. They
+        // would stay with it while the new leader takes away their tasks.
         self.waiting.for_majority_soon(reports);
         #[cfg(test)]
         let answers = self.misbehave(commands.is_empty(), answers);
@@ -320,15 +320,15 @@ impl<D: Disk> Node<D> {
         answers
     }
 
-    /// Returns the index of the last entry, or `None` if this peer no longer leads.
+    /// Returns the index of the last entry, or `None` if this peer is no longer the leader.
     fn propose(&mut self, commands: &[Command]) -> Option<u64> {
         let entry = write_batch(commands);
-        // Every peer that received a longer entry would stop.
+        // A longer entry would stop every peer that received it.
         if entry.len() <= ENTRY_BYTES_MAX {
             return self.replica.propose(entry).ok();
         }
         let (first, rest) = commands.split_at(commands.len() / 2);
-        assert!(!first.is_empty(), "the core proposes no command of this length");
+        assert!(!first.is_empty(), "the core never proposes a command this long");
         self.propose(first)?;
         self.propose(rest)
     }
@@ -351,7 +351,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    /// Starts or stops leading as the consensus says, and sends the answers that need not wait any longer.
+    /// Starts or stops leading according to the raft role, and sends the answers that are ready.
     fn settle(&mut self, now_ms: u64) {
         let status = self.replica.status();
         match (&self.role, status) {
@@ -364,7 +364,7 @@ impl<D: Disk> Node<D> {
         {
             let logbook = Logbook::new(self.log_folder.clone());
             let mut core = Box::new(Core::new(self.state.clone(), logbook, term, self.terms));
-            tracing::info!(peer = self.replica.id(), term, "this peer leads now");
+            tracing::info!(peer = self.replica.id(), term, "became the leader");
             core.advance(now_ms);
             self.role = Role::Leading { core, term };
         }

@@ -1,4 +1,4 @@
-//! A peer that leads when its own removal is committed: two nodes, whose messages the test delivers itself.
+//! A leader that commits its own removal. The tests deliver the messages between two nodes by hand.
 
 use super::confirmed::{pass_time, settle};
 use super::node::Node;
@@ -67,7 +67,7 @@ fn a_leader_that_committed_its_own_removal_still_votes() {
     settle(&mut nodes, |_| true);
     assert!(nodes[remaining].leads());
 
-    // The entry arrives, but no reply comes back, so the leader steps down. The peer that the entry removes
+    // The entry arrives, but no reply comes back, so the leader steps down. The peer being removed
     // becomes leader and commits it.
     let (reply, _answer) = oneshot::channel();
     let steps = vec![Step::Remove { peer: REMOVED }];

@@ -17,7 +17,7 @@ use imgcalc_shared::task::{Failure, FailureClass};
 use std::path::Path;
 use std::time::Duration;
 
-/// Terms with which no lease expires during a test.
+/// Terms under which no lease expires during a test.
 fn terms() -> LeaseTerms {
     LeaseTerms {
         heartbeat: Duration::from_millis(50),
@@ -48,7 +48,7 @@ async fn leader_with(folder: &Path, terms: LeaseTerms) -> Peer {
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
-    panic!("the ledger stays locked");
+    panic!("the ledger is still locked");
 }
 
 #[test]
@@ -104,7 +104,7 @@ async fn ask(leader: &Peer, worker: &str, wait_ms: u64) -> WorkReply {
 async fn lease(leader: &Peer, worker: &str) -> Lease {
     match ask(leader, worker, 5000).await {
         WorkReply::Lease(lease) => *lease,
-        other => panic!("{worker} gets {other:?}"),
+        other => panic!("{worker} got {other:?}"),
     }
 }
 
@@ -146,12 +146,9 @@ async fn work(leader: &Peer, worker: &str, build: &BuildId) -> usize {
                 }
                 // On a busy machine, the next task may take a while.
                 waits += 1;
-                assert!(
-                    waits < 100,
-                    "the build has not ended, but the worker gets no task"
-                );
+                assert!(waits < 100, "the build has not ended, but the worker got no task");
             }
-            other => panic!("{worker} gets {other:?}"),
+            other => panic!("{worker} got {other:?}"),
         }
     }
 }
@@ -177,9 +174,9 @@ async fn a_build_ends_when_all_its_tasks_are_done_and_a_restart_repeats_none() {
     let view = second.view(id.clone()).await.unwrap();
     assert_eq!(20 + rest, view.results.len());
     let (expected, _) = testing::run(&build, |_| 0, |_| false);
-    assert_eq!(view.plan(), expected, "the same as an undisturbed build");
+    assert_eq!(view.plan(), expected, "same plan as without a restart");
 
-    // A build over the same data that only samples more formats repeats none of the shared trainings.
+    // A build on the same data that merely samples more formats repeats none of the shared trainings.
     let wider = Build {
         formats_per_bucket: 4,
         ..build
@@ -238,7 +235,7 @@ async fn reads_are_shown_for_each_attempt_and_summed_for_each_worker() {
         .unwrap();
     assert_eq!(of_worker().await, both);
     leader.reads(second.token, reads(1000));
-    assert_eq!(of_worker().await, both, "reads of an ended attempt are ignored");
+    assert_eq!(of_worker().await, both, "reads by an ended attempt are ignored");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -253,7 +250,7 @@ async fn a_task_is_taken_away_only_after_lease_and_grace_and_a_late_result_still
     leader.submit(testing::build(), 0).await.unwrap();
     register(&leader, "slow", "a").await;
     let held = lease(&leader, "slow").await;
-    // A worker that reports keeps its task, however long it takes.
+    // A worker holds on to its task for as long as it keeps reporting.
     for _ in 0..16 {
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert_eq!(
@@ -261,14 +258,14 @@ async fn a_task_is_taken_away_only_after_lease_and_grace_and_a_late_result_still
             Directive::default()
         );
     }
-    // After a silence longer than lease and grace, the task is open again and another worker gets it.
+    // Once the worker has been silent for longer than lease plus grace, the task is reopened and goes to another worker.
     register(&leader, "quick", "b").await;
     let mut again = lease(&leader, "quick").await;
     let since = std::time::Instant::now();
     while again.task != held.task {
         assert!(
             since.elapsed() < Duration::from_secs(20),
-            "the silent worker's task is never leased to another"
+            "the silent worker's task was never reassigned"
         );
         complete(&leader, &again).await;
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -347,14 +344,14 @@ async fn a_lease_that_never_arrived_is_granted_again_at_the_next_request() {
     register(&leader, "w", "h").await;
     let wait = Duration::from_secs(5);
     let WorkReply::Lease(lost) = leader.lease(id("w"), wait, 7).await.unwrap() else {
-        panic!("there is work, but the worker gets none");
+        panic!("there is work, but the worker got none");
     };
     let WorkReply::Lease(again) = leader.lease(id("w"), wait, 8).await.unwrap() else {
-        panic!("there is work, but the worker gets none");
+        panic!("there is work, but the worker got none");
     };
     assert_eq!(again.task, lost.task);
     assert!(again.token > lost.token);
-    // An older request that arrives late ends no attempt.
+    // An older request that arrives late does not end any attempt.
     assert_eq!(
         leader.lease(id("w"), Duration::ZERO, 7).await.unwrap(),
         WorkReply::Nothing

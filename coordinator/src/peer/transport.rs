@@ -1,5 +1,5 @@
 //! Messages to the other peers: one task and one stream per peer. A message that cannot be sent is dropped.
-//! The consensus tolerates that, but it is notified so that it can react.
+//! Raft tolerates this, but is notified so that it can react.
 
 use super::Options;
 use super::drive::Input;
@@ -13,13 +13,13 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// Maximum number of messages that wait for one peer; further ones are dropped.
+/// Maximum number of messages queued for one peer; further ones are dropped.
 const QUEUE_MAX: usize = 1024;
-/// Longest piece of a message in one frame, bytes.
+/// Maximum size of the piece of a message carried in one frame, in bytes.
 const PIECE_BYTES_MAX: usize = 1 << 20;
-/// Frames in a stream's queue before the sender waits.
+/// Number of frames that can be queued on a stream before the sender has to wait.
 const FRAMES_MAX: usize = 64;
-/// Pause before the next attempt to connect.
+/// Delay before the next connection attempt.
 const RETRY: Duration = Duration::from_millis(100);
 
 /// See the module documentation.
@@ -28,7 +28,7 @@ pub(super) struct Transport {
     peers: BTreeMap<PeerId, (String, mpsc::Sender<Message>)>,
 }
 
-/// What every stream needs.
+/// Context shared by all streams.
 #[derive(Clone)]
 struct Line {
     group: String,
@@ -172,7 +172,7 @@ impl Line {
                     | tonic::Code::Unauthenticated
             )
         {
-            tracing::warn!(peer, "the other peer refuses our messages: {}", status.message());
+            tracing::warn!(peer, "the other peer refused our messages: {}", status.message());
         }
     }
 

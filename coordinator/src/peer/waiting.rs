@@ -1,12 +1,12 @@
-//! Answers that a leader holds back: until what they say is committed, or until a majority has confirmed that
-//! this peer still led when the request arrived.
+//! Answers that a leader holds back until the state they reflect is committed, or until a majority has confirmed that
+//! this peer was still the leader when the request arrived.
 
 use crate::leader::{Answer, LeaderError};
 use std::collections::VecDeque;
 
-/// A leadership check without an answer is repeated after this many ms, because its messages may have been lost.
+/// An unanswered leadership check is repeated after this many ms, because its messages may have been lost.
 const ASK_AGAIN_MS: u64 = 500;
-/// Shortest interval, in ms, between leadership checks made only for reports: there may be
+/// Minimum interval, in ms, between leadership checks made only for reports: there may be
 /// hundreds of reports per second.
 const REPORTS_MS: u64 = 100;
 
@@ -14,9 +14,9 @@ const REPORTS_MS: u64 = 100;
 pub(super) struct Waiting {
     /// Answers to writes, each with the index of the entry that must be applied first.
     writes: VecDeque<(u64, Vec<Answer>)>,
-    /// Answers to reads, for the next leadership check.
+    /// Answers to reads, waiting for the next leadership check.
     reads: Vec<Answer>,
-    /// Answers to reports, also for the next leadership check, but not urgent.
+    /// Answers to reports, also waiting for the next leadership check, but not urgent.
     reports: Vec<Answer>,
     /// The leadership check under way, with its answers.
     asked: Option<Question>,
@@ -28,23 +28,23 @@ pub(super) struct Waiting {
     last_write: u64,
 }
 
-/// A leadership check: asks the other peers whether this one still leads.
+/// A leadership check: asks the other peers whether this one is still the leader.
 struct Question {
     number: u64,
     asked_at_ms: u64,
-    /// Last entry proposed before the check. A read may have seen it uncommitted, so its answer waits for it.
+    /// Last entry proposed before the check. A read may have seen it uncommitted, so the answers wait until it is applied.
     seen: u64,
     answers: Vec<Answer>,
 }
 
 impl Waiting {
-    /// Keeps answers until the entry with this index is applied.
+    /// Holds back answers until the entry with this index is applied.
     pub(super) fn for_entry(&mut self, index: u64, answers: Vec<Answer>) {
         self.last_write = self.last_write.max(index);
         self.writes.push_back((index, answers));
     }
 
-    /// Keeps answers until a majority has confirmed that this peer leads.
+    /// Holds back answers until a majority has confirmed that this peer is the leader.
     pub(super) fn for_majority(&mut self, reads: Vec<Answer>) {
         self.reads.extend(reads);
     }
@@ -56,7 +56,7 @@ impl Waiting {
 
     /// Starts a leadership check if one is due, and returns its number. Only one is under way at a time.
     pub(super) fn ask(&mut self, now_ms: u64) -> Option<u64> {
-        // The clock may also be set back.
+        // The clock may have been set back.
         let overdue = |asked: &mut Question| asked.asked_at_ms.abs_diff(now_ms) >= ASK_AGAIN_MS;
         if let Some(lost) = self.asked.take_if(overdue) {
             let newer = std::mem::replace(&mut self.reads, lost.answers);
@@ -79,8 +79,8 @@ impl Waiting {
         Some(self.last_question)
     }
 
-    /// Handles a majority's confirmation that this peer led when the check began. The answers then wait
-    /// until all entries up to `index`, and all that they may have seen, are applied.
+    /// Handles a majority's confirmation that this peer was the leader when the check began. The answers then wait
+    /// until all entries up to `index`, and all entries that the reads may have seen, are applied.
     pub(super) fn confirm(&mut self, number: u64, index: u64) {
         if let Some(question) = self.asked.take_if(|asked| asked.number == number) {
             let Question { seen, answers, .. } = question;
@@ -88,7 +88,7 @@ impl Waiting {
         }
     }
 
-    /// Sends the answers that need not wait any longer.
+    /// Sends the answers that are ready.
     pub(super) fn release(&mut self, applied: u64) {
         while let Some((_, answers)) = self.writes.pop_front_if(|(index, _)| *index <= applied) {
             answers.into_iter().for_each(|answer| answer(Ok(())));
@@ -102,7 +102,7 @@ impl Waiting {
         }
     }
 
-    /// Answers everything with an error: this peer no longer leads.
+    /// Answers everything with an error: this peer is no longer the leader.
     pub(super) fn refuse(&mut self, error: &LeaderError) {
         let Waiting {
             writes,
@@ -113,7 +113,7 @@ impl Waiting {
             last_question,
             ..
         } = std::mem::take(self);
-        // The number must keep rising, so that a late reply from this term cannot confirm a check of the next one.
+        // The number must keep increasing, so that a late reply from this term cannot confirm a check in the next one.
         self.last_question = last_question;
         let writes = writes.into_iter().flat_map(|(_, answers)| answers);
         let asked = asked.into_iter().flat_map(|question| question.answers);

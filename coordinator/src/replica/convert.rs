@@ -1,4 +1,4 @@
-//! Converts entries between raft's form and the one on disk.
+//! Converts entries between raft's representation and the on-disk one.
 
 use super::log::{Entry, EntryKind};
 use raft::eraftpb::{self, EntryType};

@@ -1,4 +1,4 @@
-//! The owner of a data directory: its group and peer, written once and compared at every start.
+//! The owner of a data directory: its group and peer, written once and checked at every start.
 
 use super::members::{Members, PeerId};
 use imgcalc_data::local_files::create_folder;
@@ -19,8 +19,8 @@ pub struct Identity {
     /// Digest of the group's name and founders.
     pub group: String,
     pub id: PeerId,
-    /// The first members of the group with their addresses. Every peer starts its log from
-    /// them, even if it joins later.
+    /// The first members of the group with their addresses. Every peer starts its log with this membership, even if
+    /// it joins later.
     pub founders: BTreeMap<PeerId, String>,
 }
 
@@ -45,11 +45,11 @@ pub enum IdentityError {
     },
     /// The directory holds a ledger, but not the file that names its owner.
     #[error(
-        "the data directory {path} holds a ledger, but its file `peer` is missing; restore it from a copy"
+        "the data directory {path} holds a ledger, but its `peer` file is missing; restore it from a backup"
     )]
     Missing { path: PathBuf },
     /// The file that names the owner is damaged.
-    #[error("{path} is damaged: {what}; restore it from a copy")]
+    #[error("{path} is damaged: {what}; restore it from a backup")]
     Damaged { path: PathBuf, what: String },
     /// A file cannot be read or written.
     #[error("{path} cannot be used: {error}")]
@@ -64,12 +64,12 @@ impl Identity {
         Identity { group, id, founders }
     }
 
-    /// The identity of a single peer that no other can reach: a group of one.
+    /// The identity of a standalone peer that no other peer can reach: a group of one.
     pub fn alone() -> Identity {
         Identity::new("alone", 1, BTreeMap::from([(1, String::new())]))
     }
 
-    /// The members from which the log of this group starts.
+    /// The initial membership of this group's log.
     pub fn members(&self) -> Members {
         Members::founders(self.founders.clone())
     }
@@ -91,8 +91,7 @@ impl Identity {
         }
     }
 
-    /// Claims a data directory for this peer, unless it belongs to another. `ledger` is the folder of the
-    /// log.
+    /// Claims a data directory for this peer, unless it belongs to another peer. `ledger` is the log's folder.
     pub fn claim(&self, folder: &Path, ledger: &Path) -> Result<(), IdentityError> {
         match Identity::read(folder)? {
             Some(found) if found == *self => Ok(()),

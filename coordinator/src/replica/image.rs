@@ -1,4 +1,4 @@
-//! An image of the state replaces the log before it. Writing one takes a while, so the replica does not wait for it.
+//! An image of the state replaces the log up to that point. Writing one takes a while, so the replica does not wait for it.
 
 use super::log::{Disk, Draft, LogError, Snapshot, SnapshotName};
 use super::members::Members;
@@ -18,7 +18,7 @@ pub struct Applied<D> {
 #[derive(Debug)]
 pub struct Image {
     pub(super) file: SnapshotName,
-    /// For peers that lag behind.
+    /// For peers that have fallen behind.
     pub(super) snapshot: eraftpb::Snapshot,
 }
 

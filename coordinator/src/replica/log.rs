@@ -6,7 +6,7 @@
 //!   made                            marks that a log was created here; empty
 //!   segment-00000000000000000007    usually 8 MiB, with zeros where nothing has been written yet
 //!   segment-00000000000000000008    the last one is being written
-//!   snapshot-00000000000000000007   what the log starts after; a newer one has a higher number
+//!   snapshot-00000000000000000007   the log starts after it; newer ones have higher numbers
 //!   ….new                           unfinished, ignored
 //! ```
 //!
@@ -21,12 +21,12 @@
 //!  504  u64 checksum of bytes 0 to 504
 //!  512  "imgcmark" · u64 sequence · u64 position · u64 running checksum · u64 checksum     mark, slot 0
 //! 1024  the same                                                                           mark, slot 1
-//! 2048  batches, each at a multiple of 8, the header never across two sectors
+//! 2048  batches, each at a multiple of 8, with a header that never spans two sectors
 //!
 //! batch
 //!    0  "btch" · u32 length of the whole batch · u64 number · u64 running checksum before it
 //!   24  u32 mask · u32 records · u64 checksum of the body
-//!   40  u64 checksum of sequence, position and the 40 bytes before: the running checksum after it
+//!   40  u64 checksum of sequence, position and the preceding 40 bytes: the running checksum after it
 //!   48  body: records · zeros to a multiple of 8 · "endbatch"
 //!
 //! record
@@ -41,26 +41,26 @@
 //!   80  members · data
 //! ```
 //!
-//! **One append is one batch: one write and one sync.** The mark records how far the batches were
-//! acknowledged. It is written along with the next batch, into the older slot, and is synced on its own
-//! only when the log is closed.
+//! **One append is one batch: one write and one sync.** The mark records the position up to which batches have been
+//! acknowledged. It is written along with the next batch, into the older slot, and is synced on its own only when the
+//! log is closed.
 //!
 //! **Torn or damaged.** A crash may lose any sectors of the last write, but no others. So everything from
 //! the first unreadable batch on is discarded as never acknowledged if it comes after the mark, no later
 //! batch follows, and at least one whole sector of it is as blank as before the write. Anything else is
-//! damage, and the log is not opened. A flipped bit must never be taken for a lost sector: a body that would
+//! damage, and the log is not opened. A flipped bit must never be mistaken for a lost sector: a body that would
 //! have a sector with fewer than two non-zero bytes is therefore written under a mask (`batch.rs`). One
-//! damaged mark makes no difference. If both are damaged, it is unknown what was acknowledged, and the log
-//! is not opened; no crash does that.
+//! damaged mark makes no difference. If both are damaged, there is no way to tell what was acknowledged, and the log
+//! is not opened; a crash cannot cause this.
 //!
-//! **Readable is not yet durable.** After a failed sync nothing more is written. The next opening
-//! writes everything after the mark once more and syncs it, blanks what is torn, and only then
-//! returns the contents of the log.
+//! **Readable does not mean durable.** After a failed sync nothing more is written. The next time the log is opened,
+//! everything after the mark is rewritten and synced and any torn batch is zeroed; only then are the contents
+//! returned.
 //!
 //! **Files appear and disappear atomically.** A file is completed under another name, synced and renamed, and
-//! then the folder is synced. The head of a segment names the snapshot and the oldest segment in use. So
-//! creating a segment is what keeps a snapshot, or installs one in place of everything else. The segment
-//! before it then records that the log continues, so a missing segment is noticed.
+//! then the folder is synced. The head of a segment names the snapshot and the oldest segment in use. Creating a
+//! segment is therefore the step that commits a snapshot, or installs one in place of the whole log. The previous
+//! segment then records that the log continues, so a missing segment is detected.
 
 mod batch;
 mod bytes;
@@ -84,12 +84,12 @@ pub use simulated::{DiskFault, SimulatedDisk};
 pub use snapshot::{Draft, SnapshotName};
 pub use writer::Log;
 
-/// Longest entry, in bytes; even an imported profile of the largest design space is shorter.
+/// Maximum length of an entry, in bytes; even an imported profile of the largest design space is shorter.
 pub const ENTRY_BYTES_MAX: usize = 64 << 20;
 /// Length of an ordinary segment, in bytes. A batch that does not fit gets a segment as long as it needs.
 pub const SEGMENT_BYTES: u64 = 8 << 20;
 
-/// Version of segments and snapshots.
+/// Format version of segments and snapshots.
 const VERSION: u32 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,16 +105,16 @@ pub struct Entry {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
-    /// Commands of the ledger.
+    /// Ledger commands.
     Commands,
-    /// A change of the group's members.
+    /// A membership change.
     Members,
 }
 
 /// What a peer must remember besides its entries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HardState {
-    /// The newest term that it knows.
+    /// The latest term that it has seen.
     pub term: u64,
     /// The peer that it voted for in that term; 0 for none.
     pub vote: u64,

@@ -1,4 +1,4 @@
-//! Forwards the log messages of raft's core to `tracing`.
+//! Forwards log messages from the raft core to `tracing`.
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record};
 

@@ -6,28 +6,28 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, Conf
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Id of a peer: a number from 1 up, never reused in a group.
+/// A peer's id: a positive integer that is never reused within a group.
 pub type PeerId = u64;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Members {
-    /// They elect the leader and commit entries by majority.
+    /// Peers that elect the leader and commit entries by majority.
     pub voters: BTreeSet<PeerId>,
-    /// They receive the whole log but do not vote: peers that are catching up.
+    /// Peers that are catching up: they receive the whole log but do not vote.
     pub learners: BTreeSet<PeerId>,
-    /// While members change: the previous voters, which still vote.
+    /// During a membership change: the previous voters, which still vote.
     pub outgoing: BTreeSet<PeerId>,
-    /// While members change: voters that will become learners.
+    /// During a membership change: voters that will become learners.
     pub learners_next: BTreeSet<PeerId>,
-    /// Address of each member, host:port.
+    /// Address of each member, as host:port.
     pub addresses: BTreeMap<PeerId, String>,
-    /// Former members. Their ids are not used again, because a new peer would apply the removal of the old one and
+    /// Former members. Their ids are never reused, because a new peer would apply its predecessor's removal and
     /// shut down.
     pub removed: BTreeSet<PeerId>,
 }
 
-/// A change of members. All steps happen at once.
+/// A membership change. All steps take effect together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Change {
@@ -79,7 +79,7 @@ impl Members {
             return Some("the change has no steps".into());
         }
         if !self.outgoing.is_empty() {
-            return Some("the members are changing right now; try again in a moment".into());
+            return Some("a membership change is in progress; try again in a moment".into());
         }
         for step in &change.steps {
             match step {
@@ -92,7 +92,7 @@ impl Members {
                     }
                     if self.removed.contains(peer) {
                         return Some(format!(
-                            "peer {peer} was removed, and its id cannot be used again; give the new coordinator another id"
+                            "peer {peer} was removed, and its id cannot be reused; give the new coordinator another id"
                         ));
                     }
                     if !addresses.insert(address) {
@@ -147,7 +147,7 @@ impl Members {
         serde_json::to_vec(self).expect("members serialise")
     }
 
-    /// Reads the members in a snapshot of the log.
+    /// Reads the members stored in a log snapshot.
     pub fn read(bytes: &[u8]) -> Result<Members, LogError> {
         serde_json::from_slice(bytes).map_err(|error| LogError::Damaged {
             path: "ledger".into(),
@@ -181,7 +181,7 @@ impl Change {
             context: serde_json::to_vec(&addresses).expect("addresses serialise"),
             ..ConfChangeV2::default()
         };
-        // One step needs no joint configuration. Several steps go through one that ends by itself.
+        // One step needs no joint configuration. Several steps go through one, which raft leaves automatically.
         change.set_transition(if self.steps.len() > 1 {
             ConfChangeTransition::Implicit
         } else {

@@ -1,4 +1,4 @@
-//! Messages between replicas, and their encoding. Bytes from the network are checked before raft's core sees them.
+//! Messages between replicas, and their encoding. Bytes from the network are checked before the raft core sees them.
 
 use super::members::{Members, PeerId, is_change};
 use prost_of_raft::Message as _;
@@ -22,7 +22,7 @@ const EXCHANGED: [MessageType; 10] = [
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message(pub(super) eraftpb::Message);
 
-/// Why bytes are not a valid message.
+/// Why the received bytes are not a valid message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a valid message between replicas: {0}")]
 pub struct BadMessage(String);
@@ -36,7 +36,7 @@ impl Message {
         self.0.to
     }
 
-    /// Whether it carries a snapshot. Raft's core must then learn whether it was delivered.
+    /// Whether it carries a snapshot. The raft core must then be told whether it was delivered.
     pub fn has_snapshot(&self) -> bool {
         self.0.get_msg_type() == MessageType::MsgSnapshot
     }
@@ -63,7 +63,7 @@ impl Message {
         let bad = |what: &str| BadMessage(what.to_string());
         let message = eraftpb::Message::decode(bytes).map_err(|error| BadMessage(error.to_string()))?;
         if (message.from, message.to) != (from, to) {
-            return Err(bad("it names a different sender or receiver than its frame"));
+            return Err(bad("its sender or receiver differs from that of its frame"));
         }
         // The getters of prost's enums fall back to the first variant or panic, so unknown
         // values must be refused here.

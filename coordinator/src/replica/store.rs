@@ -1,4 +1,4 @@
-//! The part of the log that raft's core reads, kept in memory. Entries are added only once they are durable.
+//! The part of the log that the raft core reads, kept in memory. Entries are added only once they are durable.
 
 use super::log::{HardState, Snapshot};
 use super::members::Members;
@@ -16,7 +16,7 @@ pub(super) struct Store {
     start: (u64, u64),
     entries: Vec<Entry>,
     snapshot: Option<eraftpb::Snapshot>,
-    /// Whether raft's core has asked for a snapshot that does not exist yet.
+    /// Whether the raft core has asked for a snapshot that does not exist yet.
     wanted: Cell<bool>,
 }
 
@@ -98,7 +98,7 @@ impl Store {
     }
 }
 
-/// A snapshot as raft's core sends it.
+/// A snapshot in the form that the raft core sends.
 pub(super) fn sealed(conf_state: ConfState, snapshot: &Snapshot) -> eraftpb::Snapshot {
     eraftpb::Snapshot {
         data: seal_snapshot(&snapshot.members, &snapshot.data),

@@ -1,14 +1,14 @@
 use std::time::Duration;
 
-/// The time settings of the consensus.
+/// Timing parameters for raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Length of one tick: the interval between calls of [`super::Replica::tick`].
+    /// Length of one tick: the interval between calls to [`super::Replica::tick`].
     pub tick: Duration,
     /// Interval between a leader's heartbeats, in ticks.
     pub heartbeat_ticks: usize,
-    /// A leader that is silent for this many ticks is replaced. Each peer draws a new number every time, from
-    /// this one up to but not including `election_ticks_max`; equal numbers would split the votes.
+    /// A leader that is silent for this many ticks is replaced. Each peer picks a new random timeout every time, from
+    /// this value up to but not including `election_ticks_max`; equal timeouts would split the vote.
     pub election_ticks_min: usize,
     /// See `election_ticks_min`.
     pub election_ticks_max: usize,

@@ -5,10 +5,10 @@ use super::PeerId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RaftRole {
     Leader {
-        /// Rises with every change of leader.
+        /// Increases with every change of leader.
         term: u64,
     },
-    /// Another peer leads, or none does.
+    /// Another peer is the leader, or there is no leader.
     Follower {
         /// `None` if no leader is known.
         leader: Option<PeerId>,
@@ -18,7 +18,7 @@ pub enum RaftRole {
 /// The results of one turn.
 #[derive(Debug, Default)]
 pub struct Turn {
-    /// In the order of the log.
+    /// In log order.
     pub committed: Vec<Committed>,
     /// Confirmed reads, as (context, index). The answer may be sent once everything up to the index is applied.
     pub reads: Vec<(u64, u64)>,
@@ -34,7 +34,7 @@ pub enum Committed {
         /// As proposed; empty for the first entry of a term.
         data: Vec<u8>,
     },
-    /// An image that replaces everything before.
+    /// An image that replaces everything before it.
     Image {
         /// Index of the last entry that it covers.
         index: u64,
@@ -43,6 +43,7 @@ pub enum Committed {
     },
 }
 
-/// The proposal was not accepted: this peer does not lead, is handing leadership over, or is still changing members.
+/// The proposal was not accepted: this peer is not the leader, is handing over leadership, or has a membership change
+/// in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotTaken;

@@ -1,4 +1,4 @@
-//! The parts of inference time for formats on the front and for the baselines, as times and as shares.
+//! A breakdown of inference time for formats on the front and for the baselines, as times and as shares.
 
 use super::files_name;
 use super::plot::{Area, Mark, Plot, WIDTH, figure as section, nothing};

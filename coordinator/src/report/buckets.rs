@@ -1,4 +1,4 @@
-//! The best accuracy of each bucket, and the range of inference times that the bucket covers.
+//! The best accuracy in each bucket, and the range of inference times that the bucket covers.
 
 use super::plot::{Area, Axis, Mark, Plot, figure as section, nothing};
 use super::scale::Scale;
@@ -78,7 +78,7 @@ pub(super) fn figure(answer: &Answer) -> String {
         }
         last = here.map(|up| (middle, up)).or(last);
     }
-    // Measured buckets are drawn last, so that they lie on top.
+    // Measured buckets are drawn last, so that they appear on top.
     for sampled in [false, true] {
         let mut named = f64::NEG_INFINITY;
         for (index, bucket) in buckets

@@ -6,7 +6,7 @@ use imgcalc_planning::explore::{BytesRead, TrainingBytes};
 
 const HEADING: &str = "Bytes read";
 
-/// One row for all trainings together, then one for each; empty if there are none.
+/// One row for all trainings together, then one per training; empty if there are none.
 pub(super) fn tables(read: &BytesRead) -> String {
     if read.trainings.is_empty() {
         return String::new();
@@ -37,6 +37,6 @@ pub(super) fn tables(read: &BytesRead) -> String {
     let heads = ["training", "columns read", "as files of the format", &jpeg];
     let note = "Bytes read from the base by trainings on formats, excluding what a worker already had. For comparison: \
                 the size of the same images as separate files of each format, and as JPEG, counted once per training, as \
-                if workers cached those too. In brackets: how many times more.";
+                if workers cached those too. In brackets: the ratio to the bytes actually read.";
     tables::table(HEADING, &heads, 1, rows, note)
 }

@@ -23,7 +23,7 @@ pub(super) const NAMES_MAX: usize = 30;
 pub(super) fn figure(answer: &Answer) -> String {
     let chain = &answer.chain;
     if chain.is_empty() {
-        return nothing(HEADING, "No training of the chain has finished yet.");
+        return nothing(HEADING, "No training in the chain has finished yet.");
     }
     let shares = chain
         .iter()
@@ -82,7 +82,7 @@ pub(super) fn figure(answer: &Answer) -> String {
         legend.push(("test", Mark::Line, "test accuracy"));
     }
     let caption = format!(
-        "Validation accuracy of {} trainings, in order; {} of training in all.",
+        "Validation accuracy of {} trainings, in order; {} of training in total.",
         count(chain.len() as u64),
         duration(chain.iter().map(|link| link.seconds).sum()),
     );

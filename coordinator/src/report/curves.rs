@@ -54,7 +54,7 @@ pub(super) fn figure(answer: &Answer) -> String {
         );
     }
     out.push_str(
-        "</div>\n<p class=\"quiet\">Validation accuracy over epochs. All plots have the same axes. \
+        "</div>\n<p class=\"quiet\">Validation accuracy by epoch. All plots have the same axes. \
          Trainings are numbered in order.</p></section>\n",
     );
     out

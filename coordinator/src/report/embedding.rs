@@ -1,4 +1,4 @@
-//! The map of formats, with the walk over the recommended ones.
+//! The map of formats, with the walk through the recommended ones.
 
 use super::plot::{Area, Mark, Plot, Side, figure};
 use super::scale::Scale;
@@ -39,7 +39,7 @@ pub(super) fn map(answer: &Answer) -> String {
         None => format.to_string(),
     };
     let place = |at: [f64; 2]| x.at(at[0]).zip(y.at(at[1]));
-    let mut plot = Plot::new(HEIGHT, "map of formats by their vectors");
+    let mut plot = Plot::new(HEIGHT, "map of format embeddings");
     for (format, at) in &facts.map {
         let Some(at) = place(*at) else { continue };
         let trained = candidates.get(format).is_some_and(|candidate| candidate.measured);
@@ -72,13 +72,13 @@ pub(super) fn map(answer: &Answer) -> String {
         );
     }
     let legend = [
-        ("fm", Mark::Dot, "recommended, one for each bucket"),
+        ("fm", Mark::Dot, "recommended, one per bucket"),
         ("best", Mark::Line, "the walk from the densest to the fastest"),
         ("m", Mark::Dot, "other formats that were trained"),
         ("o", Mark::Dot, "other formats"),
     ];
     let caption = format!(
-        "Two formats lie close together if a net that was trained without labels describes the same images similarly in both. The \
+        "Two formats are close together if a net trained without labels represents the same images similarly in both. The \
          plot shows the two directions in which their vectors differ most. Embedding {} formats cost as much as {:.1} epochs of training on pixels.",
         facts.map.len(),
         facts.cost_epochs

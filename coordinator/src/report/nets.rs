@@ -1,4 +1,4 @@
-//! A search over nets: accuracy over inference time, accuracy in order of training, expected and actual results, and a table.
+//! A search over nets: accuracy versus inference time, accuracy in training order, expected and actual results, and a table.
 
 mod course;
 
@@ -43,7 +43,7 @@ fn summary(facts: &NetSearchFacts) -> String {
         let written = facts.time.filter(|time| time.is_relative());
         let written = written.map_or(String::new(), |time| format!(" ({time})"));
         format!(
-            " within {}{written} for format and net together",
+            " within {}{written} for format and net combined",
             trimmed(&micros(budget))
         )
     });
@@ -63,7 +63,7 @@ fn summary(facts: &NetSearchFacts) -> String {
         .collect();
     let best = match (facts.best, facts.best()) {
         (Some(at), Some(best)) => format!(
-            "<p>The best is net {at} with {}: {}, {} parameters{}. In a spec:</p>\n<div class=\"scroll\"><pre>{}</pre></div>",
+            "<p>The best is net {at}, with {}: {}, {} parameters{}. In a spec:</p>\n<div class=\"scroll\"><pre>{}</pre></div>",
             best.accuracy.map_or("–".to_string(), percent),
             escape(&best.words()),
             count(best.parameters),
@@ -90,7 +90,7 @@ fn summary(facts: &NetSearchFacts) -> String {
     )
 }
 
-/// All candidates over their inference time: trained ones at their accuracy, the others below them.
+/// Plots all candidates against inference time: trained ones at their accuracy, the others in a row below.
 fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
     let (ranked, own) = (facts.ranked(), own(answer, facts));
     let times = facts.candidates.iter().filter_map(|candidate| candidate.time_us);
@@ -102,10 +102,10 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
         RUG - 20.0,
         AREA.top + 4.0,
     );
-    let mut plot = Plot::new(HEIGHT, "accuracy of nets over inference time");
+    let mut plot = Plot::new(HEIGHT, "accuracy of nets versus inference time");
     let time = Axis {
         scale: &x,
-        title: "inference time per image of format and net (log)",
+        title: "inference time per image, format plus net (log)",
         text: |us| trimmed(&micros(us)),
         ticks: 8,
     };
@@ -150,15 +150,15 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
         && let Some(place) = x.at(candidate.time_us).zip(y.at(accuracy))
     {
         let title = format!(
-            "the net of the spec: {} · {}",
+            "the spec's own net: {} · {}",
             percent(accuracy),
             micros(candidate.time_us)
         );
         plot.diamond("jpeg", place, 6.5, &title);
         plot.keep_clear(place, place, 7.0);
         plot.label("jpegname", &[Side::Right, Side::Left], AREA, place, "[net]");
-        legend.push(("jpeg", Mark::Diamond, "the net of the spec"));
-        beside = " The net of the spec was trained on the same format, as part of the chain.".into();
+        legend.push(("jpeg", Mark::Diamond, "the spec's own net"));
+        beside = " The spec's own net was trained on the same format, as part of the chain.".into();
     }
     if facts.time_us.is_some() {
         legend.push(("jpegline", Mark::Upright, "time limit"));
@@ -174,21 +174,21 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
     }
     let caption = format!(
         "{} of {} candidates were measured, {} of them trained on {}; the line is the best accuracy within a time budget. Nets \
-         that were not trained are shown below; point at one to see why.{beside}",
+         that were not trained are shown below; hover over one to see why.{beside}",
         facts.measured,
         facts.candidates.len(),
         ranked.len(),
         facts.format
     );
     figure(
-        "Accuracy of nets over inference time",
+        "Accuracy of nets versus inference time",
         &legend,
         &plot.finish(),
         &caption,
     )
 }
 
-/// The result of the chain for the spec's own net on the same format.
+/// The chain's result for the spec's own net on the same format.
 fn own<'a>(answer: &'a Answer, facts: &NetSearchFacts) -> Option<(&'a Candidate, f64)> {
     let mut of_format = answer
         .candidates
@@ -236,8 +236,8 @@ fn trained(facts: &NetSearchFacts) -> String {
     ];
     heads.extend(tested.then_some("on test images"));
     let rows = (1..).zip(facts.ranked()).map(row);
-    let note = "Stages are written as width, depth, kernel and, where blocks widen, expansion. Operations are counted per image \
-                of this format.";
+    let note = "Stages are written as width, depth, kernel and, for blocks that expand, the expansion factor. Operations are counted per image \
+                in this format.";
     table("Trained nets", &heads, 4, rows, note)
 }
 

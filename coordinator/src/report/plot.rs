@@ -55,8 +55,7 @@ impl Plot {
         }
     }
 
-    /// Defines the arrow head for paths of class `head`. Call this once per page, because the id of the head
-    /// must be unique.
+    /// Defines the arrowhead for paths of class `head`. Call this only once per page, because its id must be unique.
     pub(super) fn arrow_head(&mut self) {
         self.out.push_str(
             "<defs><marker id=\"head\" viewBox=\"0 0 8 8\" refX=\"7\" refY=\"4\" markerWidth=\"6\" markerHeight=\"6\" \
@@ -109,7 +108,7 @@ impl Plot {
         }
     }
 
-    /// Draws the best value so far: steps through these points and then on to `right`. Labels avoid the line.
+    /// Draws the best value so far: a step line through these points, extended to `right`. Labels avoid the line.
     pub(super) fn steps(&mut self, points: &[(f64, f64)], right: f64) {
         let Some((&first, rest)) = points.split_first() else {
             return;

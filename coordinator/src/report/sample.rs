@@ -103,7 +103,7 @@ pub(super) fn answer(wanted: usize, buckets: usize, every: usize) -> Answer {
     }
 }
 
-/// Results of an answer's chain as trained by each strategy.
+/// The results of training an answer's chain with each strategy.
 pub(super) fn strategies(answer: &Answer) -> Vec<StrategyFacts> {
     let by = |(salt, strategy): (u64, Strategy)| {
         let training = |link: &ChainLink| StrategyTraining {
@@ -124,7 +124,7 @@ pub(super) fn strategies(answer: &Answer) -> Vec<StrategyFacts> {
     (0..).zip(Strategy::ALL).map(by).collect()
 }
 
-/// Bytes read by the trainings of an answer's chain.
+/// Bytes read by the trainings in an answer's chain.
 pub(super) fn bytes_read(answer: &Answer) -> BytesRead {
     let training = |link: &ChainLink| TrainingBytes {
         format: link.format,
@@ -375,7 +375,7 @@ pub(super) fn search(trials: u32) -> SearchFacts {
     }
 }
 
-/// A search by embedding that recommends every twelfth format of an answer.
+/// A search by embedding that recommends every twelfth format in an answer.
 pub(super) fn embedding(answer: &Answer) -> EmbeddingFacts {
     let place = |(at, candidate): (usize, &Candidate)| (candidate.format, [at as f64, (at * at % 17) as f64]);
     let step = |candidate: &Candidate| Step {

@@ -13,7 +13,7 @@ pub(super) struct Scale {
     to: f64,
 }
 
-/// Where an axis has its ticks. All but the first are logarithmic.
+/// How the ticks on an axis are spaced. All variants but the first are logarithmic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Spacing {
     Even,
@@ -40,7 +40,7 @@ impl Scale {
         }
     }
 
-    /// A linear axis over shares. It extends beyond 0 and 1 only as far as a mark needs.
+    /// A linear axis for proportions. It extends beyond 0 and 1 only as far as a mark needs.
     pub(super) fn share(values: impl IntoIterator<Item = f64>, from: f64, to: f64) -> Scale {
         let scale = Scale::linear(values, from, to);
         let middle = (scale.low + scale.high) / 2.0;
@@ -78,7 +78,7 @@ impl Scale {
         }
     }
 
-    /// Like [`Scale::log`], for numbers of bytes.
+    /// Like [`Scale::log`], for byte counts.
     pub(super) fn log_bytes(values: impl IntoIterator<Item = f64>, from: f64, to: f64) -> Scale {
         Scale {
             spacing: Spacing::Doublings,
@@ -86,7 +86,7 @@ impl Scale {
         }
     }
 
-    /// The position of a value. Values beyond an end of the axis are drawn at that end; `None` if a value
+    /// The position of a value. Values beyond either end of the axis are clamped to that end; `None` if a value
     /// cannot be shown.
     pub(super) fn at(&self, value: f64) -> Option<f64> {
         let log = self.spacing != Spacing::Even;
@@ -126,7 +126,7 @@ impl Scale {
         for factors in [&[1.0, 2.0, 5.0][..], &[1.0, 3.0][..], &[1.0][..]] {
             let ticks = self.decade_ticks(factors);
             if ticks.len() < 3 {
-                // Over less than about a decade, even steps are easier to read than a single power of ten.
+                // If the axis spans less than about a decade, even steps are easier to read than a single power of ten.
                 return if factors.len() == 3 {
                     self.even_ticks(wanted)
                 } else {

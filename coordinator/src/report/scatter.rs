@@ -1,4 +1,4 @@
-//! Accuracy over the cost of a format: all formats, the front as a line, and JPEG for comparison.
+//! Accuracy versus the cost of a format: all formats, the front as a line, and JPEG for comparison.
 
 use super::files_name;
 use super::plot::{Area, Axis, Mark, Plot, Side, WIDTH, figure as section, nothing};
@@ -44,12 +44,12 @@ impl Over {
     fn words(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Over::Time => (
-                "Accuracy over inference time",
+                "Accuracy versus inference time",
                 "inference time per image (log)",
                 "time",
             ),
             Over::Bytes => (
-                "Accuracy over bytes per image",
+                "Accuracy versus bytes per image",
                 "bytes per image in columns (log)",
                 "size",
             ),
@@ -108,7 +108,7 @@ pub(super) fn figure(
         },
     );
     let on_front: BTreeSet<Format> = front.iter().map(|candidate| candidate.format).collect();
-    // The most important marks are drawn last, so that they lie on top.
+    // The most important marks are drawn last, so that they appear on top.
     let rank = |candidate: &Candidate| (on_front.contains(&candidate.format), candidate.measured);
     let mut drawn = known.clone();
     drawn.sort_by_key(|(candidate, _)| rank(candidate));
@@ -161,7 +161,7 @@ pub(super) fn figure(
 
     let caption = format!(
         "{} formats with an accuracy, {} of them measured. The line is the best accuracy within a {cost} budget; \
-         its bars are 95 % intervals. {} formats lie on the front over accuracy, time and size together.",
+         its bars are 95 % intervals. {} formats are on the front when accuracy, time and size are all considered.",
         count(known.len() as u64),
         count(known.iter().filter(|(candidate, _)| candidate.measured).count() as u64),
         count(front.len() as u64),

@@ -1,4 +1,4 @@
-//! A search over hyper-parameters: results over cost, learning curves, and the parameters of the good trials.
+//! A search over hyper-parameters: results versus cost, learning curves, and the parameters of the good trials.
 
 use super::plot::{Area, Axis, Mark, Plot, figure};
 use super::scale::Scale;
@@ -37,7 +37,7 @@ fn summary(facts: &SearchFacts) -> String {
         None if facts.scored.is_empty() => "No trial has a result yet.".to_string(),
         None => "No trial is better than guessing.".to_string(),
         Some(best) => format!(
-            "The best is {} with {} after {} epochs: {}.",
+            "The best is {}, with {} after {} epochs: {}.",
             best.trial,
             percent(best.accuracy),
             best.epochs,
@@ -69,12 +69,12 @@ fn summary(facts: &SearchFacts) -> String {
     )
 }
 
-/// All results over the epochs spent until they arrived, and the best so far.
+/// Plots each result against the epochs spent when it arrived, along with the best so far.
 fn over_epochs(facts: &SearchFacts) -> String {
     let y = accuracies(facts);
     let spent = facts.scored.iter().map(|scored| scored.epochs_spent as f64);
     let x = Scale::from_zero(spent, AREA.left, AREA.right);
-    let mut plot = Plot::new(HEIGHT, "accuracy of trials over epochs spent");
+    let mut plot = Plot::new(HEIGHT, "accuracy of trials versus epochs spent");
     axes(&mut plot, &x, "epochs of training spent", &y);
     // A trial that fails later does not count as the best.
     let failed = |trial: TrialId| {
@@ -106,11 +106,11 @@ fn over_epochs(facts: &SearchFacts) -> String {
     plot.steps(&steps, AREA.right);
     let legend = [
         ("fm", Mark::Dot, "trained to the end"),
-        ("o", Mark::Dot, "at a pause"),
+        ("o", Mark::Dot, "when paused"),
         ("best", Mark::Line, "best so far"),
     ];
-    let caption = "Each mark is the accuracy of a trial when it paused or finished, over the epochs spent on all trials by then.";
-    figure("Trials over epochs spent", &legend, &plot.finish(), caption)
+    let caption = "Each mark is the accuracy of a trial when it paused or finished, against the total epochs spent up to that point.";
+    figure("Trials by epochs spent", &legend, &plot.finish(), caption)
 }
 
 /// The learning curves of the trials in one plot.
@@ -149,9 +149,9 @@ fn curves(facts: &SearchFacts) -> String {
     if !levels.is_empty() {
         legend.push(("jpegline", Mark::Upright, "rungs"));
     }
-    let caption = "Validation accuracy over epochs. A curve ends where its trial paused, finished or was stopped; \
-                   point at the end to see its hyper-parameters.";
-    figure("Curves of the trials", &legend, &plot.finish(), caption)
+    let caption = "Validation accuracy by epoch. A curve ends where its trial paused, finished or was stopped; \
+                   hover over the end to see its hyper-parameters.";
+    figure("Trial learning curves", &legend, &plot.finish(), caption)
 }
 
 /// Parallel coordinates: one axis per parameter and one for the accuracy, one line per trial.
@@ -160,7 +160,7 @@ fn coordinates(facts: &SearchFacts) -> String {
     let y = accuracies(facts);
     let gap = (AREA.right - AREA.left - 60.0) / names.len() as f64;
     let left = |at: usize| AREA.left + gap * at as f64;
-    let mut plot = Plot::new(HEIGHT + 16.0, "parameters of trials beside their accuracy");
+    let mut plot = Plot::new(HEIGHT + 16.0, "trial parameters and their accuracy");
     for (at, (name, domain)) in facts.parameters.0.iter().enumerate() {
         plot.line("axis", (left(at), AREA.top), (left(at), AREA.bottom));
         let short: String = name
@@ -230,7 +230,7 @@ fn coordinates(facts: &SearchFacts) -> String {
         ("o", Mark::Line, "other trials"),
     ];
     let caption = format!(
-        "Every line is a trial and crosses each axis at the trial's value. The trials were trained for different \
+        "Each line is a trial and crosses each axis at the trial's value. The trials were trained for different \
          numbers of epochs, at most {}.",
         number(f64::from(facts.epochs.max))
     );

@@ -1,4 +1,4 @@
-//! A sensitivity analysis: how far each primitive moves accuracy, and the recommended design space.
+//! A sensitivity analysis: how much each primitive affects accuracy, and the recommended design space.
 
 use super::plot::{Area, Mark, Plot, figure as section, nothing};
 use super::scale::Scale;
@@ -24,7 +24,7 @@ pub(super) fn figures(answer: &Answer) -> String {
     }
     let caption = format!(
         "Effect: accuracy of the best level of a primitive minus that of the worst, averaged over the levels of the others. \
-         Interaction: what two primitives do beyond what each does alone. Lines: 95 % intervals. Design: {}; {certainty}.",
+         Interaction: the joint effect of two primitives beyond their separate effects. Lines: 95 % intervals. Design: {}; {certainty}.",
         facts.progress()
     );
     let legend = [
@@ -36,7 +36,7 @@ pub(super) fn figures(answer: &Answer) -> String {
         None => String::new(),
         Some(recommended) => format!(
             "<section><h2>Recommended design space</h2>\n<div class=\"scroll\"><pre>{}</pre></div>\n\
-             <p class=\"quiet\">For the spec of the next build.</p></section>\n",
+             <p class=\"quiet\">Use this in the spec for the next build.</p></section>\n",
             recommended
                 .toml()
                 .lines()
@@ -119,7 +119,7 @@ fn levels(primitives: &[PrimitiveFacts]) -> String {
         })
         .collect();
     let note = format!(
-        "Means over all levels of the other primitives. Factors between the cheapest and the costliest level of each, for time and \
+        "Means over all levels of the other primitives. Ratio of the costliest level to the cheapest, for time and \
          for bytes: {}.",
         factors.join(", ")
     );

@@ -32,7 +32,7 @@ fn drawing(strategies: &[StrategyFacts]) -> String {
     let formats: BTreeSet<Format> = trainings().map(|training| training.format).collect();
     let mut formats: Vec<Format> = formats.into_iter().collect();
     if formats.is_empty() {
-        return super::plot::nothing(HEADING, "No training of a strategy has finished yet.");
+        return super::plot::nothing(HEADING, "No training has finished yet for any strategy.");
     }
     formats.sort_by(|a, b| a.density_order(*b));
     let shares = trainings().map(|training| training.accuracy);
@@ -87,7 +87,7 @@ fn drawing(strategies: &[StrategyFacts]) -> String {
         .map(|facts| (line_class(facts.strategy), Mark::Line, facts.strategy.words()))
         .collect();
     let caption = format!(
-        "Validation accuracy on the same {} formats, densest to sparsest, for each way to choose the initial weights. \
+        "Validation accuracy on the same {} formats, densest to sparsest, for each way of choosing the initial weights. \
          The build used {}; its buckets and predictions depend on that strategy alone.",
         count(formats.len() as u64),
         strategies[0].strategy.words()
@@ -130,7 +130,7 @@ fn table(strategies: &[StrategyFacts]) -> String {
         "time",
         "in sequence",
     ];
-    let note = "Costs are those of each strategy alone, although a training that two of them share was done only once. \
+    let note = "Costs are shown as if each strategy had run alone, although shared trainings ran only once. \
                 Epochs: the number of training epochs on pixels that would cost as much. In sequence: trainings that must run one after another, however many workers there are.";
     tables::table("Strategies compared", &heads, 2, strategies.iter().map(row), note)
 }

@@ -45,7 +45,7 @@ pub(crate) fn colours() -> String {
     )
 }
 
-/// Shows the tooltip of a mark on a tap, for devices that cannot hover.
+/// Shows a mark's tooltip when it is tapped, for devices that cannot hover.
 pub(super) const SCRIPT: &str = "
 const tip = document.getElementById('tip');
 document.addEventListener('click', event => {

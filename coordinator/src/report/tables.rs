@@ -113,7 +113,7 @@ pub(super) fn front(front: &[&Candidate]) -> String {
         "bucket",
     ];
     let note = format!(
-        "{} formats that no other beats in accuracy, time and bytes at once, fastest first. \
+        "{} formats that no other format beats on all of accuracy, time and bytes, fastest first. \
          One image: time for a single image.",
         count(front.len() as u64)
     );
@@ -135,7 +135,7 @@ pub(super) fn baselines(answer: &Answer) -> String {
         ]
     });
     let heads = ["files", "accuracy", "time", "time, p95", "one image", "bytes"];
-    let note = "The same net, trained in the same way on pixels. 1/2: files of half the height and width.";
+    let note = "The same net, trained in the same way on pixels. 1/2: images at half the height and width.";
     table("Baselines", &heads, 1, rows, note)
 }
 

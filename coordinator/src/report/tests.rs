@@ -15,7 +15,7 @@ fn check_well_formed(page: &str) {
         if !verbatim {
             check_entities(before);
         }
-        let (tag, next) = after.split_once('>').expect("a tag ends");
+        let (tag, next) = after.split_once('>').expect("every tag ends with `>`");
         rest = next;
         if let Some(name) = tag.strip_prefix('/') {
             assert_eq!(open.pop(), Some(name), "near {}", &rest[..rest.len().min(40)]);
@@ -82,7 +82,7 @@ fn a_report_stands_alone_and_names_every_format_on_the_front() {
 fn an_empty_answer_says_so() {
     let page = page(&sample::empty());
     assert!(page.contains("No format has an accuracy yet."));
-    assert!(page.contains("No training of the chain has finished yet."));
+    assert!(page.contains("No training in the chain has finished yet."));
     let facts = ReportFacts::default();
     check_well_formed(&html(&sample::empty(), &[], &facts));
 }
@@ -185,7 +185,7 @@ fn strategies_and_bytes_read_are_shown_only_if_there_are_any() {
     }
     let page = html(&answer, &[], &sample::facts());
     check_well_formed(&page);
-    assert!(page.contains("No training of a strategy has finished yet."));
+    assert!(page.contains("No training has finished yet for any strategy."));
     // Values that are not finite are not drawn.
     answer.strategies = sample::strategies(&sample::answer(60, 6, 2));
     answer.strategies[1].trainings[0].accuracy = f64::NAN;
@@ -267,8 +267,8 @@ fn a_search_is_drawn_with_every_trial() {
     let page = page(&answer);
     for heading in [
         "Search over hyper-parameters",
-        "Trials over epochs spent",
-        "Curves of the trials",
+        "Trials by epochs spent",
+        "Trial learning curves",
         "What the good trials share",
     ] {
         assert!(page.contains(&format!("<h2>{heading}</h2>")), "{heading}");
@@ -279,7 +279,7 @@ fn a_search_is_drawn_with_every_trial() {
     empty.best = None;
     answer.hyper = Some(empty);
     let page = html(&answer, &[], &sample::facts());
-    assert!(page.contains("No trial has a result yet.") && !page.contains("Trials over epochs spent"));
+    assert!(page.contains("No trial has a result yet.") && !page.contains("Trials by epochs spent"));
 }
 
 #[test]
@@ -330,9 +330,9 @@ fn a_search_over_nets_is_drawn_with_every_candidate_and_lists_the_trained_ones()
         let page = page(&answer);
         for heading in [
             "Search over nets",
-            "Accuracy of nets over inference time",
+            "Accuracy of nets versus inference time",
             "Nets in order of training",
-            "Curves of the nets",
+            "Net learning curves",
             "Trained nets",
         ] {
             assert!(page.contains(&format!("<h2>{heading}</h2>")), "{heading}");

@@ -29,7 +29,7 @@ pub(super) fn micros(us: f64) -> String {
     with_unit(us, &units)
 }
 
-/// Formats a measured time in µs. A question mark says that other work has probably disturbed the measurement.
+/// Formats a measured time in µs. A question mark means that other work probably interfered with the measurement.
 pub(super) fn measured(us: f64, doubtful: bool) -> String {
     micros(us) + if doubtful { "?" } else { "" }
 }
@@ -43,7 +43,7 @@ pub(super) fn duration(seconds: f64) -> String {
     }
 }
 
-/// Formats a number of bytes, which may be a mean, on the page and on the command line.
+/// Formats a number of bytes, which may be a mean, for the page and the command line.
 pub(crate) fn bytes(bytes: f64) -> String {
     if bytes.is_finite() {
         ByteSize(bytes.round() as u64).to_string()
@@ -52,7 +52,7 @@ pub(crate) fn bytes(bytes: f64) -> String {
     }
 }
 
-/// Formats a share in per cent with one decimal.
+/// Formats a share as a percentage with one decimal place.
 pub(super) fn percent(share: f64) -> String {
     if share.is_finite() {
         format!("{:.1} %", share * 100.0)
@@ -61,7 +61,7 @@ pub(super) fn percent(share: f64) -> String {
     }
 }
 
-/// Formats an interval of shares in per cent.
+/// Formats an interval of shares as percentages.
 pub(super) fn interval(low: Option<f64>, high: Option<f64>) -> String {
     match (low, high) {
         (Some(low), Some(high)) if low.is_finite() && high.is_finite() => {
@@ -71,7 +71,7 @@ pub(super) fn interval(low: Option<f64>, high: Option<f64>) -> String {
     }
 }
 
-/// Formats a factor, for example `12.3×`.
+/// Formats a ratio, for example `12.3×`.
 pub(super) fn ratio(times: f64) -> String {
     if times.is_finite() {
         format!("{}×", significant(times))
@@ -93,7 +93,7 @@ pub(super) fn count(value: u64) -> String {
     out
 }
 
-/// Formats a number without a unit: with up to three significant digits, and from 100 on as an integer with commas.
+/// Formats a number without a unit: up to three significant digits below 100, otherwise an integer with commas.
 pub(super) fn number(value: f64) -> String {
     if !value.is_finite() {
         NONE.to_string()

@@ -1,8 +1,8 @@
-//! Access control: one table with the callers of every method, in front of all services.
+//! Access control: a single table of who may call each method, checked in front of all services.
 //!
-//! There are two factors: the certificate that TLS has verified names the caller's role, and each call
+//! There are two factors: the certificate, verified by TLS, names the caller's role, and each call
 //! carries a token. Peers need no token; their certificate allows only two methods. A method that is not in
-//! the table is refused, so a new method is closed until its callers are decided.
+//! the table is refused, so nobody can call a new method until it is added.
 
 use super::metrics;
 use imgcalc_proto::security::{AcceptedTokens, Credentials, CredentialsError, Role, bearer};
@@ -27,14 +27,14 @@ pub fn callers_of(path: &str) -> &'static [Role] {
         Some(("Builds", "Submit" | "Direct" | "Amend" | "Retry" | "Remove" | "Needs")) => &[Role::Client],
         Some(("Builds", "Drain" | "Adopt" | "Overview" | "Scale" | "Get" | "Logs")) => &[Role::Client],
         Some(("Peers", "Deliver")) => &[Role::Peer],
-        // A peer that joins asks for the members of the group.
+        // A joining peer asks for the members of the group.
         Some(("Peers", "Members")) => &[Role::Client, Role::Peer],
         Some(("Peers", "Change")) => &[Role::Client],
         _ => &[],
     }
 }
 
-/// The guard of a server: it checks each call before a service sees it.
+/// A server's guard, which checks each call before a service sees it.
 #[derive(Clone, Debug)]
 pub struct Auth(Option<Arc<Tokens>>);
 
@@ -47,7 +47,7 @@ struct Tokens {
 impl Auth {
     /// With credentials, every caller must prove its role. The credentials must be a coordinator's and hold
     /// `worker.token` and `client.token`. Without credentials nothing is checked, because such a server
-    /// listens on this machine only.
+    /// listens only on a loopback address.
     pub fn of(credentials: Option<&Credentials>) -> Result<Auth, CredentialsError> {
         let Some(credentials) = credentials else {
             return Ok(Auth(None));
@@ -59,7 +59,7 @@ impl Auth {
         }))))
     }
 
-    /// Puts the guard in front of one service or all: `auth.guard(Routes::new(…).add_service(…).prepare())`.
+    /// Puts the guard in front of one or more services: `auth.guard(Routes::new(…).add_service(…).prepare())`.
     pub fn guard<S>(self, inner: S) -> Guarded<S> {
         Guarded { auth: self, inner }
     }
@@ -77,7 +77,7 @@ impl Auth {
         };
         let Some(role) = role_of(request) else {
             return Err(Status::unauthenticated(
-                "the certificate of the caller names no role; issue a new certificate with `imgcalc certs add`",
+                "the caller's certificate names no role; issue a new certificate with `imgcalc certs add`",
             ));
         };
         if !callers.contains(&role) {
@@ -98,8 +98,8 @@ impl Auth {
             ))),
             Some(token) if accepted.contains(token) => Ok(()),
             Some(_) => Err(Status::unauthenticated(format!(
-                "the token is not accepted; compare the file `token` of the {needed}'s credentials with \
-                 {needed}.token of the coordinator's"
+                "the token is not accepted; compare the file `token` in the {needed}'s credentials with \
+                 {needed}.token in the coordinator's"
             ))),
         }
     }
@@ -112,7 +112,7 @@ fn role_of<B>(request: &http::Request<B>) -> Option<Role> {
     Role::of(certificates.first()?)
 }
 
-/// A refusal for clients that do not speak gRPC, which would take a refusal by gRPC for a success.
+/// A refusal for clients that do not speak gRPC, which would mistake a gRPC refusal for success.
 fn forbidden(refusal: &Status) -> http::Response<Body> {
     let mut response = http::Response::new(Body::new(refusal.message().to_string()));
     *response.status_mut() = http::StatusCode::FORBIDDEN;

@@ -1,7 +1,7 @@
-//! Metrics for Prometheus at `/metrics`, read from the leader's state whenever they are asked for.
+//! Metrics for Prometheus at `/metrics`, read from the leader's state on every request.
 //!
-//! Every coordinator answers. Only the leader knows about builds and workers, so only its answer has more than
-//! `imgcalc_leads`. Names and units follow Prometheus's rules.
+//! Every coordinator responds. Only the leader knows about builds and workers, so the others report just
+//! `imgcalc_leads`. Names and units follow Prometheus conventions.
 
 use crate::leader::LeaderError;
 use crate::ledger::BuildPhase;
@@ -33,7 +33,7 @@ pub(super) async fn answer(peer: Peer) -> Answer {
     (status, [(header::CONTENT_TYPE, CONTENT_TYPE)], text)
 }
 
-/// The page of a coordinator. Only the leader has `metrics`.
+/// A coordinator's metrics page. Only the leader has `metrics`.
 fn page(metrics: Option<&Metrics>) -> String {
     let mut page = Page(Registry::with_prefix("imgcalc"));
     let leads = f64::from(u8::from(metrics.is_some()));
@@ -87,13 +87,13 @@ impl Page {
         let done = running().map(|build| (label(build), build.done as f64));
         self.gauge(
             "build_tasks_done",
-            "Tasks of a running build that have ended",
+            "Number of finished tasks in a running build",
             done,
         );
         let expected = running().map(|build| (label(build), build.expected as f64));
         self.gauge(
             "build_tasks_expected",
-            "Expected tasks of a running build",
+            "Expected number of tasks in a running build",
             expected,
         );
         let waiting = metrics.waiting.iter().map(|waiting| {
@@ -103,13 +103,13 @@ impl Page {
         });
         self.gauge(
             "tasks_waiting",
-            "Tasks that could start now if there were workers, by the hardware class and the base that they need",
+            "Tasks that could start now if there were workers, by required hardware class and base",
             waiting,
         );
         let failures = metrics.failures.iter();
         self.counter(
             "attempts_failed",
-            "Failed attempts at tasks, by the class of the failure",
+            "Failed task attempts by failure class",
             failures.map(|(class, count)| (vec![("class", class.to_string())], *count as f64)),
         );
     }
@@ -145,11 +145,11 @@ impl Page {
             let labels = move |state: &str| [label(pool), vec![("state", state.to_string())]].concat();
             states.map(|(state, count)| (labels(state), count as f64))
         });
-        self.gauge("pool_workers", "Workers of a pool by state", states);
+        self.gauge("pool_workers", "Workers in a pool by state", states);
         let wanted = pools.iter().map(|pool| (label(pool), pool.wanted() as f64));
         self.gauge(
             "pool_workers_wanted",
-            "Workers of a pool that have a task or that waiting tasks need",
+            "Workers in a pool that are busy or are needed for waiting tasks",
             wanted,
         );
         let paused = pools.iter().map(|pool| {
@@ -158,13 +158,13 @@ impl Page {
         });
         self.gauge(
             "pool_paused",
-            "Whether a pool gets no further workers; `imgcalc pools` says why",
+            "Whether a pool has stopped starting workers; `imgcalc pools` shows why",
             paused,
         );
         let used = pools.iter().map(|pool| (label(pool), 3600.0 * pool.hours));
         self.counter(
             "pool_used_seconds",
-            "Time for which the workers of a pool had tasks",
+            "Time that a pool's workers have spent on tasks",
             used,
         );
     }
@@ -232,7 +232,7 @@ mod tests {
             assert!(text.contains(&format!("# TYPE {family} ")), "no metric {name}");
             queried += 1;
         }
-        assert!(queried > 5, "the dashboard asks for {queried} metrics");
+        assert!(queried > 5, "the dashboard queries only {queried} metrics");
         assert!(page(None).contains("imgcalc_leads 0"));
     }
 }

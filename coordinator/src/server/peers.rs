@@ -1,4 +1,4 @@
-//! The service for messages between coordinators, and for clients that view or change the members.
+//! The service for messages between coordinators, and for clients that view or change the membership.
 
 use super::status;
 use crate::peer::Peer;
@@ -9,7 +9,7 @@ use imgcalc_proto::{PROTOCOL, from_wire, to_wire};
 use std::collections::BTreeMap;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Longest message, in bytes; a snapshot of a ledger with millions of tasks is shorter.
+/// Maximum message size in bytes; enough for a snapshot of a ledger with millions of tasks.
 const MESSAGE_BYTES_MAX: usize = 4 << 30;
 
 pub(super) struct Service {
@@ -67,13 +67,13 @@ impl Service {
         let own = &self.peer.options().identity;
         if frame.protocol != PROTOCOL {
             return Err(Status::failed_precondition(format!(
-                "peer {} speaks protocol {}, peer {} speaks {PROTOCOL}; use the same release",
+                "peer {} speaks protocol {}, but peer {} speaks {PROTOCOL}; use the same release",
                 frame.from, frame.protocol, own.id
             )));
         }
         if frame.group != own.group {
             return Err(Status::failed_precondition(format!(
-                "peer {} belongs to group {}, this one to {}; check --peers and --group",
+                "peer {} belongs to group {}, but this peer belongs to {}; check --peers and --group",
                 frame.from, frame.group, own.group
             )));
         }

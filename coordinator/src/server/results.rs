@@ -1,6 +1,6 @@
 //! Checks that the objects named in a result exist in the base before the result is committed. Their
-//! contents are not read: the key must contain the digest and the length must match. Every reader of the
-//! object checks its content.
+//! contents are not read: the key must contain the digest and the length must match. Whoever reads an
+//! object later verifies its contents.
 
 use imgcalc_data::Base;
 use imgcalc_shared::dataset::ObjectRef;
@@ -10,12 +10,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// Longest wait for an answer from a base. A good result must not depend on the
+/// Maximum time to wait for a base to respond. Accepting a valid result must not depend on the
 /// coordinator's connection to the base.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
-/// Number of results that are checked at the same time. Others are accepted unchecked, because a base that never answers, such
-/// as a folder on a lost network drive, would otherwise use up all threads.
+/// Maximum number of results checked concurrently. Any others are accepted unchecked, because an unresponsive base,
+/// such as a folder on a disconnected network drive, would otherwise use up all threads.
 const CHECKS_MAX: usize = 16;
 
 pub(super) struct Results {
@@ -34,7 +34,7 @@ impl Default for Results {
 }
 
 impl Results {
-    /// What is wrong with the objects that an outcome names, as far as this machine can see.
+    /// What is wrong with the objects that an outcome names, as far as this machine can tell.
     pub(super) async fn missing(&self, url: &str, outcome: &Outcome) -> Option<String> {
         let named = outcome.objects().into_iter();
         let named: Vec<_> = named.map(|(what, object)| (what, object.clone())).collect();
@@ -55,7 +55,7 @@ impl Results {
             Err(_) => {
                 tracing::debug!(
                     base = url,
-                    "the base did not answer in time; the result is accepted unchecked"
+                    "the base did not respond in time; the result is accepted unchecked"
                 );
                 None
             }
@@ -88,7 +88,7 @@ fn look(base: &Base, what: &str, object: &ObjectRef) -> Result<Option<String>, F
         Some(found) => Some(format!(
             "the {what} object {key} in {url} has {found} bytes, not {bytes}"
         )),
-        // If this machine does not see the base's contents at all, a missing object proves nothing.
+        // If this machine cannot see the base's contents at all, a missing object proves nothing.
         None if base.list("datasets")?.is_empty() => None,
         None => Some(format!("the {what} object {key} is not in {url}")),
     })

@@ -14,11 +14,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Longest wait for work in one request; longer waits are shortened to it.
+/// Maximum time that a request waits for work; longer waits are capped at this value.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-/// Longest worker name, machine name or hardware class.
+/// Maximum length of a worker name, machine name or hardware class.
 const TEXT_BYTES_MAX: usize = 256;
-/// Longest URL of a base.
+/// Maximum length of a base's URL.
 const BASE_BYTES_MAX: usize = 4096;
 
 pub(super) struct Service {
@@ -58,19 +58,19 @@ impl Workers for Service {
         } = request.into_inner();
         if protocol != PROTOCOL {
             let message = format!(
-                "worker {name:?} speaks protocol {protocol}, this coordinator {PROTOCOL}; use the same release"
+                "worker {name:?} speaks protocol {protocol}, but this coordinator speaks {PROTOCOL}; use the same release"
             );
             return Err(Status::failed_precondition(message));
         }
         if base.as_ref().is_some_and(|base| base.len() > BASE_BYTES_MAX) {
             return Err(Status::invalid_argument(format!(
-                "base must have at most {BASE_BYTES_MAX} bytes"
+                "base must be at most {BASE_BYTES_MAX} bytes long"
             )));
         }
         for (field, text) in [("name", &name), ("machine", &machine), ("hardware", &hardware)] {
             if text.is_empty() || text.len() > TEXT_BYTES_MAX {
                 return Err(Status::invalid_argument(format!(
-                    "{field} must have 1 to {TEXT_BYTES_MAX} bytes"
+                    "{field} must be 1 to {TEXT_BYTES_MAX} bytes long"
                 )));
             }
         }
@@ -174,8 +174,8 @@ impl Workers for Service {
         if let Some(base) = base
             && let Some(missing) = self.results.missing(&base, &outcome).await
         {
-            // Tasks that need the missing object would fail later; instead, this attempt fails now. The worker
-            // has probably written to a folder of its own where the base should be mounted.
+            // Tasks that need the missing object would fail later, so fail this attempt now instead. The worker
+            // has probably written to a local folder where the base should be mounted.
             let failure = Failure::storage(format!(
                 "{missing}; does the worker see the same base as the coordinators?"
             ));
@@ -213,7 +213,7 @@ fn id_to_wire(worker: &WorkerId) -> String {
     format!("{:08x}-{}", worker.process, worker.name)
 }
 
-/// A string that is not an id gives an unknown worker, which then registers.
+/// A malformed id is treated as an unknown worker, which then has to register.
 fn id_from_wire(text: &str) -> WorkerId {
     let parts = text.split_once('-');
     let id = parts.and_then(|(process, name)| Some((u32::from_str_radix(process, 16).ok()?, name)));

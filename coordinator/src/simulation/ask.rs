@@ -103,7 +103,7 @@ impl Ask {
             }
             Ask::Retry(build) => {
                 let (reply, answer) = channel(|_| Answer::Done);
-                // Every id starts with nothing: these are all tasks, even if finished trainings then start again.
+                // The empty prefix matches every id, so this retries all tasks, even if that restarts finished trainings.
                 let task = Some(String::new());
                 (In(Request::Retry { build, task, reply }), answer)
             }

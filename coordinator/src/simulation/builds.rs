@@ -23,7 +23,7 @@ pub(super) fn chains() -> &'static [(Build, Undisturbed)] {
         wider.buckets_sampled = 3;
         let mut other = small.clone();
         (other.formats_per_bucket, other.name) = (1, "other".into());
-        // One compares strategies, and one chooses its batch size.
+        // One build compares strategies, and another chooses its batch size.
         wider.compared = vec![Strategy::FromDensest];
         (other.scratch.batch_auto, other.transfer.batch_auto) = (true, true);
         [small, wider, other].map(with_end).into()
@@ -104,7 +104,7 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
             "the result of {task} differs from that of an undisturbed run"
         );
     }
-    // Leaves out when tasks ended and how long they took, because that differs from run to run.
+    // Ignores when tasks ended and how long they took, because both vary from run to run.
     let ended_tasks = testing::ended(&results);
     let derived = plan(build, &ended_tasks);
     assert!(
@@ -125,7 +125,7 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
         let derived = plan(&ended.build, &ended_tasks);
         assert!(
             derived == expected_plan,
-            "the plan of refinements differs from that of an undisturbed run"
+            "the plan with refinements differs from that of an undisturbed run"
         );
     }
 }

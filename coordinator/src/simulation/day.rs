@@ -1,4 +1,4 @@
-//! A day on which no process ends but the network stalls repeatedly: no worker may lose an attempt that it is
+//! A day on which no process exits but the network stalls repeatedly: no worker may lose an attempt that it is
 //! working on.
 
 use super::pace::Pace;
@@ -11,7 +11,7 @@ const WORKERS: usize = 5;
 /// More than a day's work.
 const BUILDS: usize = 25;
 
-/// High, because the state grows all day and snapshots of it are slow to write.
+/// Set high, because the state grows all day and snapshots of it are slow to write.
 const LOG_BYTES_MAX: u64 = 1 << 20;
 
 /// The results of a simulated day.
@@ -28,7 +28,7 @@ pub(super) struct DayReport {
     pub(super) leader_changes: usize,
     /// Leases whose answer was lost in a stall: the worker asked again and never learned of them.
     pub(super) unheard: usize,
-    /// Longest time between two reports of an attempt that reached a leader.
+    /// Longest gap between two progress reports that a leader received for the same attempt.
     pub(super) silent_seconds_max: u64,
     /// Attempts taken from a worker that was still working on them.
     pub(super) false_recoveries: usize,
@@ -38,7 +38,7 @@ pub(super) struct DayReport {
 /// Simulates one day.
 ///
 /// # Panics
-/// If the oracle finds an error. Attempts taken from working workers are only counted.
+/// If the oracle finds an error. Attempts taken from active workers are only counted.
 pub(super) fn simulate_day(seed: u64, hours: u64, terms: LeaseTerms) -> DayReport {
     let options = Options {
         peers: Some(3),

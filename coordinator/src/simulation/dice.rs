@@ -1,4 +1,4 @@
-//! Pseudo-random numbers that a seed reproduces.
+//! Pseudo-random numbers that are reproducible from a seed.
 
 /// The only source of randomness in a run.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ impl Dice {
         (self.next() >> 8) % limit.max(1)
     }
 
-    /// A number from `first` to `last`, both included.
+    /// A number from `first` to `last` inclusive.
     pub(super) fn between(&mut self, first: u64, last: u64) -> u64 {
         first + self.below(last - first + 1)
     }

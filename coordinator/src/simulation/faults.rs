@@ -12,7 +12,7 @@ use std::ops::Range;
 pub(super) struct Trouble {
     /// Attempts per thousand that fail through no fault of the task.
     pub(super) fail_per_mille: u64,
-    /// Numeric failures still to come; each quarantines a task at once.
+    /// Numeric failures still to come; each quarantines a task immediately.
     pub(super) numeric: u64,
     /// Longest pause between two faults.
     pub(super) pause_ms: u64,
@@ -29,7 +29,7 @@ impl World {
             fail_per_mille: self.dice.pick(&[0, 20, 100]),
             numeric: self.dice.pick(&[0, 0, 2]),
             pause_ms: self.dice.pick(&[300, 1_500, 5_000]),
-            // Some situations are seldom reached when everything fails. So in some runs the only fault is
+            // Some situations are seldom reached when everything fails, so in some runs the only fault is
             // that peers are cut off from each other. Attempts still fail.
             kinds: match self.options.peers_apart || self.dice.chance(100) {
                 true => PEERS_APART,
@@ -113,7 +113,7 @@ impl World {
     }
 
     /// Cuts a peer off from the other peers, sometimes in one direction only, and sometimes from the workers
-    /// too. If the peer is also slow, it notices late that it no longer leads.
+    /// too. If the peer is also slow, it takes longer to notice that it is no longer the leader.
     fn isolate(&mut self, peer: PeerId, until: u64) {
         let (one_way, workers_too) = (self.dice.chance(200), self.dice.chance(300));
         if self.dice.chance(300) {
@@ -144,7 +144,7 @@ impl World {
         }
     }
 
-    /// Ends every fault. After this, every build must end.
+    /// Heals every fault. After this, every build must finish.
     pub(super) fn heal(&mut self) {
         self.healed = true;
         self.net = Net::good();

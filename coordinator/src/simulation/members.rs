@@ -1,4 +1,4 @@
-//! The operator of the group, who now and then replaces a peer with a new one.
+//! The operator of the group, who occasionally replaces a peer with a new one.
 
 use super::World;
 use super::ask::{Answer, Ask};
@@ -44,7 +44,7 @@ impl Operator {
     }
 
     /// Whether the new peer replaces the old one in a single change. This is not possible for the only peer of a group,
-    /// because no other could remove it.
+    /// because no other peer could remove it.
     fn at_once(&self, new: PeerId) -> bool {
         new.is_multiple_of(2) && self.members.len() > 1
     }
@@ -131,7 +131,7 @@ impl World {
     }
 
     fn retire(&mut self, old: PeerId) {
-        let peer = self.peers.get_mut(&old).expect("it was a member");
+        let peer = self.peers.get_mut(&old).expect("the peer was a member");
         (peer.node, peer.gone) = (None, true);
         self.drop_calls(old);
         self.operator.job = Job::Nothing;

@@ -1,5 +1,5 @@
 //! The network between peers, workers and people. It delays, loses, duplicates and reorders messages, and
-//! connections are cut or stall.
+//! connections can stall or be cut.
 
 use super::dice::Dice;
 use crate::replica::PeerId;
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// Keep-alive gives up on a connection after this long without traffic.
 const NOTICED_MS: u64 = 15_000;
-/// Once a connection has been given up, an attempt to open a new one fails after this time.
+/// Once a connection has been abandoned, an attempt to open a new one fails after this time.
 const CONNECT_LIMIT_MS: u64 = 3_000;
 
 /// One end of a connection.
@@ -35,11 +35,11 @@ pub(super) struct Net {
 /// The state of a connection in one direction.
 enum Way {
     Open,
-    /// Nothing moves, but neither end has noticed.
+    /// Nothing gets through, but neither end has noticed.
     Stalled {
         until_ms: u64,
     },
-    /// Both ends have given the connection up, and no new one can be opened.
+    /// Both ends have abandoned the connection, and no new one can be opened.
     GivenUp,
 }
 
@@ -69,7 +69,7 @@ impl Net {
     pub(super) fn delays(&self, dice: &mut Dice, from: Place, to: Place, now_ms: u64) -> Vec<u64> {
         match self.way(from, to, now_ms) {
             Way::Open => {}
-            // A stalled connection is given up before the stall ends. A message sent meanwhile is either
+            // A stalled connection is abandoned before the stall ends. A message sent meanwhile is either
             // delivered after the stall or lost.
             Way::Stalled { until_ms } if dice.chance(500) => {
                 return vec![until_ms - now_ms + dice.between(1, 3_000)];
@@ -87,7 +87,7 @@ impl Net {
         (0..copies).map(delay).collect()
     }
 
-    /// How long both ends of a stalled connection keep waiting for an answer; `None` if it does not stall.
+    /// How long both ends of a stalled connection keep waiting for an answer; `None` if it is not stalled.
     pub(super) fn gives_up_after(&self, a: Place, b: Place, now_ms: u64) -> Option<u64> {
         let noticed_ms = self.since(a, b, now_ms)? + NOTICED_MS;
         Some(match noticed_ms > now_ms {
@@ -100,7 +100,7 @@ impl Net {
         match (self.since(from, to, now_ms), self.stalled(from, to, now_ms)) {
             (Some(since), _) if since + NOTICED_MS <= now_ms => Way::GivenUp,
             (_, Some((_, until_ms))) => Way::Stalled { until_ms },
-            // The other direction may stall, but this one does not, and the connection still exists.
+            // The other direction may be stalled, but this one is not, and the connection still exists.
             _ => Way::Open,
         }
     }

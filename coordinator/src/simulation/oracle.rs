@@ -1,6 +1,6 @@
-//! What must be true, checked after every turn of every peer and for every answer.
+//! The invariants, checked after every turn of every peer and for every answer.
 //!
-//! Most findings start with one of the messages below. A test that puts a fault into the code expects the
+//! Most findings start with one of the messages below. A test that injects a fault into the code expects the
 //! matching message.
 
 mod states;
@@ -16,16 +16,16 @@ use imgcalc_shared::attempt::Verdict;
 use imgcalc_shared::task::{Outcome, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A leader does not know something that was acknowledged.
-pub(super) const LOST: &str = "lost what was acknowledged";
-/// A peer cannot continue from what it had synced.
-pub(super) const DAMAGED: &str = "does not start from its own log";
-/// A read shows less than was acknowledged before the request.
-pub(super) const STALE: &str = "a read shows the past";
+/// A leader is missing something that was acknowledged.
+pub(super) const LOST: &str = "acknowledged state was lost";
+/// A peer cannot restart from the data that it had synced.
+pub(super) const DAMAGED: &str = "cannot restart from its own log";
+/// A read misses something that was acknowledged before the request.
+pub(super) const STALE: &str = "stale read";
 /// An attempt is taken from a worker too early.
 pub(super) const TAKEN: &str = "taken from a worker";
 /// Two leases have the same token, or a task has two results.
-pub(super) const TWICE: &str = "given or done twice";
+pub(super) const TWICE: &str = "issued or committed twice";
 /// Peers that applied the same entries have different states.
 pub(super) const APART: &str = "states differ";
 
@@ -51,7 +51,7 @@ pub(super) struct Oracle {
     /// For each build: the acknowledged phase, or `None` if a later request may have changed it; and the
     /// number of such requests so far.
     wanted: BTreeMap<BuildId, (Option<Wanted>, u64)>,
-    /// Results by the token of their attempt.
+    /// Results by attempt token.
     handed_in: BTreeMap<u64, Outcome>,
     /// Leases by token: task, worker and build.
     leases: BTreeMap<u64, (TaskId, WorkerId, BuildId)>,
@@ -61,10 +61,10 @@ pub(super) struct Oracle {
     committed: BTreeMap<TaskId, (Option<u64>, Outcome)>,
     /// Digest of the state by applied index.
     digests: BTreeMap<u64, u64>,
-    /// When a leader last received a report of an attempt and let it continue, by token.
+    /// When a leader last received a progress report for an attempt and let the attempt continue, by token.
     heard: BTreeMap<u64, u64>,
     /// Attempts in progress: the worker knows of the attempt, is working on it or reporting its result, and
-    /// was not told to stop.
+    /// has not been told to stop.
     active: BTreeSet<u64>,
     heard_of: BTreeSet<u64>,
     judged: BTreeSet<u64>,
@@ -77,7 +77,7 @@ pub(super) struct Oracle {
     pub(super) unheard: usize,
     /// Attempts taken from workers that were still working on them.
     pub(super) taken_alive: usize,
-    /// Longest time between two reports of an attempt that reached a leader.
+    /// Longest gap between two progress reports that a leader received for the same attempt.
     pub(super) silence_ms_max: u64,
     /// How often a peer became the leader.
     pub(super) reigns: usize,
@@ -96,7 +96,7 @@ impl Oracle {
         }
     }
 
-    /// Notes a request. From now on it is uncertain which phase its build has.
+    /// Records a request. From now on, the phase of its build is uncertain.
     pub(super) fn asked(&mut self, ask: &Ask) {
         if let Some(build) = ask.directs() {
             let (wanted, changes) = self.wanted.entry(build).or_default();
@@ -104,14 +104,14 @@ impl Oracle {
         }
     }
 
-    /// Notes that a worker has learned of its attempt.
+    /// Records that a worker has learned of its attempt.
     pub(super) fn starts(&mut self, token: u64) {
         self.started += 1;
         self.heard_of.insert(token);
         self.active.insert(token);
     }
 
-    /// Notes that a worker has stopped working on its attempt, on its own or because it was told to.
+    /// Records that a worker has stopped working on its attempt, on its own or because it was told to.
     pub(super) fn leaves(&mut self, token: u64) {
         self.active.remove(&token);
     }
@@ -130,7 +130,7 @@ impl Oracle {
         self.handed_in.insert(token, outcome.clone());
     }
 
-    /// Checks the answer of a peer. `open` says whether another request about the same build is under way.
+    /// Checks a peer's answer. `open` is true if another request for the same build is in flight.
     pub(super) fn answered(
         &mut self,
         call: &Call,
@@ -182,7 +182,7 @@ impl Oracle {
         }
     }
 
-    /// Checks that an overview is at least as new as what was acknowledged when it was requested.
+    /// Checks that an overview is up to date with everything that was acknowledged before it was requested.
     fn shown(&mut self, overview: &Overview, known: &Known, now: u64) {
         self.reads += 1;
         let shown = |id: &BuildId| overview.builds.iter().find(|build| build.id == *id);
@@ -198,7 +198,7 @@ impl Oracle {
             let (acknowledged, shown) = (tasks.len(), shown(id).map_or(0, |build| build.done));
             assert!(
                 shown >= acknowledged,
-                "{STALE}: at {now} with {shown} tasks of {id} done where {acknowledged} were acknowledged"
+                "{STALE}: at {now} with {shown} tasks of {id} done, although {acknowledged} were acknowledged"
             );
         }
         for (id, (wanted, changes)) in &known.phases {
@@ -206,7 +206,7 @@ impl Oracle {
                 let phase = shown(id).map(|build| &build.phase);
                 assert!(
                     phase.is_some_and(|phase| fits(phase, *wanted)),
-                    "{STALE}: at {now} with {phase:?} of {id} where {wanted:?} was acknowledged"
+                    "{STALE}: at {now} with {phase:?} for {id}, although {wanted:?} was acknowledged"
                 );
             }
         }

@@ -1,5 +1,5 @@
-//! The speed of everything that takes part: either hurried, so that much happens in a simulated minute, or
-//! that of the real programs.
+//! The pace of all participants: either accelerated, so that a lot happens in a simulated minute, or
+//! the same as in the real programs.
 
 use super::dice::Dice;
 use crate::replica::{PeerId, Timing};
@@ -11,15 +11,15 @@ use std::time::Duration;
 pub(super) struct Pace {
     /// Length of a peer's tick.
     pub(super) tick_ms: u64,
-    /// Length of a tick while nothing can happen to the consensus: the network works and a peer leads.
+    /// Length of a tick while nothing can affect consensus: the network is healthy and there is a leader.
     pub(super) idle_tick_ms: u64,
-    /// While nothing can happen, workers report only once in this many heartbeats.
+    /// While nothing can happen, workers report only once per this many heartbeats.
     pub(super) idle_heartbeats: u64,
     /// The whole state is checked when the applied index is a multiple of this number.
     pub(super) entries_apart: u64,
     heartbeat_ticks: usize,
-    /// Raft draws the election timeout from a range, but not from our seed. So here the range of
-    /// every peer has a single value.
+    /// Raft draws the election timeout from a range, but not using our seed, so here each peer's
+    /// range contains a single value.
     election_ticks: usize,
     election_ticks_apart: usize,
     /// Longest time that a coordinator holds a request for work.
@@ -37,7 +37,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Everything within seconds.
+    /// Everything happens within seconds.
     pub(super) fn hurried() -> Pace {
         Pace {
             tick_ms: 50,
@@ -56,8 +56,8 @@ impl Pace {
         }
     }
 
-    /// The pace of the real programs: a heartbeat of the consensus every 100 ms, an election after 500, 700
-    /// or 900 ms, which lies in the range of `Timing::default()`, and the limits of the agent.
+    /// The pace of the real programs: a consensus heartbeat every 100 ms, an election after 500, 700
+    /// or 900 ms (within the range of `Timing::default()`), and the agent's time limits.
     pub(super) fn real() -> Pace {
         Pace {
             tick_ms: 100,

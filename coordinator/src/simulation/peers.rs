@@ -12,20 +12,20 @@ use std::time::Duration;
 
 /// The ticks of a slow peer are longer by this factor.
 const SLOWER: u64 = 8;
-/// Writing an image of the state takes up to this long, ms.
+/// Writing an image of the state takes up to this long, in ms.
 const IMAGE_MS_MAX: u64 = 300;
-/// Start of the simulation, ms since 1970.
+/// Start of the simulation, in ms since 1970.
 const BEGIN_MS: u64 = 1_700_000_000_000;
 
 pub(super) struct SimPeer {
     pub(super) node: Option<Node<SimulatedDisk>>,
     pub(super) disk: SimulatedDisk,
-    /// Rises with every start.
+    /// Incremented on every start.
     pub(super) process: u64,
-    /// How far its clock is ahead, ms.
+    /// How far its clock is ahead, in ms.
     pub(super) skew_ms: i64,
     pub(super) paused_until_ms: u64,
-    /// Until then it gets so little processor time that it ticks late.
+    /// Until this time, the peer gets so little CPU time that it ticks late.
     pub(super) slow_until_ms: u64,
     pub(super) turn_due: bool,
     pub(super) faulty: bool,
@@ -93,7 +93,7 @@ impl World {
         }
     }
 
-    /// Ends the process at once, by a signal or a power failure. It starts again after `down_ms`.
+    /// Kills the process immediately, with a signal or a power failure. It restarts after `down_ms`.
     pub(super) fn end_peer(&mut self, id: PeerId, power: bool, down_ms: u64) {
         let peer = self.peers.get_mut(&id).expect("the peer exists");
         peer.node = None;
@@ -120,7 +120,7 @@ impl World {
         peer.disk.fail_after(changes, fault);
     }
 
-    /// The end of the current pause of a peer, if it is paused.
+    /// When a peer's current pause ends, if it is paused.
     pub(super) fn paused(&self, id: PeerId) -> Option<u64> {
         let until = self.peers.get(&id)?.paused_until_ms;
         (until > self.now).then_some(until)
@@ -141,8 +141,8 @@ impl World {
         self.turn_soon(id);
     }
 
-    /// While nothing can happen, peers tick seldom and all together. Otherwise, one would take the
-    /// pause of another for a failure.
+    /// While nothing can happen, peers tick infrequently and in step. Otherwise, one peer would mistake
+    /// another's silence for a failure.
     fn tick_again(&mut self, id: PeerId, process: u64) {
         let pace = self.options.pace;
         let (tick, idle) = (pace.tick_ms, pace.idle_tick_ms);
@@ -156,7 +156,7 @@ impl World {
         self.at(at, Event::Tick(id, process));
     }
 
-    /// Handles everything that arrives within a moment in one turn, as the real driver does.
+    /// Batches everything that arrives at about the same time into one turn, as the real driver does.
     pub(super) fn turn_soon(&mut self, id: PeerId) {
         let peer = self.peers.get_mut(&id).expect("the peer exists");
         if !std::mem::replace(&mut peer.turn_due, true) {
@@ -218,7 +218,7 @@ impl World {
         self.collect(id);
         let peer = self.peers.get_mut(&id).expect("the peer exists");
         peer.gone |= removed;
-        // Either the machine loses power or only the process ends.
+        // Either the machine loses power or only the process exits.
         let power = self.dice.chance(500);
         let down_ms = self.dice.between(100, 2_000);
         self.end_peer(id, power, down_ms);
@@ -228,12 +228,12 @@ impl World {
         let Some(node) = self.peers.get_mut(&to).and_then(|peer| peer.node.as_mut()) else {
             return;
         };
-        let message = Message::decode(bytes, from, to).expect("what a peer encodes can be decoded");
+        let message = Message::decode(bytes, from, to).expect("a message encoded by a peer can be decoded");
         node.replica().message(message);
         self.turn_soon(to);
     }
 
-    /// A peer that leads; if several do, the one with the highest id.
+    /// The leader; if there are several, the one with the highest id.
     pub(super) fn leader(&self) -> Option<PeerId> {
         let leads = |peer: &SimPeer| peer.node.as_ref().is_some_and(Node::leads);
         let leaders = self.peers.iter().filter(|(_, peer)| leads(peer));

@@ -10,8 +10,8 @@ use crate::view::BuildView;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::search::Budget;
 
-/// With the short limit, a person soon turns to another peer. So one person may ask the old leader after
-/// another was answered by the new one.
+/// With the short limit, a person soon tries another peer, so one person may ask the old leader after
+/// the new leader has answered someone else.
 const CALL_LIMITS_MS: [u64; 2] = [300, 2_000];
 
 pub(super) struct Person {
@@ -24,7 +24,7 @@ pub(super) struct Person {
     submitted: usize,
     /// Whether every build has ended; builds in `unseen` may still have quarantined tasks.
     pub(super) satisfied: bool,
-    /// Ended builds that still must be checked for quarantined tasks.
+    /// Ended builds that still need to be checked for quarantined tasks.
     unseen: Vec<BuildId>,
 }
 
@@ -68,7 +68,7 @@ impl World {
             let wait = self.dice.between(50, 1_500);
             return self.after(wait, Event::Person(number));
         };
-        // A person who only reads asks any peer, even one that was cut off and does not know that another leads.
+        // A person who only reads asks any peer, even one that was cut off and does not know about the new leader.
         if !person.directs && self.dice.chance(500) {
             person.at = self.dice.pick(&peers);
         }
@@ -154,7 +154,7 @@ impl World {
         self.after(wait, Event::Person(number));
     }
 
-    /// After all faults are healed, the person who directs makes sure that every build ends.
+    /// After all faults are healed, the directing person makes sure that every build ends.
     fn judge(&mut self, number: usize, answer: Answer) {
         let person = &mut self.persons[number];
         if !person.directs {
@@ -185,7 +185,7 @@ impl World {
         }
     }
 
-    /// Whether every build has ended, and the person who directs has checked each.
+    /// Whether every build has ended, and the directing person has checked each one.
     pub(super) fn all_ended(&self) -> bool {
         let satisfied = |person: &Person| {
             !person.directs

@@ -15,9 +15,9 @@ const ACTIVE_BEFORE_MS: u64 = 3_000;
 const ACTIVE_AFTER_MS: u64 = 12_000;
 
 pub(super) struct Stalls {
-    /// When the next one begins.
+    /// When the next stall begins.
     next_ms: u64,
-    /// When the last one ends.
+    /// When the most recent stall ends.
     until_ms: u64,
     pub(super) count: u64,
     pub(super) seconds: u64,
@@ -109,7 +109,7 @@ impl World {
         }
     }
 
-    /// Schedules the end of open calls on stalled connections: a caller gives up when its connection is given up.
+    /// Schedules the end of open calls on stalled connections: a caller gives up when its connection is abandoned.
     fn break_calls(&mut self) {
         let broken = |(id, call): (&u64, &super::world::Call)| {
             let (place, peer) = (call.caller.place(), Place::Peer(call.peer));

@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// Number of seeds in an ordinary test run.
 const SEEDS: u64 = 300;
 
-/// Seeds that failed once, with the cause.
+/// Seeds that failed in the past, with the cause.
 const FAILED_ONCE: [(u64, &str); 8] = [
     (
         7000077,
@@ -17,7 +17,7 @@ const FAILED_ONCE: [(u64, &str); 8] = [
     ),
     (
         7000574,
-        "a replaced leader answered a report that had waited there and told the worker to continue",
+        "a replaced leader answered a queued report and told the worker to continue",
     ),
     (
         12000374,
@@ -33,11 +33,11 @@ const FAILED_ONCE: [(u64, &str); 8] = [
     ),
     (
         8000231,
-        "a training that is no longer in any plan stays quarantined",
+        "a training that is no longer in any plan stayed quarantined",
     ),
     (
         10000105,
-        "a leader committed its own removal and ended before the last peer knew",
+        "a leader committed its own removal and exited before the last peer learned of it",
     ),
     (
         40003100,
@@ -77,7 +77,7 @@ fn the_same_seed_gives_the_same_run() {
 fn seeds_that_failed_once_pass() {
     for (seed, found) in FAILED_ONCE {
         let run = AssertUnwindSafe(|| simulate(seed, Options::default()));
-        assert!(catch_unwind(run).is_ok(), "seed {seed} fails again: {found}");
+        assert!(catch_unwind(run).is_ok(), "seed {seed} failed again: {found}");
     }
 }
 
@@ -102,7 +102,7 @@ fn run_seeds(options: Options, otherwise: u64) {
     for seed in from..from + seeds {
         let run = AssertUnwindSafe(|| simulate(seed, options));
         let Ok(report) = catch_unwind(run) else {
-            panic!("seed {seed} fails; replay it: make simulate FROM={seed} SEEDS=1");
+            panic!("seed {seed} failed; to replay it: make simulate FROM={seed} SEEDS=1");
         };
         simulated_ms += report.simulated_ms;
         entries += report.entries;
@@ -114,7 +114,7 @@ fn run_seeds(options: Options, otherwise: u64) {
     }
     println!(
         "{seeds} seeds from {from}: {} simulated minutes, {entries} entries, {reads} reads, {taken} attempts taken \
-         from working workers",
+         from active workers",
         simulated_ms / 60_000
     );
 }

@@ -15,7 +15,7 @@ const HINTS_MAX: u32 = 3;
 pub(super) struct SimWorker {
     name: String,
     machine: String,
-    /// Rises with every start, and differs between all workers.
+    /// Incremented on every start, and unique across workers.
     process: u64,
     pub(super) runs: bool,
     pub(super) paused_until_ms: u64,
@@ -70,7 +70,7 @@ impl World {
         self.add_named(format!("w{number}"), format!("h{}", number / 2));
     }
 
-    /// Adds a worker on another machine that was given the name of the first one by mistake.
+    /// Adds a worker that runs on another machine but was mistakenly given the first worker's name.
     pub(super) fn add_twin(&mut self) {
         self.add_named("w0".into(), "twin".into());
     }
@@ -132,7 +132,7 @@ impl World {
     /// Takes the worker's next step and schedules the one after it.
     pub(super) fn wake_worker(&mut self, number: usize, process: u64) {
         let (now, worker) = (self.now, &mut self.workers[number]);
-        // The worker has ended or restarted since, or an earlier step replaced this one.
+        // The worker has since exited or restarted, or an earlier step replaced this one.
         if !worker.runs || worker.process != process || worker.wakes_ms != now {
             return;
         }
@@ -189,7 +189,7 @@ impl World {
         if worker.beat.is_some() || worker.next_beat_ms > now {
             return;
         }
-        // While nothing can happen, some reports are left out.
+        // While nothing can happen, some reports are skipped.
         let idle = now + heartbeat * self.options.pace.idle_heartbeats;
         worker.next_beat_ms = idle.min(self.stalls.next_activity_ms(now)).max(now + heartbeat);
         let update = ProgressUpdate {
@@ -288,7 +288,7 @@ impl World {
                 self.dice.between(step / 2, step)
             }
         };
-        // A report that did not arrive is repeated without waiting for the next heartbeat.
+        // A report that did not arrive is resent without waiting for the next heartbeat.
         if beat && wait > 1 {
             self.workers[number].next_beat_ms = self.now + wait;
         }

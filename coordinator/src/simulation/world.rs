@@ -39,7 +39,7 @@ pub(super) enum Event {
     Arrive(u64),
     Answered(u64, Caller, Result<Answer, LeaderError>),
     Overdue(u64, Caller),
-    /// The connection of a call was given up.
+    /// A call's connection was abandoned.
     Broken(u64, Caller),
     Worker(usize, u64),
     StartWorker(usize),
@@ -56,7 +56,7 @@ pub(super) enum Caller {
     Worker(usize, u64, bool),
     Person(usize),
     Operator,
-    /// Nothing waits for the answer.
+    /// Nobody is waiting for the answer.
     Detached,
 }
 
@@ -69,7 +69,7 @@ impl Caller {
     }
 }
 
-/// A request that is on its way or at a peer.
+/// A request that is in transit or being handled by a peer.
 pub(super) struct Call {
     pub(super) caller: Caller,
     pub(super) peer: PeerId,
@@ -77,7 +77,7 @@ pub(super) struct Call {
     pending: Option<Pending>,
     /// When the peer received it.
     pub(super) taken_at: u64,
-    /// What was acknowledged when the request was made.
+    /// What had been acknowledged when the request was made.
     pub(super) known: Known,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct World {
     pub(super) options: Options,
     pub(super) dice: Dice,
     pub(super) now: u64,
-    /// A hash of everything that happened; equal runs have equal hashes.
+    /// A hash of everything that happened; identical runs have the same hash.
     pub(super) trace: u64,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
@@ -150,7 +150,7 @@ impl World {
     /// Handles the next event.
     pub(super) fn step(&mut self) {
         let Reverse((when, number)) = self.queue.pop().expect("a tick is always scheduled");
-        let event = self.events.remove(&number).expect("it was put there");
+        let event = self.events.remove(&number).expect("every queued event is stored");
         self.now = when;
         self.note(when ^ number.rotate_left(20));
         match event {
@@ -204,7 +204,7 @@ impl World {
         self.trace = (self.trace.rotate_left(5) ^ what).wrapping_mul(0x0100_0000_01b3);
     }
 
-    /// Sends a message from a peer, with the faults of the network.
+    /// Sends a message from a peer, subject to network faults.
     pub(super) fn send(&mut self, from: PeerId, message: Message) {
         let (to, bytes) = (message.to(), message.encode());
         self.note(to ^ (bytes.len() as u64) << 8);
@@ -246,7 +246,7 @@ impl World {
         let known = self.oracle.known();
         let (here, there) = (caller.place(), Place::Peer(peer));
         let mut delays = self.net.delays(&mut self.dice, here, there, self.now);
-        // A gRPC connection duplicates nothing.
+        // A gRPC connection never duplicates messages.
         delays.truncate(1);
         if let [wait] = delays[..] {
             let call = Call {
@@ -267,7 +267,7 @@ impl World {
         id
     }
 
-    /// Ends a call whose connection was given up. The peer notices that too and sends no answer. A request
+    /// Ends a call whose connection was abandoned. The peer notices that too and sends no answer. A request
     /// that has not reached it yet may still do so.
     fn break_call(&mut self, id: u64, caller: Caller) {
         if self.calls.get(&id).is_some_and(|call| call.pending.is_some()) {

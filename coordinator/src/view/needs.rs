@@ -1,4 +1,4 @@
-//! What the builds of a ledger need in their bases, and what is no longer needed once some builds are removed.
+//! What the builds in a ledger need in their bases, and what is no longer needed once some builds are removed.
 
 use crate::ledger::{BuildPhase, Command, State, TaskRecord};
 use imgcalc_data::space::{BuildNeeds, Needs, Training};
@@ -19,7 +19,7 @@ pub struct Removal {
     pub bases: BTreeSet<String>,
     /// Tasks that are removed, because no other build uses them.
     pub tasks: Vec<TaskId>,
-    /// Number of results of the removed builds that stay, because other builds use them.
+    /// Number of the removed builds' results that are kept because other builds use them.
     pub shared: usize,
     /// What the remaining builds need.
     pub after: Needs,
@@ -44,7 +44,7 @@ impl Removal {
             .chain(starts)
             .collect();
         let is_used = |id: &TaskId, record: &TaskRecord| {
-            // A build may need a task again that is not in its plan now, so all tasks that ran for it are kept.
+            // A task that is no longer in a build's plan may be needed again, so all tasks that ran for it are kept.
             let mut attempts = record.attempts.iter();
             let ran = attempts.any(|attempt| rest.iter().any(|(id, _)| **id == attempt.build));
             ran || others.contains(id)
@@ -67,7 +67,7 @@ impl Removal {
         Ok(Removal {
             builds: builds.to_vec(),
             bases: gone.iter().map(|(_, build)| build.base.clone()).collect(),
-            // `tasks` is in order.
+            // `tasks` is sorted.
             shared: own
                 .iter()
                 .filter(is_done)
@@ -79,7 +79,7 @@ impl Removal {
     }
 }
 
-/// What the builds of a ledger need.
+/// What the builds in a ledger need.
 pub fn needs(state: &State) -> Needs {
     let builds = state
         .builds()

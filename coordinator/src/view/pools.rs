@@ -5,7 +5,7 @@ use imgcalc_cluster::Seen;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Number of hexadecimal digits at the end of a worker's name: the first four are those of its group, the others are random.
+/// Number of hexadecimal digits at the end of a worker's name: the first four identify its group; the rest are random.
 const DIGITS: usize = 11;
 
 /// Tasks that could start now if there were workers for them.
@@ -32,13 +32,13 @@ pub struct PoolView {
     pub max: usize,
     #[serde(flatten)]
     pub seen: Seen,
-    /// Total hours for which its workers have had tasks.
+    /// Total hours that its workers have spent on tasks.
     pub hours: f64,
-    /// Its budget of hours; `None` means no limit.
+    /// Its budget in hours; `None` means no limit.
     pub hours_max: Option<f64>,
-    /// Why no worker is started.
+    /// Why no workers are being started.
     pub paused: Option<String>,
-    /// Why queued workers get no machine, as reported by the system that runs them.
+    /// Why queued workers are not getting a machine, as reported by the system that runs them.
     pub obstacle: Option<String>,
 }
 
@@ -50,11 +50,11 @@ pub struct Demand {
     pub workers: Vec<WorkerView>,
     /// Names of the pools that another scaler serves.
     pub taken: Vec<String>,
-    /// For each pool, the hours for which its workers have had tasks.
+    /// For each pool, the hours that its workers have spent on tasks.
     pub hours: BTreeMap<String, f64>,
 }
 
-/// The pool of a worker that a scaler has started, by its name; `None` for all other names.
+/// The pool of a worker started by a scaler, derived from the worker's name; `None` for all other names.
 pub fn pool_of(worker: &str) -> Option<&str> {
     let (pool, digits) = worker.rsplit_once('-')?;
     let is_ours = digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -62,17 +62,17 @@ pub fn pool_of(worker: &str) -> Option<&str> {
 }
 
 impl PoolView {
-    /// Whether a worker of this name belongs to the pool.
+    /// Whether a worker with this name belongs to the pool.
     pub fn owns(&self, worker: &str) -> bool {
         pool_of(worker) == Some(self.name.as_str())
     }
 
-    /// Why the pool gets no more workers, if there is a reason.
+    /// Why the pool is not getting more workers, if there is a reason.
     pub fn note(&self) -> Option<&String> {
         self.paused.as_ref().or(self.obstacle.as_ref())
     }
 
-    /// Number of workers that have a task or that waiting tasks need.
+    /// Number of workers that are busy or are needed for waiting tasks.
     pub fn wanted(&self) -> usize {
         (self.seen.busy + self.seen.needed).min(self.max)
     }

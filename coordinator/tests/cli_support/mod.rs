@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// The program without the caller's settings, which may name a real group.
+/// The program without the caller's environment settings, which may point to a real group.
 pub fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_imgcalc"));
     for (name, _) in std::env::vars_os() {

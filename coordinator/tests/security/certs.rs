@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-/// Runs `openssl`. Fails on a machine without it.
+/// Runs `openssl`. Fails if it is not installed.
 fn openssl(arguments: &[&str]) -> (bool, String) {
     let output = Command::new("openssl")
         .args(arguments)
@@ -53,7 +53,7 @@ fn openssl_accepts_each_certificate_for_its_purpose_only() {
         let (good, printed) = verify(&creds, &creds, folder, "sslclient", &[]);
         assert!(good, "{folder}: {printed}");
         let (good, printed) = verify(&creds, &other, folder, "sslclient", &[]);
-        assert!(!good, "{folder} of another CA: {printed}");
+        assert!(!good, "{folder} against another CA: {printed}");
         let (serves, printed) = verify(&creds, &creds, folder, "sslserver", &[]);
         assert_eq!(serves, folder.starts_with("peer"), "{folder}: {printed}");
     }
@@ -118,13 +118,13 @@ fn certificates_name_their_role_and_the_ca_signs_nothing_but_certificates() {
 fn every_file_is_private_and_tokens_are_in_the_right_folders() {
     let creds = CredsDir::new();
     let mode = |path: &Path| {
-        let metadata = std::fs::metadata(path).expect("it was made");
+        let metadata = std::fs::metadata(path).expect("it was created");
         metadata.permissions().mode() & 0o777
     };
     let mut found = Vec::new();
     for folder in ["ca", "client", "peer", "worker"] {
         assert_eq!(mode(&creds.path(folder)), 0o700, "{folder}");
-        for entry in std::fs::read_dir(creds.path(folder)).expect("it was made") {
+        for entry in std::fs::read_dir(creds.path(folder)).expect("it was created") {
             let path = entry.expect("readable").path();
             assert_eq!(mode(&path), 0o600, "{}", path.display());
             let name = path.file_name().expect("a file").to_string_lossy().into_owned();
@@ -137,7 +137,7 @@ fn every_file_is_private_and_tokens_are_in_the_right_folders() {
                     peer/ca.pem peer/cert.pem peer/client.token peer/key.pem peer/worker.token \
                     worker/ca.pem worker/cert.pem worker/key.pem worker/token";
     assert_eq!(found.join(" "), expected);
-    let token = |file| std::fs::read_to_string(creds.path(file)).expect("it was made");
+    let token = |file| std::fs::read_to_string(creds.path(file)).expect("it was created");
     assert_eq!(token("worker/token"), token("peer/worker.token"));
     assert_eq!(token("client/token"), token("peer/client.token"));
     assert_ne!(token("worker/token"), token("client/token"));
@@ -158,7 +158,7 @@ fn nothing_is_overwritten_and_errors_name_the_allowed_arguments() {
         assert_says(Err(String::from_utf8_lossy(&output.stderr).into_owned()), words);
     };
     let dir = creds.dir();
-    says(&["new", dir], &["exists already", "imgcalc certs add"]);
+    says(&["new", dir], &["already exists", "imgcalc certs add"]);
     says(
         &["add", dir, "--role", "peer", "--name", "peer"],
         &["not overwritten"],
@@ -174,7 +174,7 @@ fn nothing_is_overwritten_and_errors_name_the_allowed_arguments() {
     );
     says(
         &["add", dir, "--role", "peer", "--hosts", "a:7000"],
-        &["without port"],
+        &["without a port"],
     );
     says(
         &["add", &format!("{dir}/none"), "--role", "peer"],

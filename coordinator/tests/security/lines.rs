@@ -10,7 +10,7 @@ use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair,
 use std::path::Path;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Identity};
 
-/// The answer to a call that the guard lets pass but no service here implements.
+/// The answer to a call that the guard lets through but no service here implements.
 const PASSED: &str = "Unimplemented";
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn each_role_reaches_its_own_methods_only() {
         deliver(&address, Some(&worker)).await,
         &denied("that of a worker", "for a peer"),
     );
-    // A peer that joins asks for the members of the group.
+    // A joining peer asks for the members of the group.
     assert!(members(&address, Some(&peer)).await.is_ok());
     assert_says(
         members(&address, Some(&worker)).await,
@@ -123,7 +123,7 @@ async fn credentials_of_another_ca_are_refused_by_both_sides() {
     let answer = members(&address, Some(&theirs.load("client"))).await;
     assert_says(answer, &["not signed by", "client/ca.pem", "coordinator's CA"]);
 
-    // A client that trusts our CA, but presents a certificate of the other one.
+    // A client that trusts our CA, but presents a certificate from the other CA.
     let (certificate, key) = (pem(&theirs, "client/cert.pem"), pem(&theirs, "client/key.pem"));
     let answer = call_presenting(&ours, &address, Some((certificate, key))).await;
     assert_says(answer, &["does not accept", "cert.pem", "imgcalc certs add"]);
@@ -142,7 +142,7 @@ async fn an_expired_certificate_is_refused_by_its_owner_and_by_the_coordinator()
     let creds = CredsDir::new();
     let address = serve(Some(&creds.load("peer"))).await;
     expire(&creds, "client", "imgcalc://role/client");
-    let error = Credentials::load(Some(&creds.path("client"))).expect_err("it is out of date");
+    let error = Credentials::load(Some(&creds.path("client"))).expect_err("the certificate has expired");
     assert_says(
         Err(error.to_string()),
         &["client/cert.pem", "not valid today", "imgcalc certs add"],
@@ -289,7 +289,7 @@ async fn call_presenting(creds: &CredsDir, address: &str, identity: Option<(Stri
         tls = tls.identity(Identity::from_pem(certificate, key));
     }
     let endpoint = Channel::from_shared(format!("https://{address}")).expect("an address");
-    // Errors are explained with the paths of this folder.
+    // Error explanations refer to paths in this folder.
     let folder = load(&creds.path("worker"));
     let explained = |error: &(dyn std::error::Error + 'static)| {
         explain(error, address, Some(&folder)).unwrap_or(format!("unexplained: {error:?}"))
@@ -302,7 +302,7 @@ async fn call_presenting(creds: &CredsDir, address: &str, identity: Option<(Stri
         .map_err(|status| explained(&status))
 }
 
-/// Replaces the certificate in a folder with an expired one of the same CA.
+/// Replaces the certificate in a folder with an expired one from the same CA.
 fn expire(creds: &CredsDir, folder: &str, uri: &str) {
     let ca_key = KeyPair::from_pem(&pem(creds, "ca/key.pem")).expect("a key");
     let mut ca = CertificateParams::default();

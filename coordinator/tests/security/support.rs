@@ -55,7 +55,7 @@ impl CredsDir {
 }
 
 pub fn load(folder: &Path) -> Credentials {
-    let loaded = Credentials::load(Some(folder)).expect("the folder is good");
+    let loaded = Credentials::load(Some(folder)).expect("the folder is valid");
     loaded.expect("a folder was given")
 }
 
@@ -82,7 +82,7 @@ impl Peers for AcceptAll {
     }
 }
 
-/// Serves on a free loopback port until the runtime ends. Returns the address.
+/// Serves on a free loopback port until the runtime shuts down. Returns the address.
 pub async fn serve(credentials: Option<&Credentials>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
@@ -100,7 +100,7 @@ pub async fn serve(credentials: Option<&Credentials>) -> String {
 /// The reply to a call, or the error as users see it.
 pub type Answer = Result<String, String>;
 
-/// Connects and calls. A failed connection is explained; other errors show the coordinator's status.
+/// Connects and makes a call. Connection failures get an explanation; other errors show the coordinator's status.
 async fn call<T, F>(
     address: &str,
     credentials: Option<&Credentials>,
@@ -161,7 +161,7 @@ pub async fn register(address: &str, credentials: Option<&Credentials>) -> Answe
 /// Expects an error that contains all of these words.
 #[track_caller]
 pub fn assert_says(answer: Answer, words: &[&str]) {
-    let error = answer.expect_err("this must not pass");
+    let error = answer.expect_err("this must fail");
     for word in words {
         assert!(error.contains(word), "{word:?} is not in: {error}");
     }

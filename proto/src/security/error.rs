@@ -1,10 +1,10 @@
-//! Errors in a folder with credentials.
+//! Problems with a credentials folder.
 
 use super::folder::FILE_BYTES_MAX;
 use super::role::Role;
 use std::path::PathBuf;
 
-/// Why a folder with credentials cannot be used. Every message names the file or folder, and all but `Unreadable` say what to do.
+/// Why a credentials folder cannot be used. Every message names the file or folder, and all but `Unreadable` say what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// A required file does not exist.
@@ -28,7 +28,7 @@ pub enum CredentialsError {
         path: PathBuf,
         /// Permission bits of the file.
         mode: u32,
-        /// Permission bits that it may have.
+        /// Permission bits that are allowed.
         allowed: u32,
     },
     /// A file is longer than any valid one.
@@ -46,15 +46,15 @@ pub enum CredentialsError {
         what: &'static str,
     },
     /// The program's own token is not the only one in its file.
-    #[error("{} contains {count} tokens, but a program has only one; keep the newest, which is usually the last line", path.display())]
+    #[error("{} contains {count} tokens, but a program can have only one; keep the newest, which is usually the last line", path.display())]
     SeveralTokens {
         /// The file with the tokens.
         path: PathBuf,
         /// Number of tokens in it.
         count: usize,
     },
-    /// The private key does not belong to the certificate.
-    #[error("key.pem in {} does not belong to cert.pem; copy both from the same folder created by `imgcalc certs`", folder.display())]
+    /// The private key does not match the certificate.
+    #[error("key.pem in {} does not match cert.pem; copy both from the same folder created by `imgcalc certs`", folder.display())]
     KeyMismatch {
         /// The folder that contains both.
         folder: PathBuf,
@@ -82,7 +82,7 @@ pub enum CredentialsError {
     /// The credentials belong to another role.
     #[error("{} contains the credentials of a {found}, but those of a {needed} are required; issue them with `imgcalc certs add --role {needed}`", folder.display())]
     WrongRole {
-        /// The folder with the credentials.
+        /// The credentials folder.
         folder: PathBuf,
         /// The role named in the certificate.
         found: Role,

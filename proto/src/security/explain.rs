@@ -15,7 +15,7 @@ pub fn explain(
 ) -> Option<String> {
     let causes = Causes::of(error);
     let Some(credentials) = credentials else {
-        // A TLS server closes a plain-text connection, or sends an answer that is not valid HTTP.
+        // A TLS server closes a plain-text connection, or sends a response that is not valid HTTP.
         let hung_up = causes.transport && causes.io.is_none_or(is_hang_up);
         return hung_up.then(|| {
             format!(
@@ -33,8 +33,8 @@ pub fn explain(
         // If the server closes the connection right after rejecting the certificate, its alert can get lost.
         None => (causes.transport && causes.io.is_none_or(is_hang_up)).then(|| {
             format!(
-                "{address} closed the connection: the coordinator has stopped, or it does not accept {folder}/cert.pem, \
-                 which is then out of date or from another CA; issue one with `imgcalc certs add` from the coordinator's CA"
+                "{address} closed the connection: the coordinator has stopped, or it does not accept {folder}/cert.pem \
+                 because it is out of date or from another CA; issue one with `imgcalc certs add` from the coordinator's CA"
             )
         }),
         Some(TlsError::InvalidCertificate(why)) => Some(match why {
@@ -86,7 +86,7 @@ fn is_hang_up(kind: ErrorKind) -> bool {
 struct Causes<'e> {
     tls: Option<&'e TlsError>,
     io: Option<ErrorKind>,
-    /// The connection itself failed, as opposed to a coordinator that rejected a call.
+    /// The connection itself failed, as opposed to a coordinator rejecting a call.
     transport: bool,
 }
 
@@ -95,7 +95,7 @@ impl<'e> Causes<'e> {
         let mut causes = Causes::default();
         let mut next = Some(error);
         while let Some(error) = next {
-            // An answer that is not HTTP can also arrive in the middle of a call.
+            // A non-HTTP response can also arrive in the middle of a call.
             let in_call = error.downcast_ref::<tonic::Status>();
             let in_call = in_call.is_some_and(|status| status.message().starts_with("h2 protocol error"));
             causes.transport |= in_call || error.is::<tonic::transport::Error>();

@@ -1,4 +1,4 @@
-//! Reads a folder with credentials and checks it before use.
+//! Reads a credentials folder and checks it before use.
 
 use super::error::CredentialsError;
 use super::role::Role;
@@ -21,8 +21,8 @@ use std::sync::Arc;
 pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Permission bits that must not be set on a secret, because they give access to other users.
 const OTHERS: u32 = 0o077;
-/// The same for a root-owned secret that another user reads. Its group may read it, because Kubernetes mounts secrets this way.
-/// PostgreSQL has the same rule.
+/// The same for a root-owned secret that is read by another user. Group read access is allowed, because Kubernetes mounts
+/// secrets this way. PostgreSQL has the same rule.
 const OTHERS_OF_ROOT: u32 = 0o037;
 
 /// Credentials of one program. The `Debug` output contains no secrets.
@@ -197,7 +197,7 @@ fn read(path: &Path) -> Result<Vec<u8>, CredentialsError> {
     read_to_end(path, &open(path)?)
 }
 
-/// Checks the permissions of the opened file, so that they belong to the file that is read.
+/// Checks the permissions of the opened file, so the file that is checked is also the one that is read.
 fn read_secret(path: &Path) -> Result<Vec<u8>, CredentialsError> {
     let file = open(path)?;
     let unreadable = |error| CredentialsError::Unreadable {

@@ -26,7 +26,7 @@ pub type Line = InterceptedService<Channel, Bearer>;
 #[derive(Debug, thiserror::Error)]
 pub enum LineError {
     /// The text is not a valid address.
-    #[error("{address:?} is not a valid address; write host:port")]
+    #[error("{address:?} is not a valid address; use host:port")]
     BadAddress {
         /// The rejected address.
         address: String,
@@ -40,17 +40,17 @@ pub enum LineError {
         /// The rejected address.
         address: String,
     },
-    /// The TLS library rejects the credentials.
+    /// The TLS library rejected the credentials.
     #[error("the credentials in {folder} cannot be used: {error}; issue new ones with `imgcalc certs add`")]
     Tls {
-        /// The folder with the credentials.
+        /// The credentials folder.
         folder: String,
         /// Error from the TLS library.
         error: tonic::transport::Error,
     },
 }
 
-/// Settings for connections to the coordinator at `host:port`. With credentials they use TLS; without, they
+/// Settings for connections to the coordinator at `host:port`. With credentials they use TLS; otherwise they
 /// are unencrypted and limited to this machine. Keepalive is on, because a connection that fails silently
 /// would otherwise never be detected.
 pub fn endpoint(address: &str, credentials: Option<&Credentials>) -> Result<Endpoint, LineError> {
@@ -60,7 +60,7 @@ pub fn endpoint(address: &str, credentials: Option<&Credentials>) -> Result<Endp
     // Without a port, the library would use port 80 or 443.
     let (host, port) = address.rsplit_once(':').ok_or_else(bad)?;
     port.parse::<u16>().map_err(|_| bad())?;
-    // An IPv6 address is in brackets, which separate its colons from that of the port.
+    // An IPv6 address is in brackets, which separate its colons from the one before the port.
     let name = host
         .strip_prefix('[')
         .map_or(Some(host), |rest| rest.strip_suffix(']'));
@@ -99,7 +99,7 @@ pub fn may_listen(address: SocketAddr, credentials: Option<&Credentials>) -> Res
     })
 }
 
-/// TLS settings of a coordinator. Only clients with a certificate signed by the CA can make calls.
+/// TLS settings for a coordinator. Only clients with a certificate signed by the CA can make calls.
 pub fn server_tls(credentials: &Credentials) -> Result<ServerTlsConfig, CredentialsError> {
     credentials.expect(Role::Peer)?;
     // rustls chooses a cryptographic library by itself only if the program contains exactly one, so name it here.
@@ -131,7 +131,7 @@ impl Bearer {
             let text = format!("Bearer {}", token.expose());
             let mut value =
                 MetadataValue::try_from(text).expect("every character of a token is valid in an HTTP header");
-            // Keeps the token out of the logs of the HTTP libraries.
+            // Keeps the token out of the HTTP libraries' logs.
             value.set_sensitive(true);
             value
         });

@@ -1,4 +1,4 @@
-//! Roles. A certificate names the role of its holder as a URI among the subject's alternative names.
+//! Roles. A certificate names the role of its holder as a URI among its subject alternative names.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use tonic::transport::CertificateDer;
 
 const URI_PREFIX: &str = "imgcalc://role/";
 
-/// The role of the holder of a certificate.
+/// The role of a certificate's holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// A coordinator, which replicates the log with the others.
@@ -37,7 +37,7 @@ impl Role {
 
     /// The role named in a certificate. `None` if there is no role, an unknown one, or more than one.
     ///
-    /// Does not check who signed the certificate: use it only after TLS has verified it.
+    /// Does not check who signed the certificate: call this only after TLS has verified the certificate.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Role> {
         let certificate = webpki::EndEntityCert::try_from(certificate).ok()?;
         let mut roles = certificate
@@ -59,6 +59,6 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let named = Role::ALL.into_iter().find(|role| role.name() == text);
-        named.ok_or_else(|| format!("{text:?} is not a role; write peer, worker or client"))
+        named.ok_or_else(|| format!("{text:?} is not a role; use peer, worker or client"))
     }
 }

@@ -3,7 +3,7 @@
 //! - `transform`: from pixels to coefficients, compared with rustdct; six block sizes in one pass, compared with one at a time.
 //! - `columns`: writing a row group, decoding it (compared with copying memory), and decoding single images.
 //!
-//! `make bench-storage` uses real photographs and compares with other formats.
+//! `make bench-storage` uses real photographs and compares against other formats.
 
 use imgcalc_bench::{Bench, Figures, Section, Table, anyhow, timed, timed_again};
 use imgcalc_codec::column::{self, Decoding, Footer, Header};
@@ -22,7 +22,7 @@ const CHANNELS: u16 = 3;
 const BLOCKS: [u16; 6] = [8, 16, 32, 64, 128, 256];
 const SHAPES: [(u16, u16); 6] = [(8, 1), (8, 4), (8, 8), (32, 8), (128, 16), (256, 128)];
 const QUANT: u16 = 50;
-/// Number of images that are transformed in a round. Their pixels and values do not all fit into the nearest cache.
+/// Number of images that are transformed in a round. Their pixels and values do not all fit into the L1 cache.
 const TRANSFORMED: u64 = 4;
 /// Number of values that are copied: more than fit into any cache.
 const COPIED: usize = 1 << 25;
@@ -78,7 +78,7 @@ fn transform(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table, passes])
 }
 
-/// Images per second of two functions that are measured alternately, and the ratio.
+/// Images per second for two functions that are measured alternately, and their ratio.
 fn speeds(pictures: &[Picture], rounds: usize, mut ways: [&mut dyn FnMut(&Picture); 2]) -> [f64; 3] {
     let mut speeds = Figures::default();
     for _ in 0..rounds {
@@ -183,7 +183,7 @@ fn family(block: u16) -> Family {
     }
 }
 
-/// Slopes at several scales, a weak colour cast and noise. As in photographs, coefficients fall with frequency.
+/// Slopes at several scales, a weak colour cast and noise. As in photographs, coefficients decrease with frequency.
 fn picture(seed: u64) -> Picture {
     let mut noise = seed;
     let mut samples = Vec::new();

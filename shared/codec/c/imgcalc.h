@@ -1,4 +1,4 @@
-/* Encodes images as `.ic` files, which contain exactly the integers that the images would give in training.
+/* Encodes images as `.ic` files, which contain exactly the integers that the images would produce in training.
  *
  * All functions may be called from several threads at once. */
 #ifndef IMGCALC_H
@@ -29,7 +29,7 @@ typedef struct imgcalc_file {
 } imgcalc_file;
 
 /* Scales an image to the rows, columns (1 to 4096 each) and channels that the net needs, and encodes it in the net's format,
- * such as "1x1-b32-k8-q50". The image is only read, and not used after the call. */
+ * such as "1x1-b32-k8-q50". The image is not modified, and is not used after the call. */
 imgcalc_file imgcalc_encode(imgcalc_image image, const char *format, size_t rows, size_t columns, size_t channels);
 
 /* Frees the memory of a file. Call it once for each file. */

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Searches for inputs that reveal faults in parsers, using libFuzzer. Starts from the seeds, the committed corpus and the
+# Searches for inputs that reveal bugs in parsers, using libFuzzer. Starts from the seeds, the committed corpus and the
 # results of earlier searches. Prints one line per target. Fails if there is a finding.
 #
 #   MINUTES=n    time per target (10)               JOBS=n   number of parallel targets (1)
@@ -17,7 +17,7 @@ out=${CARGO_TARGET_DIR:-$root/target}/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 all=$(for crate in $crates; do ls "$crate/fuzz_targets"; done | sed 's/\.rs$//')
 targets=${TARGET:-$all}
-# The flags of cargo-fuzz that every rustc supports. They record the executed edges and the compared values.
+# The cargo-fuzz flags that every rustc supports. They record the executed edges and the compared values.
 passes="-Cpasses=sancov-module"
 for flag in level=4 inline-8bit-counters pc-table trace-compares; do
     passes="$passes -Cllvm-args=-sanitizer-coverage-$flag"
@@ -27,7 +27,7 @@ kept=30
 kept_bytes_max=1500
 bytes_max=6000
 
-# Prints the crate of a target.
+# Prints the crate that contains a target.
 home() {
     for crate in $crates; do
         [ ! -e "$crate/fuzz_targets/$1.rs" ] || echo "$crate"
@@ -50,7 +50,7 @@ latest() {
     sed -n "s/.* $2: \([0-9]*\) .*/\1/p" "$1" | tail -n 1
 }
 
-# Creates the folders of a target. The program itself writes the seeds.
+# Creates the folders for a target. The program itself writes the seeds.
 folders() {
     mkdir -p "$out/seeds/$1" "$out/corpus/$1" "$out/findings/$1" "$(home "$1")/corpus/$1"
     export IMGCALC_FUZZ_SEEDS="$out/seeds/$1"
@@ -75,7 +75,7 @@ search() {
     folders "$1"
     log=$out/$1.log
     state=ok
-    # A Rust panic aborts the program. The targets check allocated memory themselves; the limit covers the rest.
+    # A Rust panic aborts the program. The targets check allocated memory themselves; the RSS limit covers the rest.
     "$programs/$1" -max_total_time=$((minutes * 60)) -max_len=$bytes_max -timeout=10 -rss_limit_mb=1024 \
         -use_value_profile=1 -entropic_scale_per_exec_time=1 -print_final_stats=1 -artifact_prefix="$out/findings/$1/" \
         "$out/corpus/$1" "$(home "$1")/corpus/$1" "$out/seeds/$1" >"$log" 2>&1 || state=FINDING

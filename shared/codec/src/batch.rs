@@ -1,5 +1,5 @@
-//! Several images, as a client sends them to a host. Together they take much less room than in files of their own. A client can
-//! send the low frequencies first, and the others in a second batch.
+//! Several images, as a client sends them to a host. A batch takes up much less space than separate files. A client
+//! can send the low frequencies first and the rest in a second batch.
 //!
 //! ```text
 //! head      "imgcalc-batch\0" u16 version                        16 bytes
@@ -21,12 +21,12 @@ const MAGIC: Magic = Magic {
     version: 1,
 };
 
-/// A batch that was received. Its values are decoded only when they are asked for.
+/// A received batch. Its values are decoded only on demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Batch<'a> {
     /// Positions of the values in every image.
     pub layout: Layout,
-    /// Format of the images after they have been completed with the values that were sent before.
+    /// Format of the images once this batch is combined with the values sent earlier.
     pub format: Format,
     /// The first anti-diagonal that the batch contains.
     pub from: u16,
@@ -35,8 +35,8 @@ pub struct Batch<'a> {
     coded: &'a [u8],
 }
 
-/// Encodes images of one size in this format, without the anti-diagonals below `from`. Each image has its values in storage
-/// order, and may have more of them than the format keeps.
+/// Encodes equally sized images in this format, omitting the anti-diagonals below `from`. Each image is given in storage
+/// order and may have more values than the format keeps.
 pub fn encode(images: &[&[i16]], layout: Layout, format: Format, from: u16) -> Result<Vec<u8>, EncodedError> {
     let count = check(images.len(), from, format.keep())?;
     let (start, end) = (layout.values(from), layout.values(format.keep()));
@@ -60,12 +60,12 @@ pub fn encode(images: &[&[i16]], layout: Layout, format: Format, from: u16) -> R
     Ok(bytes)
 }
 
-/// Whether these bytes begin like those that [`encode`] returns.
+/// Whether these bytes start like the output of [`encode`].
 pub fn is_batch(bytes: &[u8]) -> bool {
     MAGIC.names(bytes)
 }
 
-/// Returns the number of images if it and these anti-diagonals are valid for a batch.
+/// Checks that the image count and the range of anti-diagonals are valid for a batch, and returns the count.
 fn check(images: usize, from: u16, keep: u16) -> Result<u16, EncodedError> {
     match u16::try_from(images) {
         Ok(count @ 1..) if from < keep => Ok(count),
@@ -96,7 +96,7 @@ impl Batch<'_> {
         Ok(coding::decode(self.coded, Shape::FLAT, all)?)
     }
 
-    /// All values of each image. `known` has those of the anti-diagonals below `from`, one image after the other.
+    /// All values of each image. `known` holds the values of the anti-diagonals below `from`, one image after the other.
     pub fn complete(&self, known: &[i16]) -> Result<Vec<Vec<i16>>, EncodedError> {
         let (images, before) = (usize::from(self.images), self.layout.values(self.from));
         let (expected, found) = (images * before, known.len());

@@ -1,18 +1,18 @@
 //! Lossless coding of a run of values: integers of one kind, most of which are small.
 //!
 //! ```text
-//! u8      the coding (bits 0-3), whether values are differences of neighbours (bit 4)
-//! number  how many values
+//! u8      the coding (bits 0-3), whether values are differences between neighbours (bit 4)
+//! number  the number of values
 //!         depends on the coding:
 //!   0     nothing: all values are 0
 //!   1     module packed
 //!   2     module frame
-//!   3     one stream of all values (module stream)
+//!   3     a single stream with all values (module stream)
 //!   4     module classes
 //! ```
 //!
 //! Integers are little-endian; a "number" is encoded as in module `number`. Nothing may follow a run.
-//! `FORMAT.md` describes how to decode each coding without reading this code.
+//! `FORMAT.md` describes each coding well enough to write a decoder without reading this code.
 
 mod bits;
 mod choose;
@@ -41,7 +41,7 @@ pub const PIECE_VALUES: usize = 256;
 
 /// Flag in the first byte of a run: the values are differences.
 const DIFFERENCES: u8 = 16;
-/// Number of values of a stream that are decoded at a time. They and their symbols fit into the cache of a core.
+/// Number of stream values decoded at a time. The values and their symbols fit in one core's cache.
 const PAGE_VALUES: usize = 16_384;
 
 /// Spatial arrangement of the values of a run: consecutive planes, each consisting of rows.
@@ -53,29 +53,29 @@ pub struct Shape {
     pub plane: usize,
 }
 
-/// The coding of a run. The order of the variants is that of the persisted codes.
+/// The coding of a run. The variants are in the order of their persisted codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Coding {
-    /// All values are 0, so none is stored.
+    /// All values are 0, so nothing is stored.
     Zeros,
     /// All values are stored with the same number of bits.
     Packed,
     /// The values are compressed as a Zstandard frame.
     Frame,
-    /// The values are split into sequences of symbols (words), which are compressed with one common alphabet.
+    /// The values are split into sequences of symbols (words), which are compressed with one shared alphabet.
     Words,
     /// Like words, but units of consecutive values are sorted into classes, each with its own alphabet.
     Classes,
 }
 
-/// Why bytes are not a coded run of the expected length.
+/// Why the input is not a coded run of the expected length.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodingError {
     /// The run is truncated, or the checksum stored for it does not match.
     #[error(transparent)]
     Bytes(#[from] BadBytes),
-    /// The coding is unknown. Contains the whole first byte of the run, including the flag for differences.
-    #[error("it has coding {0}, which this program does not know")]
+    /// The coding is unknown. Contains the whole first byte of the run, including the differences flag.
+    #[error("it has coding {0}, which this program does not support")]
     Coding(u8),
     /// More than [`RUN_VALUES_MAX`] values were given or requested.
     #[error("a run cannot have {0} values: at most {RUN_VALUES_MAX} are allowed")]
@@ -83,7 +83,7 @@ pub enum CodingError {
     /// The contents are inconsistent, or followed by more bytes.
     #[error("it is damaged")]
     Damaged,
-    /// The run states a different number of values than the caller expects.
+    /// The run declares a different number of values than the caller expects.
     #[error("it does not contain the expected {expected} values")]
     Count {
         /// Number of values that the caller expects.
@@ -122,11 +122,11 @@ impl std::fmt::Display for Coding {
 }
 
 impl Shape {
-    /// Values without spatial neighbours, and thus never stored as differences.
+    /// For values that have no spatial neighbours and so are never stored as differences.
     pub const FLAT: Shape = Shape { row: 1, plane: 1 };
 }
 
-/// Maximum size of an encoded run in bytes: its values packed in 16 bits each, after at most seven other bytes.
+/// Maximum size of an encoded run in bytes: a header of at most seven bytes, then the values packed at 16 bits each.
 pub const fn run_bytes_max(values: usize) -> usize {
     7 + bits::packed_bytes(values, u16::BITS)
 }
@@ -244,7 +244,7 @@ impl<'a, 'w> RunDecoder<'a, 'w> {
         Ok(())
     }
 
-    /// Returns an error if values or bytes are left.
+    /// Returns an error if any values or bytes are left over.
     pub fn finish(self) -> Result<(), CodingError> {
         if self.left > 0 {
             return Err(CodingError::Damaged);

@@ -1,10 +1,10 @@
-//! JPEG's colour matrix (JFIF: BT.601 with full range), exact and without rounding.
+//! JPEG's colour matrix (JFIF: full-range BT.601), exact and without rounding.
 
 const RED: f64 = 0.299;
 const GREEN: f64 = 0.587;
 const BLUE: f64 = 0.114;
 
-/// Centre of the range of samples. The level shift moves it to 0.
+/// Midpoint of the sample range. The level shift moves it to 0.
 const MIDDLE: f64 = 128.0;
 
 /// The level-shifted sample of a grey image.
@@ -15,16 +15,16 @@ pub(super) fn level_of(sample: u8) -> f64 {
 
 /// Reverses the level shift, rounds and clamps.
 pub(super) fn sample_of(level: f64) -> u8 {
-    // The cast from float to integer clamps.
+    // The float-to-integer cast saturates.
     (level + MIDDLE).round() as u8
 }
 
-/// Level-shifted luma and both colour differences of an RGB pixel, all centred at 0.
+/// Level-shifted luma and both colour differences of an RGB pixel, all centred on 0.
 #[inline(always)]
 pub fn ycbcr_of([red, green, blue]: [u8; 3]) -> [f64; 3] {
     let [red, green, blue] = [red, green, blue].map(f64::from);
     let luma = RED * red + GREEN * green + BLUE * blue;
-    // JFIF lists these factors as rounded decimals (-0.1687 R - 0.3313 G + 0.5 B). These are the exact values.
+    // JFIF lists the factors as rounded decimals (-0.1687 R - 0.3313 G + 0.5 B); the exact values are used here.
     [
         luma - MIDDLE,
         (blue - luma) * (0.5 / (1.0 - BLUE)),
@@ -32,12 +32,12 @@ pub fn ycbcr_of([red, green, blue]: [u8; 3]) -> [f64; 3] {
     ]
 }
 
-/// The RGB pixel of a centred YCbCr value, rounded and clamped.
+/// The RGB pixel for a centred YCbCr value, rounded and clamped.
 pub fn rgb_of(ycbcr: [f64; 3]) -> [u8; 3] {
     levels_of(ycbcr).map(sample_of)
 }
 
-/// Level-shifted red, green and blue of a centred YCbCr value. The map is linear.
+/// Level-shifted red, green and blue for a centred YCbCr value. The map is linear.
 pub fn levels_of([luma, cb, cr]: [f64; 3]) -> [f64; 3] {
     let red = luma + 2.0 * (1.0 - RED) * cr;
     let blue = luma + 2.0 * (1.0 - BLUE) * cb;

@@ -1,8 +1,8 @@
 //! The column object: the columns of one family for a row group of images.
 //!
 //! The chunks are stored in prefix order, so a format is one contiguous range from the start of the object,
-//! and a range read for a large keep also serves every smaller one. Module `write` documents the bytes;
-//! [`Footer`] parses them without doing I/O.
+//! and a range read for a large keep also serves every smaller one. The `write` module documents the layout;
+//! [`Footer`] parses it without doing I/O.
 
 mod check;
 mod choice;
@@ -26,7 +26,7 @@ pub use write::{write, write_coefficients};
 
 /// Maximum number of images in an object.
 pub const IMAGES_MAX: u32 = 65_536;
-/// Maximum number of values in an object. Decoded, they take 2 GiB.
+/// Maximum number of values in an object. They take up 2 GiB when decoded.
 pub const OBJECT_VALUES_MAX: u64 = 1 << 30;
 /// Maximum size of an object in bytes. Each chunk can be a little longer than its values.
 pub const OBJECT_BYTES_MAX: u64 =
@@ -35,7 +35,7 @@ pub const OBJECT_BYTES_MAX: u64 =
 /// [`Header::tail_bytes`] are enough.
 pub const TAIL_BYTES: u64 = tail_bytes(CHUNKS_MAX);
 
-/// Three channels of a block of 256 have this many chunks.
+/// Number of chunks for three channels at block size 256.
 const CHUNKS_MAX: usize = 1533;
 
 /// Stored at both ends of the object.
@@ -45,7 +45,7 @@ const MAGIC: Magic = Magic {
 };
 /// Size of the footer before the chunk table, in bytes.
 const FOOTER_HEAD_BYTES: usize = 32;
-/// Size of an entry of the chunk table, in bytes.
+/// Size of an entry in the chunk table, in bytes.
 const ENTRY_BYTES: usize = 12;
 /// Size of the trailer after the footer, in bytes.
 const TRAILER_BYTES: usize = 28;
@@ -64,13 +64,13 @@ pub struct Header {
     pub channels: u16,
     /// Number of anti-diagonals stored.
     pub keep: u16,
-    /// Number of the first image in the dataset, counted from 0.
+    /// Zero-based index of the first image within the dataset.
     pub first_image: u32,
     /// Number of images, 1 to [`IMAGES_MAX`]. They are consecutive in the dataset.
     pub images: u32,
 }
 
-/// Why an object is not a valid column, or a column cannot be written.
+/// Why an object is not a valid column, or why a column cannot be written.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ColumnError {
     /// The object is not a column, or its footer is damaged.
@@ -82,18 +82,18 @@ pub enum ColumnError {
     /// Images of this shape cannot be stored in this family.
     #[error(transparent)]
     Codec(#[from] CodecError),
-    /// The number of images is not that of the header.
+    /// The number of images does not match the header.
     #[error("{given} images were given, but the header states {stated}")]
     Given {
         /// Number of images given.
         given: usize,
-        /// Number in the header.
+        /// Number stated in the header.
         stated: u32,
     },
-    /// The number of images is out of range, or the number of the last image overflows.
+    /// The number of images is out of range, or the index of the last image overflows.
     #[error(
-        "an object cannot contain these {images} images: 1 to {IMAGES_MAX} are allowed, and their numbers \
-         must fit into 32 bits; use a smaller row group"
+        "an object cannot contain these {images} images: 1 to {IMAGES_MAX} are allowed, and their indices \
+         must fit in 32 bits; use a smaller row group"
     )]
     Images {
         /// Number of images.
@@ -110,7 +110,7 @@ pub enum ColumnError {
     /// A chunk cannot be written.
     #[error("{0}; use smaller row groups")]
     Run(CodingError),
-    /// A range of images ends after the last one.
+    /// The requested range extends past the last image.
     #[error("images up to {end} were requested, but only {images} are stored")]
     Range {
         /// End of the range.
@@ -126,15 +126,15 @@ pub enum ColumnError {
         /// Largest keep that the object serves.
         stored: u16,
     },
-    /// The values are already divided by another factor. Only undivided ones serve every factor.
-    #[error("quantisation factor {requested} was requested, but the values are stored divided by {stored}")]
+    /// The values have already been divided by a different factor. Only undivided ones serve every factor.
+    #[error("quantisation factor {requested} was requested, but the stored values are divided by {stored}")]
     Quant {
         /// Factor of the requested format.
         requested: u16,
         /// Factor in the header, never 1 here.
         stored: u16,
     },
-    /// The bytes end before the last chunk that is needed.
+    /// The input ends before the last chunk that is needed.
     #[error("the prefix has {expected} bytes, but only {found} were read")]
     Prefix {
         /// Bytes needed from the start of the object.
@@ -142,7 +142,7 @@ pub enum ColumnError {
         /// Bytes given.
         found: u64,
     },
-    /// A chunk has a wrong checksum or cannot be decoded. The other chunks may be intact.
+    /// A chunk fails its checksum or cannot be decoded. The other chunks may be intact.
     #[error("the chunk of anti-diagonal {diagonal}, channel {channel} is damaged: {fault}")]
     Chunk {
         /// i + j of the coefficients in the chunk.
@@ -173,8 +173,8 @@ impl Header {
         }
     }
 
-    /// Size of the end of the object that describes the rest, in bytes. Known before anything is read, because the
-    /// key of an object contains its keep.
+    /// Size in bytes of the object's tail, which describes the rest. It is known before anything is read, because
+    /// an object's key contains its keep.
     pub fn tail_bytes(&self) -> u64 {
         tail_bytes(usize::from(self.keep) * usize::from(self.channels))
     }

@@ -2,30 +2,30 @@
 //!
 //! A signal is folded into the sums and the differences of its two halves. The DCT of the sums contains the
 //! even coefficients, and the DCT of the differences contains the odd ones as sums of neighbours (Lee 1984).
-//! This is repeated down to eight samples. If only a few coefficients of a part are needed, they are computed
-//! directly as products with cosines. Fused multiply-add is never used, so the result is the same bit for bit
+//! This is repeated down to eight samples. If only a few coefficients of a segment are needed, they are computed
+//! directly as products with cosines. Fused multiply-add is never used, so the result is bit-identical
 //! at any vector width.
 
 use super::row::Row;
 use std::f64::consts::{FRAC_1_SQRT_2, PI};
 
-/// Length at which the folding ends, in samples.
+/// Length at which folding stops, in samples.
 const LEAF: usize = 8;
 
-/// Up to this number of coefficients, the direct product is faster. Measured; values from 2 to 4 perform alike.
+/// Up to this number of coefficients, the direct product is faster. Measured; values from 2 to 4 perform about the same.
 const PRODUCT_MAX: usize = 3;
 
 /// Number of nodes for the largest block: 1 + 2 + … + 32.
 const NODES_MAX: usize = 63;
 
-/// Transform of signals of one length.
+/// Transform for signals of one length.
 pub(super) struct Dct {
-    /// The whole signal, its halves, their halves and so on. The children of node n are the nodes 2n + 1 and 2n + 2.
+    /// The whole signal, its halves, their halves and so on. The children of node n are nodes 2n + 1 and 2n + 2.
     nodes: Vec<Node>,
     tables: Vec<Table>,
 }
 
-/// A part of the folded signal.
+/// A segment of the folded signal.
 struct Node {
     /// Index of its first sample.
     start: usize,
@@ -45,7 +45,7 @@ struct Table {
 }
 
 impl Dct {
-    /// The length must be a power of two of at least 8 samples.
+    /// The length must be a power of two and at least 8 samples.
     pub(super) fn new(side: usize) -> Dct {
         debug_assert!(side.is_power_of_two() && (LEAF..=LEAF * NODES_MAX.div_ceil(2)).contains(&side));
         let mut tables: Vec<Table> = Vec::new();
@@ -71,7 +71,7 @@ impl Dct {
         &self.tables[0].places
     }
 
-    /// Replaces samples with their first `kept` coefficients, at the positions [`Dct::places`]. All other
+    /// Replaces samples with their first `kept` coefficients, at the positions given by [`Dct::places`]. All other
     /// rows are overwritten with intermediate values. Compared with the orthonormal DCT, the first
     /// coefficient is multiplied by √side, and the others by √(side / 2).
     #[inline(always)]

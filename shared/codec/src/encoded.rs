@@ -41,16 +41,16 @@ pub struct Encoded {
     pub values: Vec<i16>,
 }
 
-/// Why bytes are not an encoded image, or an image cannot be encoded.
+/// Why the input is not an encoded image, or why an image cannot be encoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodedError {
-    /// The file is of another kind or version, truncated or altered.
+    /// The file is of the wrong kind or version, or has been truncated or altered.
     #[error(transparent)]
     Bytes(#[from] BadBytes),
     /// The bytes are intact, but the two sizes do not match.
     #[error("its stored size does not match the padded image")]
     StoredSize,
-    /// The size, channels or format of the image are not allowed.
+    /// The image's size, number of channels or format is not allowed.
     #[error(transparent)]
     Codec(#[from] CodecError),
     /// The checksum of the file matches, but its values cannot be decoded.
@@ -94,7 +94,7 @@ pub fn encode(picture: &Picture, format: Format) -> Result<Vec<u8>, EncodedError
     Ok(bytes)
 }
 
-/// Whether these bytes begin like a file that [`encode`] wrote.
+/// Whether these bytes start like a file written by [`encode`].
 pub fn is_encoded(bytes: &[u8]) -> bool {
     bytes.starts_with(MAGIC.name.as_bytes())
 }
@@ -111,9 +111,9 @@ pub fn decode_values(bytes: &[u8]) -> Result<Encoded, EncodedError> {
     })
 }
 
-/// An `.ic` file whose values are not decoded yet.
+/// An `.ic` file whose values have not been decoded yet.
 pub struct Head<'a> {
-    /// What the stored values mean.
+    /// Layout of the stored values.
     pub layout: Layout,
     /// Storage format of the image.
     pub format: Format,
@@ -132,7 +132,7 @@ impl Head<'_> {
             height: fields.u32()?,
             width: fields.u32()?,
         };
-        // Reject sizes above the stored one first: padding a huge size would overflow.
+        // Reject sizes larger than the stored one first: padding a huge size would overflow.
         let stored_size = layout.size();
         let inside =
             (1..=stored_size.height).contains(&size.height) && (1..=stored_size.width).contains(&size.width);

@@ -16,7 +16,7 @@ use std::f64::consts::FRAC_1_SQRT_2;
 pub(super) struct Forward {
     layout: Layout,
     dct: Dct,
-    /// Input and output of one step of a pass.
+    /// Input and output for one step of a pass.
     tile: Vec<Row>,
     /// Result of the first pass, indexed by column within the block, vertical frequency and block.
     turned: Vec<f64>,
@@ -62,7 +62,7 @@ impl Forward {
             .collect()
     }
 
-    /// Number of lanes for the blocks of a row. It is rounded up to a divisor or a multiple of [`LANES`].
+    /// Number of lanes for a row of blocks, rounded up to a divisor or a multiple of [`LANES`].
     fn lanes_of_blocks(&self) -> usize {
         let across = self.layout.grid().width as usize;
         if across < LANES {
@@ -102,7 +102,7 @@ impl Forward {
         }
     }
 
-    /// Second pass over a row of blocks. `first` is the number of its first block within the image.
+    /// Second pass over a row of blocks. `first` is the index of its first block within the image.
     #[inline(always)]
     fn rows<T: Copy + Default>(
         &mut self,
@@ -149,13 +149,13 @@ impl Forward {
 struct Target<'a> {
     /// Position of each anti-diagonal, starting with the one in which the tile's first row begins.
     places: &'a [usize],
-    /// Number of frequency rows from the first row of the tile on.
+    /// Number of frequency rows from the tile's first row onwards.
     rows: usize,
     /// Number of blocks per channel: the distance between two rows of an anti-diagonal.
     blocks: usize,
     /// Offset of the tile's first row and block.
     start: usize,
-    /// Number of blocks up to the end of the row of blocks.
+    /// Number of blocks left in the current row of blocks.
     length: usize,
 }
 

@@ -1,4 +1,4 @@
-//! Users' image files: recognised by content, and decoded within limits.
+//! User-supplied image files: recognised by their content and decoded within size limits.
 //!
 //! Everything that reads image files decodes them with [`decode`], so the same file always gives the same
 //! pixels.
@@ -17,9 +17,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub use jpeg::first_picture as jpeg;
 pub use levels::opaque;
 
-/// Maximum number of pixels of an image. A small file may claim to hold a huge one.
+/// Maximum number of pixels in an image. A small file may claim to hold a huge image.
 const PIXELS_MAX: u64 = 100_000_000;
-/// Longest side of an image, in pixels.
+/// Maximum side length of an image, in pixels.
 const SIDE_MAX: u32 = 65_535;
 /// Images with more pixels are decoded one at a time.
 const ALONE_PIXELS_MIN: u64 = 16_000_000;
@@ -33,13 +33,13 @@ pub struct Decoded {
     pub picture: Picture,
     /// Number of pixels in the file.
     pub source_pixels: u64,
-    /// Number of bytes up to the end of the picture. Phones append videos and further pictures.
+    /// Number of bytes up to the end of the picture. Phones append videos and extra pictures.
     pub bytes: usize,
     /// Whether it is a grey image that has 16 bits per pixel but uses only 8, 10 or 12.
     pub few_bits: bool,
 }
 
-/// A picture as it is in its file.
+/// A picture as stored in its file.
 struct Source {
     picture: Picture,
     orientation: Orientation,
@@ -50,8 +50,8 @@ struct Source {
 }
 
 /// Decodes the first picture of a file, puts it on a white background if it is transparent, turns it upright and scales it
-/// to `size`, or says why that is not possible. Without `channels`, grey files give grey pictures. Only one
-/// large image is decoded at a time, whatever the number of threads.
+/// to `size`, or returns the reason it cannot. If `channels` is `None`, grey files give grey pictures. Only one
+/// large image is decoded at a time, regardless of the number of threads.
 pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<Decoded, String> {
     let decode = || -> Result<Decoded, String> {
         let Source {
@@ -66,7 +66,7 @@ pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<
         };
         let source_pixels = u64::from(picture.size.height) * u64::from(picture.size.width);
         let picture = match size {
-            // Turning is faster after scaling.
+            // Rotating is faster after scaling.
             Some(size) if swaps_sides(orientation) => picture.scaled(transposed(size)),
             Some(size) => picture.scaled(size),
             None => Ok(picture),
@@ -82,11 +82,11 @@ pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<
             few_bits,
         })
     };
-    // A panic in the decoder must cost one image, not the whole import.
+    // A panic in the decoder must fail only one image, not the whole import.
     std::panic::catch_unwind(decode).unwrap_or_else(|_| Err("the decoder crashed".into()))
 }
 
-/// Refuses an image that is too large, before memory is allocated for it. The result must be kept while the image is in memory.
+/// Rejects an oversized image before memory is allocated for it. Hold the returned guard while the image is in memory.
 fn admit(width: u32, height: u32) -> Result<Option<MutexGuard<'static, ()>>, String> {
     let pixels = u64::from(width) * u64::from(height);
     if pixels > PIXELS_MAX || width.max(height) > SIDE_MAX {

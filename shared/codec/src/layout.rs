@@ -9,7 +9,7 @@ use imgcalc_shared::space::feasibility;
 /// Size of a persisted [`Layout`] in bytes.
 pub const LAYOUT_BYTES: usize = 16;
 
-/// Family, image size and number of channels. They determine the position of every value.
+/// Family, image size and number of channels. Together they determine the position of every value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Layout {
     family: Family,
@@ -51,7 +51,7 @@ impl Layout {
         self.channels
     }
 
-    /// The format of this family with the given keep and factor, or an error if one of them is out of range.
+    /// The format of this family with the given keep and factor, or an error if either is out of range.
     pub fn format(self, keep: u16, quant: u16) -> Result<Format, CodecError> {
         Ok(Format::new(self.family.sampling, self.family.block, keep, quant)?)
     }
@@ -111,7 +111,7 @@ impl Layout {
         self.runs(keep).map(run).collect()
     }
 
-    /// Height and width of one plane of the net's input for this keep.
+    /// Height and width of one input plane of the net for this keep.
     pub fn plane(self, keep: u16) -> Size {
         let side = u32::from(keep.min(self.family.block));
         let grid = self.grid();
@@ -145,7 +145,7 @@ impl Layout {
         bytes
     }
 
-    /// Reads the output of [`Layout::to_bytes`] and checks it like [`Layout::new`].
+    /// Reads the output of [`Layout::to_bytes`] and checks it as [`Layout::new`] does.
     pub fn from_bytes(bytes: [u8; LAYOUT_BYTES]) -> Result<Layout, CodecError> {
         let short = |at: usize| u16::from_le_bytes([bytes[at], bytes[at + 1]]);
         let long = |at: usize| u32::from(short(at)) | u32::from(short(at + 2)) << 16;

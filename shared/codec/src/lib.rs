@@ -1,8 +1,8 @@
 //! Conversion from pixels to quantised coefficients, and back for display.
 //!
 //! Image → YCbCr → level shift → sampling → B×B orthonormal DCT-II → keep i + j < k → round → ÷ quant, round.
-//! Every way to compute the values of a format goes through [`Transform`] or [`Transforms`], which share
-//! their code, and divides like [`quantise`]. A deployed net therefore gets exactly the values it was trained on.
+//! Every computation of a format's values goes through [`Transform`] or [`Transforms`], which share
+//! their code, and divides as [`quantise`] does. So a deployed net gets exactly the values it was trained on.
 //!
 //! The values of one image are in **storage order**: for each anti-diagonal d, for each channel, for each
 //! coefficient (i, j) of d in ascending order of i, for each block in row-major order. The values for a
@@ -62,7 +62,7 @@ pub enum CodecError {
     Sampling(u16),
     /// A side of the image is 0 or longer than [`SIDE_MAX`].
     #[error(
-        "an image cannot have {height}x{width} pixels: each side must have 1 to {SIDE_MAX}; scale it first"
+        "an image cannot have {height}x{width} pixels: each side must be from 1 to {SIDE_MAX}; scale it first"
     )]
     Side {
         /// Rows of the image.
@@ -74,7 +74,7 @@ pub enum CodecError {
     #[error("an image cannot have {0} channels, only 1 (grey) or 3 (RGB)")]
     Channels(u16),
     /// The picture differs in size or channels from what the operation was set up for.
-    #[error("an image of {found} is used where {expected} is expected")]
+    #[error("the image has shape {found}, but {expected} was expected")]
     Shape {
         /// Channels × height × width, such as `3x64x64`.
         expected: String,
@@ -82,7 +82,7 @@ pub enum CodecError {
         found: String,
     },
     /// The format has a different sampling or block size than the transform.
-    #[error("a format of family {found} is used where {expected} is expected")]
+    #[error("the format belongs to family {found}, but {expected} was expected")]
     Family {
         /// Family of the transform.
         expected: Family,
@@ -90,9 +90,9 @@ pub enum CodecError {
         found: Family,
     },
     /// The length of a slice does not match the size, channels and keep.
-    #[error("there are {found} values where {expected} are expected")]
+    #[error("there are {found} values, but {expected} were expected")]
     Count {
-        /// Length that follows from them.
+        /// Length implied by the size, channels and keep.
         expected: usize,
         /// Length of the given slice.
         found: usize,
@@ -108,7 +108,7 @@ pub fn quantise(value: i16, quant: u16) -> i16 {
     (if value < 0 { -quotient } else { quotient }) as i16
 }
 
-/// Peak signal-to-noise ratio of two pictures of the same shape, in decibels. Infinite if they are equal.
+/// Peak signal-to-noise ratio between two pictures of the same shape, in decibels. Infinite if they are equal.
 pub fn psnr(a: &Picture, b: &Picture) -> Result<f64, CodecError> {
     a.check()?;
     b.check()?;
@@ -140,7 +140,7 @@ mod tests {
     fn quantised_values_are_exact_quotients_with_ties_away_from_zero() {
         for quant in [1, 2, 3, 20, 50, 99, 100, 4096] {
             for value in i16::MIN..=i16::MAX {
-                // For integers this small, a quotient that is a tie is exact in f64.
+                // For integers this small, f64 represents ties exactly.
                 let expected = (f64::from(value) / f64::from(quant)).round() as i16;
                 assert_eq!(quantise(value, quant), expected, "{value} / {quant}");
             }

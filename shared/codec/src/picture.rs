@@ -10,7 +10,7 @@ use imgcalc_shared::format::Size;
 /// An uncompressed image with 8 bits per sample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Picture {
-    /// Each side is 1 to [`SIDE_MAX`] pixels. Only a picture that is yet to be scaled may be larger.
+    /// Each side is 1 to [`SIDE_MAX`] pixels. Only a picture that has yet to be scaled may be larger.
     pub size: Size,
     /// 1 (grey) or 3 (RGB).
     pub channels: u16,
@@ -31,7 +31,7 @@ impl Picture {
     }
 
     /// Scales the whole picture to this size with a bilinear filter that covers all source pixels when shrinking. Images are
-    /// scaled like this everywhere: on import, on a camera, and in a host. The picture itself may have any size.
+    /// scaled this way everywhere: on import, on a camera, and in a host. The source picture may be any size.
     pub fn scaled(self, size: Size) -> Result<Picture, CodecError> {
         check_size(size)?;
         self.check_samples()?;
@@ -45,8 +45,8 @@ impl Picture {
         Picture::new(size, self.channels, samples)
     }
 
-    /// `P` is the type of its pixels. If it were known only at run time, Rust would compile the library's code for
-    /// all of its 13 types, which takes a minute.
+    /// `P` is the pixel type. If it were known only at run time, Rust would compile the library's code for
+    /// all 13 pixel types, which takes a minute.
     fn resampled<P: PixelTrait>(&self, size: Size) -> Vec<u8> {
         let from = TypedImageRef::<P>::from_buffer(self.size.width, self.size.height, &self.samples);
         let from = from.expect("a picture has all its samples");
@@ -63,8 +63,8 @@ impl Picture {
         samples
     }
 
-    /// The picture in grey (1) or in colour (3). Luma is computed with the codec's matrix, so that a grey dataset equals the
-    /// first channel of the colour one, except for rounding.
+    /// Converts the picture to grey (1) or colour (3). Luma is computed with the codec's matrix, so that a grey dataset
+    /// equals the first channel of its colour version, apart from rounding.
     pub fn with_channels(self, channels: u16) -> Result<Picture, CodecError> {
         let samples = match (self.channels, channels) {
             (3, 1) => {
@@ -80,7 +80,7 @@ impl Picture {
         Picture::new(self.size, channels, samples)
     }
 
-    /// Performs the checks of [`Picture::new`]. The fields are public, so functions check them again before use.
+    /// Performs the same checks as [`Picture::new`]. The fields are public, so functions check them again before use.
     pub(crate) fn check(&self) -> Result<(), CodecError> {
         check_size(self.size)?;
         self.check_samples()
@@ -144,7 +144,7 @@ mod tests {
                 Err(CodecError::Side { .. })
             ));
         }
-        // Photographs are larger than what is stored.
+        // Photographs are larger than the stored images.
         let wide = size(1, 2 * SIDE_MAX);
         let photo = Picture {
             size: wide,

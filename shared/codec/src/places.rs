@@ -1,16 +1,16 @@
 //! Fast conversion from the values of one image to the planes that a net sees.
 //!
 //! In a run, values of neighbouring blocks are adjacent; in a plane, values of neighbouring frequencies are.
-//! The conversion therefore takes one value from each of several runs and writes them side by side (module
-//! `tuples`). With many blocks, each step processes the values j … j + 7 of a row i in all blocks; with
+//! The conversion therefore takes one value from each of several runs and writes them side by side (see
+//! `tuples`). With many blocks, each step processes the values j … j + 7 of row i in all blocks; with
 //! few blocks, all coefficients of eight anti-diagonals.
 
 use super::Layout;
 use super::tuples::{TUPLE, one_by_one, side_by_side};
 use multiversion::multiversion;
 
-/// With this many blocks or more, the values of one coefficient in all blocks are numerous enough to process
-/// too few values.
+/// With this many blocks or more, one coefficient has enough values across all blocks to make processing
+/// row by row worthwhile.
 const MANY_BLOCKS: usize = 32;
 
 /// Destination of the values of every run in the planes of an image.
@@ -22,11 +22,11 @@ pub(crate) struct Places {
     blocks: usize,
     /// Rows and columns that a block takes up in a plane.
     side: usize,
-    /// Columns of a plane, and number of its values.
+    /// Number of columns in a plane, and its total number of values.
     width: usize,
     plane: usize,
     /// Position of coefficient (0, 0) of each block. With few blocks, the positions of the fictitious
-    /// coefficients (i, −i) follow; adding the number of an anti-diagonal gives the position of its
+    /// coefficients (i, −i) follow; adding the index of an anti-diagonal gives the position of its
     /// coefficient in row i.
     places: Vec<u32>,
     /// Used in place of runs outside the triangle.
@@ -87,14 +87,14 @@ impl Places {
         }
     }
 
-    /// Processes eight anti-diagonals at a time. Rows that only some of them have are written value by value.
+    /// Processes eight anti-diagonals at a time. Rows not shared by all eight are written value by value.
     #[inline(always)]
     fn by_diagonals(&self, runs: &[&[i16]], plane: &mut [i16]) {
         plane.fill(0);
         for start in (0..self.keep).step_by(TUPLE) {
             let end = self.keep.min(start + TUPLE);
-            // Rows that all of them have. There is at least one, because a block has at least as many rows as
-            // a tuple has values.
+            // Rows shared by all these anti-diagonals. There is at least one, because a block has at least as
+            // many rows as a tuple has values.
             let common = self.first(end - 1)..(start + 1).min(self.block);
             for diagonal in start..end {
                 let (run, first) = (runs[diagonal * self.channels], self.first(diagonal));

@@ -25,7 +25,7 @@ impl Quantiser {
 /// The AVX2 version divides eight values at a time.
 #[multiversion(targets("x86_64+avx2"))]
 fn divide(values: &mut [i16], quant: u16) {
-    // Computes (2m + q) / 2q for integers below 2¹⁷. The additional ½ in the numerator never lifts a quotient
+    // Computes (2m + q) / 2q for integers below 2¹⁷. The extra ½ in the numerator never lifts a quotient
     // to the next integer, and it is larger than the rounding errors of `factor` and the product.
     let (offset, factor) = (f32::from(quant) + 0.5, 0.5 / f32::from(quant));
     for value in values {

@@ -13,8 +13,8 @@ const MAGNITUDE_MAX: f64 = 65_536.0;
 ///
 /// Exact ties k + ½ are common by construction: the DC coefficient of a block of integers is a multiple of
 /// 1/B. Algorithms that compute the same DCT differ in the last bits, by about 1e-12, and would round such
-/// ties differently. The snap is much coarser than these differences and much finer than any difference that matters, so
-/// all algorithms get the same integer.
+/// ties differently. The snapping grid is much coarser than these errors and much finer than any difference that
+/// matters, so all algorithms get the same integer.
 ///
 /// Values outside `i16` saturate. With the level shift, no coefficient is that large, and none is NaN.
 #[inline(always)]
@@ -75,7 +75,7 @@ mod tests {
                 "{coefficient:e}"
             );
         }
-        // All exponents below infinity, with varied mantissas.
+        // All finite exponents, with varied mantissas.
         for exponent in 0..0x7ff_u64 {
             for nth in 0..512_u64 {
                 let mantissa = nth.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 12;

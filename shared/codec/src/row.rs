@@ -2,7 +2,7 @@
 
 use std::ops::{Add, Mul, Sub};
 
-/// Number of values in a row: one register of AVX-512, or two of AVX2.
+/// Number of values in a row: one AVX-512 register or two AVX2 registers.
 pub(super) const LANES: usize = 8;
 
 /// One number from each of [`LANES`] signals.

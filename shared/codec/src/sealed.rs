@@ -1,4 +1,4 @@
-//! Common parts of binary objects, with little-endian fields. A sealed object, or the sealed head of one, looks like this:
+//! Building blocks for binary objects with little-endian fields. A sealed object, or an object's sealed head, looks like:
 //!
 //! ```text
 //! magic     14 characters, u16 version             16 bytes
@@ -8,13 +8,13 @@
 
 use twox_hash::XxHash3_64;
 
-/// Why bytes are not a valid object of the expected kind.
+/// Why the input is not a valid object of the expected kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadBytes {
-    /// The object does not start with this name, so it is of another kind.
+    /// The object does not start with this name, so it is of a different kind.
     #[error("it does not start with the magic bytes of an {}", .0.trim_end_matches('\0'))]
     Magic(&'static str),
-    /// The object is of the expected kind, but of another version.
+    /// The object is of the expected kind, but has a different version.
     #[error("it has version {found}, but this program reads version {known}")]
     Version {
         /// Version of the object.
@@ -25,7 +25,7 @@ pub enum BadBytes {
     /// Bytes are missing or left over.
     #[error("it is shorter or longer than it should be")]
     Length,
-    /// The bytes do not have the checksum that is stored with them.
+    /// The bytes do not match their stored checksum.
     #[error("its checksum does not match: it is truncated or altered")]
     Checksum,
 }
@@ -44,7 +44,7 @@ pub struct Magic {
 pub struct Fields<'a>(pub &'a [u8]);
 
 impl Magic {
-    /// Length of the name and the version together.
+    /// Combined length of the name and the version.
     pub const BYTES: usize = 16;
 
     /// The name, then the version in little-endian order.
@@ -120,7 +120,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The xxh3-64 hash with seed 0. It detects accidental damage, not manipulation.
+/// The xxh3-64 hash with seed 0. It detects accidental damage, not tampering.
 pub fn checksum(bytes: &[u8]) -> u64 {
     XxHash3_64::oneshot(bytes)
 }

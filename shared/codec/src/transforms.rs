@@ -1,4 +1,4 @@
-//! Transform of images for several families at once, used to make columns.
+//! Transforms images for several families in one go. Used to create columns.
 
 use super::forward::Forward;
 use super::planes::Planes;

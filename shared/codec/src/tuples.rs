@@ -1,12 +1,12 @@
-//! Writing values of several runs side by side.
+//! Writes values from several runs side by side.
 
-/// Maximum number of values that are written together: as many as fit into a register.
+/// Maximum number of values that are written together: as many as fit in a register.
 pub(super) const TUPLE: usize = 8;
 /// Number of tuples that are assembled at a time.
 const AT_ONCE: usize = 32;
 
 /// Writes tuples of `width` values. Tuple n consists of the nth value of each of the first `width` sources
-/// and goes to `start` plus the nth place. At most the first [`TUPLE`] sources are used. All sources must be
+/// and goes to `start` plus the nth entry of `places`. At most the first [`TUPLE`] sources are used. All sources must be
 /// as long as `places`.
 #[inline(always)]
 pub(super) fn side_by_side<'s>(
@@ -29,7 +29,7 @@ pub(super) fn side_by_side<'s>(
     }
 }
 
-/// Writes each value to `start` plus its place.
+/// Writes each value to `start` plus the corresponding entry of `places`.
 #[inline(always)]
 pub(super) fn one_by_one(values: &[i16], places: &[u32], start: usize, plane: &mut [i16]) {
     for (&value, &place) in values.iter().zip(places) {

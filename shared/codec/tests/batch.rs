@@ -1,4 +1,4 @@
-//! Tests the public interface of batches: the same integers as in single images, whether they are sent at once or in parts.
+//! Tests the public interface of batches: whether sent whole or in parts, they hold the same integers as single images.
 
 mod common;
 
@@ -14,7 +14,7 @@ const SIZE: Size = Size {
     width: 32,
 };
 
-/// The values of five images, as their files contain them.
+/// The values of five images, as stored in their files.
 fn images(format: Format, channels: u16) -> Vec<Vec<i16>> {
     let image = |seed| {
         let file = encoded::encode(&picture(SIZE.height, SIZE.width, channels, seed), format).unwrap();

@@ -1,4 +1,4 @@
-//! Tests the public interface of the lossless coding of runs.
+//! Tests the public interface for the lossless coding of runs.
 
 use imgcalc_codec::coding::{CodingError, RUN_VALUES_MAX, Shape, decode, encode};
 use proptest::prelude::*;
@@ -44,7 +44,7 @@ proptest! {
 
 #[test]
 fn a_run_that_could_not_be_decoded_is_not_encoded() {
-    // The zeros are never read, so the operating system provides no memory for them.
+    // The zeros are never read, so the operating system never actually allocates memory for them.
     let too_long = CodingError::TooLong(RUN_VALUES_MAX + 1);
     assert!(
         too_long
@@ -65,7 +65,7 @@ fn values_without_neighbours_are_never_differences() {
 
 #[test]
 fn a_run_of_classes_may_be_empty() {
-    // Units of 16 values and two classes. The map of classes is a stream with one lane, whose only symbol is 0 and whose
+    // Units of 16 values and two classes. The class map is a stream with one lane, whose only symbol is 0 and whose
     // state is already the final one.
     let bytes = [4, 0, 16, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0];
     assert_eq!(decode(&bytes, Shape::FLAT, 0), Ok(vec![]));

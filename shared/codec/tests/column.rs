@@ -121,7 +121,7 @@ fn planes_do_not_depend_on_the_buffers_or_their_contents() {
         let footer = read_footer(&object).unwrap();
         let image_values = footer.layout().plane_values(keep);
         let expected = footer.planes(&object, keep, 20).unwrap();
-        // Limits that are enough for all images, enough for one batch, and 0.
+        // Three limits: enough for all images, enough for one batch, and 0.
         for values_max in [1 << 25, 1 << 16, 0] {
             let mut room = Decoding::with_values_max(values_max);
             for images in [0..300, 0..1, 3..5, 255..258, 299..300, 7..7] {
@@ -342,7 +342,7 @@ proptest! {
         }
         let checksum = twox_hash::XxHash3_64::oneshot(&object[start..trailer]);
         object[trailer + 4..trailer + 12].copy_from_slice(&checksum.to_le_bytes());
-        // The footer may still be valid, for example with another first image. The number of values must then be unchanged.
+        // The footer may still be valid, say with a different first image. The number of values must then be unchanged.
         if let Ok(values) = read(&object, 3, 1) {
             prop_assert_eq!(values.len(), images.concat().len());
         }

@@ -1,4 +1,4 @@
-//! Tests the public interface of single-image files: the same integers as in columns, padding, every kind of damage.
+//! Tests the public interface of single-image files: agreement with columns, padding, and every kind of damage.
 
 mod common;
 
@@ -13,7 +13,7 @@ use proptest::prelude::*;
 /// The values of these pictures after writing them to a column object and reading them back.
 fn through_column(pictures: &[Picture], format: Format) -> Vec<i16> {
     let Picture { size, channels, .. } = pictures[0];
-    // Stored with more anti-diagonals than requested, as usual for columns.
+    // Stored with more anti-diagonals than requested, as is usual for columns.
     let keep = 2 * format.block() - 1;
     let mut transform = Transform::new(format.family(), size, channels).unwrap();
     let coefficients: Vec<Vec<i16>> = pictures

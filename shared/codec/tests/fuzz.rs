@@ -1,4 +1,4 @@
-//! Runs the fuzz targets on the committed corpus and on a fixed number of its mutations. `make fuzz` searches further.
+//! Runs the fuzz targets on the committed corpus and on a fixed number of mutations of it. `make fuzz` explores further.
 
 #[path = "../fuzz/src/lib.rs"]
 #[allow(dead_code, reason = "only the fuzzer's programs use the rest")]
@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Maximum number of files and bytes in the committed corpus, which every test run replays.
 const CORPUS_MAX: (usize, usize) = (200, 500_000);
 
-/// Allows only one test at a time, because the targets measure the memory of the whole program.
+/// Allows only one test at a time, because the targets measure the memory use of the whole process.
 fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)

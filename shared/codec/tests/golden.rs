@@ -1,6 +1,6 @@
 //! Compares the bytes of columns, single images, batches and manifests with the files in `tests/golden`.
 //!
-//! If you change these bytes, raise the version and regenerate the files by running the tests with `IMGCALC_REGENERATE=1`.
+//! If you change these bytes, bump the version and regenerate the files by running the tests with `IMGCALC_REGENERATE=1`.
 
 mod common;
 
@@ -13,7 +13,7 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use std::path::Path;
 
-/// Fails unless these are the bytes of a golden file.
+/// Fails unless these bytes match the named golden file.
 fn assert_golden(name: &str, written: &[u8]) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/golden")

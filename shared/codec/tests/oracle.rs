@@ -15,7 +15,7 @@ struct Blocks {
     pixels: Vec<u8>,
 }
 
-/// All sizes of blocks, each in grey and in colour.
+/// All block sizes, each in grey and in colour.
 fn sizes() -> impl Iterator<Item = (u16, u16)> {
     BLOCKS.into_iter().flat_map(|block| [(block, 1), (block, 3)])
 }
@@ -92,12 +92,12 @@ fn compare(blocks: &Blocks, expected: &[f64]) -> usize {
     exact
 }
 
-/// Number of blocks, chosen so that at most 131,072 coefficients per channel are compared for every size.
+/// Number of blocks, chosen so that at most 131,072 coefficients per channel are compared for any size.
 fn blocks_of(block: u16) -> usize {
     (131_072 / usize::from(block).pow(2)).clamp(2, 256)
 }
 
-/// Number of bytes of these blocks.
+/// Total size of these blocks in bytes.
 fn pixels_of(block: u16, channels: u16) -> usize {
     blocks_of(block) * usize::from(block).pow(2) * usize::from(channels)
 }

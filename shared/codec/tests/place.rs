@@ -1,4 +1,4 @@
-//! Compares the placement of values in planes with its definition, for all families and all keeps of small blocks.
+//! Compares the placement of values in planes with its definition, for all families and, with small blocks, every keep.
 
 mod common;
 

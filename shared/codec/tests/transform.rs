@@ -65,7 +65,7 @@ fn levels(pixel: &[u8]) -> Vec<f64> {
     vec![luma - 128.0, (blue - luma) / 1.772, (red - luma) / 1.402]
 }
 
-/// All coefficients of a picture by definition, indexed by channel, row of blocks, block and i · B + j.
+/// All coefficients of a picture, computed from the definition and indexed by channel, row of blocks, block and i · B + j.
 fn defined(picture: &Picture, family: Family) -> Vec<Vec<Vec<Vec<f64>>>> {
     let (side, channels) = (usize::from(family.block), usize::from(picture.channels));
     let basis: Vec<Vec<f64>> = (0..side)
@@ -196,7 +196,7 @@ fn every_sampling_and_block_size_matches_the_definition() {
         for (nth, sampling) in (0u64..).zip(Sampling::ALL) {
             let family = Family { sampling, block };
             for (kind, seed) in KINDS.into_iter().zip(nth..) {
-                // The definition is slow, so pictures of large blocks never have both three channels and several blocks.
+                // The definition is slow, so with large blocks a picture never has both three channels and several blocks.
                 let (rows, columns, channels) = match block {
                     8 | 16 => (2, 3 + 3 * nth as u32, 3),
                     32 => (2, 3, 3),

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds the npm package:
 #
-#   build.sh OUT    writes it into the folder OUT
+#   build.sh OUT    writes it to the folder OUT
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)

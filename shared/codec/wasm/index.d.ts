@@ -1,10 +1,10 @@
-/** A photo as the user chose it, with the content of a JPEG, PNG, WebP, GIF, BMP or TIFF file; or the pixels of a canvas. */
+/** A JPEG, PNG, WebP, GIF, BMP or TIFF file, such as a photo chosen by the user, or the pixels of a canvas. */
 export type Image = Blob | ImageData;
 
 export interface Target {
     /** The format of the net, such as "1x1-b32-k8-q50". */
     format: string;
-    /** Pixels to which the image is scaled, 1 to 4096 a side. One number is for both sides. */
+    /** Size to scale the image to: 1 to 4096 pixels per side. A single number applies to both sides. */
     size: number | { height: number; width: number };
     /** 1 (grey) or 3 (colour, the default). */
     channels?: number;
@@ -12,7 +12,7 @@ export interface Target {
 
 /**
  * Encodes an image as an `.ic` file, which contains exactly the integers that the net was trained on. This takes some time for
- * a large photo. To keep the page responsive meanwhile, call it in a worker.
+ * a large photo. To keep the page responsive, call it in a web worker.
  */
 export function encode(image: Image, target: Target): Promise<Uint8Array>;
 
@@ -28,13 +28,13 @@ export class Host {
     /**
      * @param url The address of the host, such as "https://images.example.org". By default, the page's own.
      * @param options.model The name of a net; by default the only one that the host serves.
-     * @param options.token One of the host's tokens. Everyone who can open the page can read it.
+     * @param options.token One of the host's tokens. Anyone who can open the page can read it.
      */
     constructor(url?: string, options?: { model?: string; token?: string });
 
     /**
-     * Encodes an image in the format of the net and asks for its class. If the net was deployed with `--incremental`, the image
-     * is first sent in a smaller format, and again only if that answer is unsure.
+     * Encodes an image in the net's format and asks the host to classify it. If the net was deployed with `--incremental`,
+     * the image is first sent in a smaller format, and is sent again only if that answer has low confidence.
      */
     classify(image: Image): Promise<Answer>;
 }

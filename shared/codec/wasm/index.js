@@ -1,4 +1,4 @@
-// The memory of an instance never shrinks. After a large photo, a new instance takes over.
+// An instance's memory never shrinks, so the instance is replaced after a large photo.
 const MEMORY_BYTES_MAX = 64 << 20;
 
 let compiled, idle;
@@ -54,7 +54,7 @@ async function compile() {
     const url = new URL("imgcalc.wasm", import.meta.url);
     const answer = await fetch(url);
     if (!answer.ok) {
-        throw new Error(`${url} cannot be loaded (status ${answer.status}); it belongs beside index.js`);
+        throw new Error(`${url} cannot be loaded (status ${answer.status}); it must be next to index.js`);
     }
     return WebAssembly.compile(await answer.arrayBuffer());
 }
@@ -76,7 +76,7 @@ export class Host {
         try {
             return await this.#classify(image);
         } catch (error) {
-            // A package with another format may have taken over since the last image.
+            // A package with a different format may have been deployed since the previous image.
             this.#packages = undefined;
             if (!before || ![400, 404].includes(error.status)) {
                 throw error;
@@ -97,7 +97,7 @@ export class Host {
         return this.#infer(last, image);
     }
 
-    /** The package that decides, and the one that answers first, if there is one. */
+    /** The package that gives the final answer, and the one that answers first, if there is one. */
     async #load() {
         let model = this.#model;
         if (!model) {
@@ -123,7 +123,7 @@ export class Host {
         try {
             answer = await fetch(url, { ...request, headers: this.#headers });
         } catch (cause) {
-            const why = "does not answer this page; is it running, and does it allow the page (imgcalc-host --allow-origin)?";
+            const why = "did not respond; is the host running, and does it allow this page (imgcalc-host --allow-origin)?";
             throw new Error(`${url} ${why}`, { cause });
         }
         if (answer.ok) {

@@ -29,7 +29,7 @@ impl Format {
 
 /// Picks `count` formats that are spread over `formats`: the first one, then repeatedly the format farthest
 /// from all those picked so far (maximin design: Johnson, Moore and Ylvisaker, "Minimax and maximin distance
-/// designs", 1990). The earlier format wins a tie. The result is in the order of picking.
+/// designs", 1990). Ties go to the earlier format. The formats are returned in the order they were picked.
 pub fn spread(formats: &[Format], count: usize) -> Vec<Format> {
     let distance = |a: Format, b: Format| -> f64 {
         a.features()

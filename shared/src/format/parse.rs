@@ -10,19 +10,19 @@ pub enum BadFormat {
     /// The text does not have the form `SAMPLING-bB-kK-qQ`.
     #[error("{text:?} is not a format; write SAMPLING-bBLOCK-kKEEP-qQUANT, for example 1x1-b32-k3-q50")]
     Form {
-        /// The rejected text, cut to 80 characters.
+        /// The rejected text, truncated to 80 characters.
         text: String,
     },
     /// The text does not have the form `SAMPLING-bB`.
     #[error("{text:?} is not a family of formats; write SAMPLING-bBLOCK, for example 1x1-b32")]
     Family {
-        /// The rejected text, cut to 80 characters.
+        /// The rejected text, truncated to 80 characters.
         text: String,
     },
     /// The sampling is unknown.
     #[error("sampling {text:?} is unknown; write 1x1, 2x2-r, 2x2-c or 4x4")]
     Sampling {
-        /// The rejected text, cut to 80 characters.
+        /// The rejected text, truncated to 80 characters.
         text: String,
     },
     /// The block side is not a power of two, or out of range.
@@ -33,7 +33,7 @@ pub enum BadFormat {
     },
     /// The keep is 0 or larger than the block allows.
     #[error(
-        "keep {keep} is not between 1 and {keep_max}, the number of anti-diagonals in a block of {block}"
+        "keep {keep} is not between 1 and {keep_max}, the number of anti-diagonals in a block of size {block}"
     )]
     Keep {
         /// The rejected keep.
@@ -124,7 +124,7 @@ impl FromStr for Format {
     }
 }
 
-/// Serialises types as strings, with their `Display` and `FromStr` implementations.
+/// Serialises types as strings, using their `Display` and `FromStr` implementations.
 macro_rules! serialize_as_text {
     ($($name:ty),*) => {$(
         impl serde::Serialize for $name {

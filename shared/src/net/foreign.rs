@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!     weights/files/<digest>.safetensors    the file
-//!     weights/names/<name>                  the sealed facts, which name the digest
+//!     weights/names/<name>                  the sealed facts, including the digest
 //! ```
 
 use super::NetError;
@@ -44,7 +44,7 @@ impl WeightsFacts {
     pub fn serves(&self, net: &Net, channels: u16, classes: u16) -> Result<(), NetError> {
         if self.net != *net {
             return Err(NetError(format!(
-                "the weights are those of {:?}, not of {net:?}",
+                "the weights are for {:?}, not for {net:?}",
                 self.net
             )));
         }
@@ -69,7 +69,7 @@ impl WeightsFacts {
         }
         if !(1..=WEIGHTS_BYTES_MAX).contains(&self.bytes) {
             return Err(format!(
-                "the file has {} bytes, but must have 1 to {WEIGHTS_BYTES_MAX}",
+                "the file size is {} bytes, but must be from 1 to {WEIGHTS_BYTES_MAX}",
                 self.bytes
             ));
         }
@@ -85,7 +85,7 @@ pub fn weights_file_key(digest: &Digest) -> String {
     format!("weights/files/{digest}.safetensors")
 }
 
-/// Key of the object that maps a name to the facts of a weights file.
+/// Key of the object that maps a name to the facts about a weights file.
 pub fn weights_name_key(name: &str) -> String {
     format!("{WEIGHTS_NAMES}/{name}")
 }

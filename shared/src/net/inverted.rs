@@ -3,7 +3,7 @@
 use super::layer::squeeze;
 use super::{Activation, Convolution, Layer, Window};
 
-/// Settings of batch normalisation that all blocks of a net share.
+/// Batch normalisation settings shared by all blocks of a net.
 #[derive(Clone, Copy)]
 pub(super) struct Norms {
     pub epsilon: f64,
@@ -11,11 +11,11 @@ pub(super) struct Norms {
 }
 
 pub(super) struct Inverted {
-    /// Channels of the input, after the expansion, and of the output.
+    /// Number of channels at the input, after the expansion, and at the output.
     pub channels: [u32; 3],
     pub window: Window,
     pub activation: Activation,
-    /// Channels between the two convolutions of the squeeze-and-excitation, and the activations that follow them.
+    /// Channels between the two convolutions of the squeeze-and-excitation, and the activation after each convolution.
     pub squeeze: Option<(u32, Activation, Activation)>,
     /// Probability of dropping the block during training.
     pub drop: f64,

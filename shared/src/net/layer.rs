@@ -9,9 +9,9 @@ pub enum Layer {
     Norm {
         /// Prefix of the names of its variables.
         name: String,
-        /// Channels of the input, which are also those of the output.
+        /// Number of channels, the same for input and output.
         channels: u32,
-        /// Added to the variance to avoid a division by zero.
+        /// Added to the variance to avoid division by zero.
         epsilon: f64,
         /// Weight of the newest batch in the running statistics.
         momentum: f64,
@@ -37,10 +37,10 @@ pub enum Layer {
     },
     /// During training, sets values to 0 with this probability and scales up the others to compensate.
     Dropout(f64),
-    /// A residual connection: adds the results of two branches that get the same input.
+    /// A residual connection: adds the results of two branches that receive the same input.
     Sum {
-        /// The residual branch. It must not be empty or consist only of dropout, because the sum is computed
-        /// in place in its result.
+        /// The residual branch. It must not be empty or consist only of dropout, because the sum is computed in place,
+        /// overwriting the branch's result.
         body: Vec<Layer>,
         /// The shortcut. If it is empty, the input itself is added.
         shortcut: Vec<Layer>,
@@ -51,10 +51,10 @@ pub enum Layer {
     /// Multiplies each channel of the input by a factor that these layers compute from the input
     /// (squeeze-and-excitation).
     Scale(Vec<Layer>),
-    /// Two parallel branches whose output channels are interleaved: first channel of the left, first of the
-    /// right, and so on.
+    /// Two parallel branches whose output channels are interleaved: the first channel of the left branch, the first of
+    /// the right branch, and so on.
     Shuffle {
-        /// If `None`, the first half of the input channels passes unchanged, and the right branch gets only
+        /// If `None`, the first half of the input channels passes through unchanged, and the right branch gets only
         /// the second half.
         left: Option<Vec<Layer>>,
         /// Its result must have the same shape as that of the left branch.
@@ -125,7 +125,7 @@ pub enum Role {
 pub struct Variable {
     /// The name that torchvision uses, if the net is one of torchvision's.
     pub name: String,
-    /// Sides of the array, outermost first. A weight starts with the output channels.
+    /// Dimensions of the array, outermost first. For a weight, the first dimension is the output channels.
     pub shape: Vec<i64>,
     /// How it is initialised, and whether it is trained.
     pub role: Role,
@@ -144,7 +144,7 @@ impl Variable {
 }
 
 impl Window {
-    /// A window of odd side whose padding preserves the size if the stride is 1.
+    /// A window with an odd side length, padded to preserve the size if the stride is 1.
     pub(super) fn centred(side: u32, stride: u32) -> Self {
         let padding = side / 2;
         Window {
@@ -154,7 +154,7 @@ impl Window {
         }
     }
 
-    /// Number of output rows or columns for an input of this side. `None` if the window does not fit.
+    /// Number of output rows or columns for an input with this side length. `None` if the window does not fit.
     pub fn over(self, side: u32) -> Option<u32> {
         let room = (side + 2 * self.padding).checked_sub(self.side)?;
         Some(room / self.stride + 1)

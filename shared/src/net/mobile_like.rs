@@ -5,7 +5,7 @@
 //! by the factor of the last stage, not to 1280 channels, because these nets are small.
 //!
 //! The first block of a stage never has a shortcut, even if its input and output have the same shape. The
-//! variables of a smaller net are therefore always parts of the variables with the same names in a larger one.
+//! variables of a smaller net are therefore always slices of the variables with the same names in a larger net.
 
 use super::layer::relu;
 use super::stages::{EXPANSION_MAX, check, conv, field, head, stem};

@@ -1,12 +1,12 @@
 //! Nets whose input has a channel for each frequency (Gueguen et al., "Faster Neural Networks Straight from JPEG", 2018).
 //!
-//! Such an input is as small as if the first layers had shrunk the image already: for blocks of 8×8, to an eighth of its height
-//! and width. So these layers keep the size, and the others stay as they are.
+//! Such an input is already as small as the first layers would make an image: with 8×8 blocks, an eighth of its height
+//! and width. Those layers therefore no longer downsample; the other layers are unchanged.
 
 use super::{Convolution, Layer, NetError, Window};
 use crate::training::Net;
 
-/// Side of the blocks if each frequency has a channel; `None` for pixels and planes.
+/// Side of the blocks if each frequency has its own channel; `None` for pixels and planes.
 pub(super) fn side(channels: u16) -> Option<u32> {
     let of_blocks = |colours: u16| {
         let side = (channels / colours).isqrt();
@@ -15,8 +15,9 @@ pub(super) fn side(channels: u16) -> Option<u32> {
     of_blocks(1).or_else(|| of_blocks(3))
 }
 
-/// The net whose layers are passed to [`changed`]. A `SmallResnet` seldom reaches an eighth of the resolution, and its first layers are narrow. On
-/// blocks, all its layers are as wide as the last ones, which still costs less than on pixels.
+/// The net whose layers are passed to [`changed`]. A `SmallResnet` rarely downsamples by a factor of eight, and its
+/// first layers are narrow. For block input, all its layers are made as wide as the last ones, which still costs less
+/// than running on pixels.
 pub(super) fn widened(net: &Net) -> Net {
     let Net::SmallResnet { width, blocks } = net else {
         return net.clone();
@@ -30,11 +31,11 @@ pub(super) fn widened(net: &Net) -> Net {
     }
 }
 
-/// Changes the layers of a net for grey pixels so that they read blocks of this side.
+/// Adapts the layers of a net built for grey pixels so that they read blocks of this size.
 pub(super) fn changed(layers: Vec<Layer>, channels: u32, side: u32) -> Result<Vec<Layer>, NetError> {
     let mut layers = layers.into_iter();
     let Some(Layer::Convolution(stem)) = layers.next() else {
-        let why = "the net does not start with a convolution, so it cannot read a channel for each frequency";
+        let why = "the net does not start with a convolution, so it cannot take one channel per frequency";
         return Err(NetError(why.into()));
     };
     let mut shrunk = stem.window.stride;
@@ -43,8 +44,8 @@ pub(super) fn changed(layers: Vec<Layer>, channels: u32, side: u32) -> Result<Ve
     Ok(std::iter::once(Layer::Convolution(stem)).chain(rest).collect())
 }
 
-/// Removes the stride of a layer as long as the layers before it shrink an image by less than the side of a block. Pooling is then
-/// left out. `shrunk` is the number by which those layers divide the sides of an image.
+/// Removes the stride of a layer if the preceding layers downsample by a factor smaller than the block size. In that
+/// case a pooling layer is dropped entirely. `shrunk` is the downsampling factor of the preceding layers.
 fn unshrunk(mut layer: Layer, side: u32, shrunk: &mut u32) -> Option<Layer> {
     let is_early = *shrunk < side;
     let branch = |layers: &mut Vec<Layer>, shrunk: &mut u32| {

@@ -8,7 +8,7 @@ pub(super) fn resnet18(channels: u32, classes: u32) -> Vec<Layer> {
     resnet([2, 2, 2, 2], 1, channels, classes, basic)
 }
 
-/// Built from bottleneck blocks: a 1×1 convolution that reduces the channels, a 3×3 and a 1×1 that expands them.
+/// Built from bottleneck blocks: a 1×1 convolution that reduces the channels, then a 3×3, then a 1×1 that expands them.
 pub(super) fn resnet50(channels: u32, classes: u32) -> Vec<Layer> {
     resnet([3, 4, 6, 3], 4, channels, classes, bottleneck)
 }

@@ -1,9 +1,9 @@
 //! A residual network with individually configured stages. It consists of basic blocks of two convolutions
-//! (He et al., "Deep Residual Learning for Image Recognition", section 3.3) with kernels of any odd side.
+//! (He et al., "Deep Residual Learning for Image Recognition", section 3.3) with kernels of any odd size.
 //!
 //! The first block of every stage has a convolution in its shortcut, even if its input and output have the
-//! same shape. The variables of a smaller net are therefore always parts of the variables with the same names
-//! in a larger one.
+//! same shape. The variables of a smaller net are therefore always slices of the variables with the same names in a
+//! larger net.
 
 use super::stages::{basic, check, conv, head, stem};
 use super::{Layer, NetError};

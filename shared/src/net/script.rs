@@ -1,9 +1,9 @@
 //! Nets that were uploaded as TorchScript files. A file is stored under the digest of its bytes. A name maps
-//! to the facts that were found by running the script.
+//! to the facts obtained by running the script.
 //!
 //! ```text
 //!     nets/<digest>.pt      the file
-//!     nets/names/<name>     the sealed facts, which name the digest
+//!     nets/names/<name>     the sealed facts, including the digest
 //! ```
 
 use super::NetError;
@@ -52,7 +52,7 @@ pub struct Sides {
 }
 
 impl ScriptFacts {
-    /// The net as builds and tasks refer to it.
+    /// The value that builds and tasks use to refer to this net.
     pub fn net(&self) -> Net {
         Net::Torchscript {
             script: self.digest.to_string(),
@@ -122,7 +122,7 @@ impl ScriptFacts {
         }
         if !(1..=SCRIPT_BYTES_MAX).contains(&self.bytes) {
             return Err(format!(
-                "the script has {} bytes, but must have 1 to {SCRIPT_BYTES_MAX}",
+                "the script size is {} bytes, but must be from 1 to {SCRIPT_BYTES_MAX}",
                 self.bytes
             ));
         }
@@ -135,7 +135,7 @@ pub fn script_key(digest: &Digest) -> String {
     format!("nets/{digest}.pt")
 }
 
-/// Key of the object that maps a name to the facts of a script.
+/// Key of the object that maps a name to the facts about a script.
 pub fn script_name_key(name: &str) -> String {
     format!("{SCRIPT_NAMES}/{name}")
 }

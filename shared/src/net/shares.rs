@@ -1,18 +1,17 @@
-//! Weight sharing among nets with individually configured stages: each net is a part of a supernet that
+//! Weight sharing among nets with individually configured stages: each net is part of a supernet that
 //! contains them all.
 //!
 //! ```text
 //! largest    in each stage, the maximum width, depth, kernel and expansion of all nets
 //! smallest   in each stage, the minimum; only the stages that all nets have
 //!
-//! a net's variable ─ its name ─▶ the shared variable of that name: its first channels, the middle of its kernels
+//! a net's variable ─ its name ─▶ the shared variable of that name: its first channels, the centre of its kernels
 //! ```
 //!
-//! The layers after the stages get a different input after two stages than after three, so only nets with the
-//! same number of stages share them: `head.weight` of a net with two stages is the shared variable
-//! `after2.head.weight`. Running statistics are not shared, because the same weights produce different
-//! statistics in every net (Yu and Huang, "Universally Slimmable Networks and Improved Training Techniques",
-//! section 3.3).
+//! The input to the layers that follow the stages depends on the number of stages, so only nets with the same number of
+//! stages share these layers: `head.weight` of a net with two stages is the shared variable `after2.head.weight`.
+//! Running statistics are not shared, because the same weights produce different statistics in every net (Yu and Huang,
+//! "Universally Slimmable Networks and Improved Training Techniques", section 3.3).
 
 use super::{NetError, Variable, variables};
 use crate::training::{MobileStage, Net, ResnetStage};
@@ -47,7 +46,7 @@ impl Shares {
         let count = nets.len();
         if count > SHARING_MAX {
             return Err(NetError(format!(
-                "{count} nets are more than the {SHARING_MAX} that can share weights; use fewer"
+                "there are {count} nets, more than the {SHARING_MAX} that can share weights; use fewer"
             )));
         }
         let hull = |extreme: Extreme| {
@@ -74,17 +73,17 @@ impl Shares {
         &self.nets
     }
 
-    /// The supernet, which contains all nets. It need not be one of them.
+    /// The supernet, which contains all the nets. It need not be one of them.
     pub fn largest(&self) -> &Net {
         &self.largest
     }
 
-    /// The part that all nets have in common. It need not be one of them.
+    /// The subnet that all the nets have in common. It need not be one of them.
     pub fn smallest(&self) -> &Net {
         &self.smallest
     }
 
-    /// The shared variables: every trainable variable of any net, as large as its largest part, and the
+    /// The shared variables: every trainable variable of any net, sized to hold its largest version, and the
     /// running statistics of the largest net.
     pub fn variables(&self, channels: u16, classes: u16) -> Result<Vec<Variable>, NetError> {
         let mut all = BTreeMap::new();
@@ -122,7 +121,7 @@ pub fn shared_name(net: &Net, name: &str) -> String {
     }
 }
 
-/// Enlarges a shared variable so that it contains another part. The larger of the two determines the initialisation.
+/// Enlarges a shared variable so that it also contains `share`. The larger of the two determines the initialisation.
 fn grow(known: &mut Variable, share: Variable) {
     if share.count() > known.count() {
         known.role = share.role;
@@ -260,7 +259,7 @@ mod tests {
                     }
                 }
             }
-            // The largest net uses each of its variables completely, so training it updates every number.
+            // The largest net uses each of its shared variables in full, so training it updates every element.
             for variable in variables(shares.largest(), 3, 5).unwrap() {
                 assert_eq!(
                     *shape(&shared_name(shares.largest(), &variable.name)),

@@ -65,7 +65,7 @@ pub(super) fn conv(name: &str, channels: (u32, u32), window: Window, groups: u32
 }
 
 /// A basic block: two convolutions and a shortcut, which is either the input or a convolution of it. `conv`
-/// creates a convolution with its norm.
+/// creates a convolution followed by its normalisation layer.
 pub(super) fn basic(
     name: &str,
     (input, output): (u32, u32),

@@ -193,7 +193,7 @@ fn expect(name: &str, wanted: u32, found: u32) -> Result<(), NetError> {
     if wanted == found {
         return Ok(());
     }
-    Err(NetError(format!("{name}: takes {wanted}, but gets {found}")))
+    Err(NetError(format!("{name}: expected {wanted}, but got {found}")))
 }
 
 fn same(name: &str, one: Extent, other: Extent) -> Result<Extent, NetError> {
@@ -234,10 +234,10 @@ mod tests {
             width: 4,
         };
         let error = |layers: &[Layer]| flops(layers, extent).unwrap_err().to_string();
-        assert_eq!(error(&[norm(2), norm(3)]), "norm3: takes 3, but gets 2");
+        assert_eq!(error(&[norm(2), norm(3)]), "norm3: expected 3, but got 2");
         assert_eq!(
             error(&[Layer::linear("head", 2, 5)]),
-            "head: takes 1, but gets 12"
+            "head: expected 1, but got 12"
         );
         let sum = Layer::Sum {
             body: vec![Layer::Mean],

@@ -46,7 +46,7 @@ impl Builder {
         name.into()
     }
 
-    /// Reshapes a value. −1 stands for the side that follows from the others.
+    /// Reshapes a value. A dimension of −1 is inferred from the others.
     pub(super) fn reshape(&mut self, value: &str, sides: &[i64]) -> String {
         let sides = self.list(sides);
         self.add("Reshape", &[value, &sides], &[])

@@ -1,4 +1,4 @@
-//! The layers of a net as operations of ONNX.
+//! The layers of a net as ONNX operations.
 
 use super::graph::Builder;
 use super::onnx::{Attribute, FLOAT, Graph, INT16, ValueInfo};

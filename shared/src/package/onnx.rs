@@ -1,10 +1,10 @@
-//! The messages of ONNX that packages use. Numbers and names are those of `onnx.proto3` in the ONNX specification.
+//! The ONNX messages that packages use. Field numbers and names match `onnx.proto3` in the ONNX specification.
 
 use prost::Message;
 
 /// Version of the file format. Every runtime since 2022 reads it.
 const IR_VERSION: i64 = 8;
-/// Version of the operators.
+/// Version of the operator set.
 const OPSET: i64 = 17;
 
 pub(super) const FLOAT: i32 = 1;
@@ -17,7 +17,7 @@ pub(super) struct Model {
     ir_version: i64,
     #[prost(string, tag = "2")]
     producer_name: String,
-    /// An encoded [`Graph`]. As bytes, it can be checked before it is decoded.
+    /// An encoded [`Graph`]. It is kept as bytes so that it can be checked before it is decoded.
     #[prost(bytes = "vec", tag = "7")]
     pub(super) graph: Vec<u8>,
     #[prost(message, repeated, tag = "8")]
@@ -184,7 +184,7 @@ impl Attribute {
 }
 
 impl ValueInfo {
-    /// A value whose first dimension is the number of images, which is not fixed; `sides` are the others.
+    /// A value whose first dimension is the number of images, which is not fixed; `sides` are the other dimensions.
     pub(super) fn of_images(name: &str, elem_type: i32, sides: &[i64]) -> ValueInfo {
         let images = Dimension {
             dim_value: None,

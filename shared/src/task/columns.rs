@@ -7,7 +7,7 @@ use crate::digest::Digest;
 use crate::format::{Format, Size};
 use serde::{Deserialize, Serialize};
 
-/// Make columns of one family for the row groups that contain a subset of a dataset.
+/// Make the columns of one family for the row groups that contain a subset of a dataset.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ColumnsTask {

@@ -24,9 +24,9 @@ pub struct EmbedTask {
     pub images: Splits,
     /// The formats to embed. Their columns are not needed: the task computes its inputs from pixels.
     pub formats: Vec<Format>,
-    /// Settings of the training.
+    /// Training settings.
     pub embedding: Embedding,
-    /// CPU threads. They are an input because floating-point sums depend on how they are split among threads.
+    /// CPU threads. Their number is an input because floating-point sums depend on how they are split among threads.
     pub threads: u16,
 }
 
@@ -34,9 +34,9 @@ pub struct EmbedTask {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Embedded {
-    /// One vector per requested format, in the order of the task.
+    /// One vector per requested format, in the order given in the task.
     pub rows: Vec<FormatVector>,
-    /// Loss and accuracy during the training; at most 1,000 points.
+    /// Loss and accuracy during training; at most 1,000 points.
     pub curve: Vec<AgreementPoint>,
     /// Number of training images used.
     pub images: u32,
@@ -52,11 +52,11 @@ pub struct Embedded {
 pub struct FormatVector {
     /// The format that the vector describes.
     pub format: Format,
-    /// Has length 1, or is all 0 if the net cannot tell images in this format apart.
+    /// Has length 1, or is all zeros if the net cannot tell images in this format apart.
     pub vector: Vec<f32>,
 }
 
-/// One interval of the training of an embedding.
+/// One interval of an embedding's training.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AgreementPoint {
@@ -129,7 +129,7 @@ impl std::fmt::Display for EmbedTask {
 }
 
 impl FormatVector {
-    /// Scales a direction to length 1 and rounds it. Numbers that are not finite count as 0.
+    /// Scales a direction to length 1 and rounds it. Non-finite numbers are treated as 0.
     pub fn new(format: Format, direction: &[f64]) -> Self {
         let finite = |number: &f64| if number.is_finite() { *number } else { 0.0 };
         // Divide by the largest number first, so that squares of very large or very small numbers stay in range.

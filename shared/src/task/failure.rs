@@ -31,12 +31,12 @@ pub enum FailureClass {
     Storage,
     /// The worker's machine cannot run tasks, for example because its GPU driver is missing.
     Machine,
-    /// Any other error reported by the code of the task.
+    /// Any other error reported by the task's code.
     Application,
 }
 
 impl Failure {
-    /// The message names the object or field concerned.
+    /// Creates a failure. The message should name the object or field concerned.
     pub fn new(class: FailureClass, message: impl Into<String>) -> Self {
         Failure {
             class,
@@ -59,7 +59,7 @@ impl Failure {
         Failure::new(FailureClass::Machine, message)
     }
 
-    /// Reports an error of the task's own code.
+    /// Reports an error from the task's own code.
     pub fn application(message: impl Into<String>) -> Self {
         Failure::new(FailureClass::Application, message)
     }

@@ -1,4 +1,4 @@
-//! Files in which images are usually stored, mostly one file per image: the baselines that formats are compared with.
+//! Conventional image files, mostly one per image: the baselines that formats are compared with.
 
 use super::Input;
 use crate::format::{Format, Sampling, Size};
@@ -8,7 +8,7 @@ use std::str::FromStr;
 /// The files that a baseline reads, written `jpeg-source`, `jpeg-75`, `webp-75/2` or `png`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Files {
-    /// The original JPEG files of the dataset's source.
+    /// The original JPEG files from the dataset's source.
     Source,
     /// The same files, scaled down by the decoder as far as the dataset's image size allows.
     SourceScaled,
@@ -16,8 +16,8 @@ pub enum Files {
     Encoded(Encoding),
 }
 
-/// How an image is scaled down and compressed, written `webp-75/2`: the codec, its quality, and the number by
-/// which both sides are divided. Without scaling, it is written `webp-75`.
+/// How an image is scaled down and compressed, written `webp-75/2`: the codec, its quality, and the factor by which
+/// both sides are divided. Without scaling, it is written `webp-75`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Encoding {
     /// Divides height and width: 1, 2, 4 or 8.
@@ -29,30 +29,30 @@ pub struct Encoding {
 /// How the pixel values of an image are compressed. Lossy codecs have a quality of 1 to 100, each on its own scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Codec {
-    /// JPEG with colours at half the resolution (4:2:0).
+    /// JPEG with chroma at half resolution (4:2:0).
     Jpeg(u8),
-    /// JPEG files of the whole image. Only the decoder scales it down, so it computes fewer pixels.
+    /// Full-size JPEG files. The image is scaled down only by the decoder, which then computes fewer pixels.
     JpegScaled(u8),
-    /// The same files, decoded only up to the coefficients of the blocks. The net reads these (Gueguen et al., "Faster
+    /// The same files, decoded only as far as the block coefficients, which the net reads directly (Gueguen et al., "Faster
     /// Neural Networks Straight from JPEG", 2018).
     JpegDct(u8),
     /// Lossy WebP.
     Webp(u8),
-    /// The files of [`Codec::Jpeg`] as records of a TFRecord file, which holds all images of a batch.
+    /// The files of [`Codec::Jpeg`] as records in a TFRecord file, which holds all the images in a batch.
     Tfrecord(u8),
     /// PNG with default settings.
     Png,
     /// Lossless JPEG XL.
     Jxl,
-    /// The pixel values of all images of a batch as one array, as NumPy's `savez_compressed` stores it.
+    /// The pixel values of all the images in a batch as one array, as stored by NumPy's `savez_compressed`.
     Npz,
-    /// The pixel values as they are, as in NumPy's `.npy` files.
+    /// Uncompressed pixel values, as in NumPy's `.npy` files.
     Raw,
-    /// The pixel values compressed by DEFLATE.
+    /// The pixel values compressed with DEFLATE.
     Gzip,
 }
 
-/// The text does not name files that can be measured.
+/// The text does not name a kind of file that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a known kind of file; write jpeg-source, jpeg-source-scaled, jpeg-75, jpeg-scaled-75/2, jpeg-dct-75, webp-75, tfrecord-75, png, \
@@ -61,8 +61,9 @@ pub enum Codec {
 pub struct BadFiles(String);
 
 impl Files {
-    /// What a net is trained on for these files. Files with the same pixels share a training. If their images are not scaled
-    /// down, they share the training on the dataset's pixels, whatever their quality, unless the net reads their coefficients.
+    /// The input on which a net is trained for these files. Files with the same pixels share a training. If their
+    /// images are not scaled down, they share the training on the dataset's pixels, whatever their quality, unless the
+    /// net reads their coefficients.
     pub fn input(self) -> Input {
         let Files::Encoded(encoding) = self else {
             return Input::Pixels;
@@ -97,10 +98,10 @@ impl Encoding {
         })
     }
 
-    /// If a net reads the coefficients of these files instead of pixels: the format whose values are arranged in the same way.
+    /// The format with the same layout as these files' coefficients; `None` if the net reads their pixels instead.
     pub fn coefficients(self) -> Option<Format> {
         let are_read = matches!(self.codec, Codec::JpegDct(_));
-        are_read.then(|| Format::new(Sampling::Full, 8, 15, 1).expect("all values of blocks of 8"))
+        are_read.then(|| Format::new(Sampling::Full, 8, 15, 1).expect("this format is valid"))
     }
 }
 

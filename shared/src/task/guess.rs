@@ -10,7 +10,7 @@ pub struct Guess<'a> {
     pub accuracy: f64,
     /// Time in µs to process an input with this many values. For reading, decoding and transfer the argument is 0.
     pub time_us: &'a dyn Fn(usize) -> f64,
-    /// Bytes of an image in a format, or of a baseline's file if the format is `None`.
+    /// Size in bytes of an image in a format, or of a baseline's file if the format is `None`.
     pub bytes: &'a dyn Fn(Option<Format>) -> f64,
     /// Stands in for every object that an outcome refers to.
     pub object: ObjectRef,

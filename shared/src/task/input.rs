@@ -25,7 +25,7 @@ pub enum Start {
     Scratch,
     /// The weights that another training committed.
     Weights(TaskId),
-    /// Weights that were uploaded to the base, named by the digest of their bytes.
+    /// Weights that were uploaded to the base, identified by the digest of their bytes.
     File(Digest),
     /// The state at the end of another training's range of epochs: weights and optimiser state.
     State(TaskId),

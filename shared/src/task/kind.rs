@@ -29,7 +29,7 @@ pub(super) struct Facts<'a> {
     pub(super) has_checkpoints: bool,
 }
 
-/// Whether a value is between 0 and 1, both included.
+/// Whether a value is between 0 and 1, inclusive.
 pub(super) fn is_share(value: f64) -> bool {
     (0.0..=1.0).contains(&value)
 }

@@ -25,13 +25,13 @@ pub struct ProxiesTask {
     pub net: Net,
     /// Number of images in the batch.
     pub batch: u32,
-    /// Seed of the initial weights and of the choice of images.
+    /// Seed for the initial weights and the choice of images.
     pub seed: u64,
-    /// CPU threads. They are an input because floating-point sums depend on how they are split among threads.
+    /// CPU threads. Their number is an input because floating-point sums depend on how they are split among threads.
     pub threads: u16,
 }
 
-/// Train nets together with shared weights, then score each with its part of the weights. The scores show
+/// Train nets together with shared weights, then score each with its subset of the weights. The scores show
 /// which nets are worth training on their own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -46,7 +46,7 @@ pub struct SupernetTask {
     pub nets: Vec<Net>,
     /// Hyper-parameters of the net that contains all the others.
     pub hyper: Hyper,
-    /// CPU threads. They are an input because floating-point sums depend on how they are split among threads.
+    /// CPU threads. Their number is an input because floating-point sums depend on how they are split among threads.
     pub threads: u16,
 }
 
@@ -59,7 +59,7 @@ pub struct Proxies {
     pub synflow: f64,
     /// Norm of the gradient of the loss.
     pub grad_norm: f64,
-    /// How differently the net reacts to different images: a score of the correlations of its Jacobian.
+    /// How differently the net reacts to different images: a score based on the correlations in its Jacobian.
     pub jacobian_covariance: f64,
     /// How differently images activate the net: log-determinant of the kernel of its binary codes.
     pub naswot: f64,
@@ -69,11 +69,11 @@ pub struct Proxies {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Supernet {
-    /// Validation accuracy of each net with its part of the weights, 0 to 1, in the order of the task.
+    /// Validation accuracy of each net with its subset of the weights, 0 to 1, in the order given in the task.
     pub accuracies: Vec<f64>,
     /// One point per epoch, measured on the net that contains all the others.
     pub curve: Vec<EpochPoint>,
-    /// Bytes of columns or pixels read from the base. Reads from the cache do not count.
+    /// Bytes of columns or pixels read from the base. Reads from the cache are not counted.
     pub bytes_read: u64,
     /// Wall time of the successful attempt, in seconds.
     pub seconds: f64,

@@ -41,7 +41,7 @@ pub struct ExecuteTask {
     pub hardware: String,
 }
 
-/// Measure the time to read, decode and transfer files in which images are usually stored. This is a baseline.
+/// Measure the time to read, decode and transfer conventional image files, as a baseline.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FilesTask {
@@ -76,13 +76,13 @@ pub struct StepsTask {
     pub hardware: String,
 }
 
-/// Time of training steps at one batch size.
+/// Training step time at one batch size.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BatchTiming {
     /// Number of images in a batch.
     pub batch: u32,
-    /// Time of a step divided by the number of images.
+    /// Time per step divided by the number of images.
     pub step: Timing,
 }
 

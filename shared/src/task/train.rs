@@ -1,4 +1,4 @@
-//! Training a net, completely or for a range of its epochs.
+//! Training a net, either in full or for a range of its epochs.
 
 use super::kind::{Facts, Kind, is_share};
 use super::{Guess, Input, Outcome, Start};
@@ -16,7 +16,7 @@ pub struct TrainTask {
     pub dataset: Digest,
     /// Number of images used from each split.
     pub images: Splits,
-    /// Input of the net: a format, pixels, or the files of a baseline.
+    /// Input to the net: a format, pixels, or the files of a baseline.
     pub input: Input,
     /// The net to train.
     pub net: Net,
@@ -24,7 +24,7 @@ pub struct TrainTask {
     pub hyper: Hyper,
     /// Source of the initial weights.
     pub start: Start,
-    /// CPU threads. They are an input because floating-point sums depend on how they are split among threads.
+    /// CPU threads. Their number is an input because floating-point sums depend on how they are split among threads.
     pub threads: u16,
     /// The epochs that this task runs; `None` means all. A training that is split into ranges ends with the
     /// same weights as an uninterrupted one.
@@ -55,12 +55,12 @@ pub struct Trained {
     /// Share of test images that are classified correctly, 0 to 1. `None` if the task uses no test images or
     /// stops before the last epoch.
     pub test_accuracy: Option<f64>,
-    /// Accuracy of always answering the most common class of the validation images, 0 to 1. A net that is no
-    /// better has learned nothing.
+    /// Accuracy achieved by always predicting the most common class among the validation images, 0 to 1. A net that
+    /// does no better has learned nothing.
     pub guessing: f64,
     /// One point per epoch that the task ran.
     pub curve: Vec<EpochPoint>,
-    /// Bytes of columns or pixels read from the base. Reads from the cache do not count.
+    /// Bytes of columns or pixels read from the base. Reads from the cache are not counted.
     pub bytes_read: u64,
     /// Wall time of the successful attempt, in seconds.
     pub seconds: f64,
@@ -97,7 +97,7 @@ impl TrainTask {
         self.range.map_or(self.hyper.epochs, |range| range.until)
     }
 
-    /// Whether the points of a curve are possible, in ascending order, and reach the last epoch of the task.
+    /// Whether the points of a curve are plausible, are in ascending order, and reach the last epoch of the task.
     fn is_valid_curve(&self, curve: &[EpochPoint]) -> bool {
         let mut reached = self.range.map_or(0, |range| range.after);
         let follows = |point: &EpochPoint| {

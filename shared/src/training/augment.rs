@@ -7,19 +7,19 @@ pub use grid::{CROP_SIZES_MAX, Grid};
 
 use serde::{Deserialize, Serialize};
 
-/// Strengths of the augmentations; 0 disables one. Random values are drawn again for every image and step.
+/// Strengths of the augmentations; 0 disables one. New random values are drawn for every image and step.
 ///
 /// Images are moved, cut and cropped in whole blocks, so the same strength can have a different effect in
 /// another format. A format whose images consist of a single block cannot express these augmentations at all;
-/// [`Augment::check`] reports it.
+/// [`Augment::check`] reports this.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Augment {
-    /// Probability of swapping left and right.
+    /// Probability of flipping the image horizontally.
     pub horizontal_flip: f64,
-    /// Probability of swapping top and bottom.
+    /// Probability of flipping the image vertically.
     pub vertical_flip: f64,
-    /// Probability of a rotation by 90, 180 or 270°, which are equally likely.
+    /// Probability of a rotation by 90, 180 or 270°; the three angles are equally likely.
     pub rotation: f64,
     /// Maximum share of the area that a crop removes before the rest is resized to the full size; in whole blocks.
     pub crop: f64,
@@ -27,11 +27,11 @@ pub struct Augment {
     pub translation: f64,
     /// Side of a rectangle that is set to mid-grey, as a share of the image's side, in whole blocks.
     pub cutout: f64,
-    /// Maximum change of brightness, as a share of the range of pixel values (255).
+    /// Maximum change in brightness, as a share of the range of pixel values (255).
     pub brightness: f64,
-    /// Maximum change of contrast: differences from the image's mean luma are multiplied by 1 ± this value.
+    /// Maximum change in contrast: differences from the image's mean luma are multiplied by 1 ± this value.
     pub contrast: f64,
-    /// Maximum change of colour: chroma is multiplied by 1 ± this value.
+    /// Maximum change in colour: chroma is multiplied by 1 ± this value.
     pub chroma: f64,
 }
 

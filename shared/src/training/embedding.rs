@@ -1,10 +1,10 @@
-//! Settings of the self-supervised training that embeds formats.
+//! Settings for the self-supervised training that embeds formats.
 
 use crate::field::{FieldError, ensure, within};
 use crate::format::{Format, Size, by_family};
 use serde::{Deserialize, Serialize};
 
-/// Settings of an embedding. One net is trained, without labels, to recognise the same images in any format.
+/// Settings for an embedding. One net is trained, without labels, to recognise the same images in any format.
 /// The codes that it computes for a few fixed images in a format then become the vector of that format.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,7 +31,7 @@ pub struct Embedding {
     pub probes: u32,
     /// Share of the formats that are used in training, in (0, 1]. The others get vectors too.
     pub seen: f64,
-    /// Seed of the initial weights and of all random choices.
+    /// Seed for the initial weights and all random choices.
     pub seed: u64,
 }
 
@@ -40,7 +40,7 @@ impl Embedding {
     pub const STEPS_MAX: u32 = 1_000_000;
     /// Maximum number of images per step, and of probes.
     pub const BATCH_MAX: u32 = 4096;
-    /// Maximum number of channels of the first stage.
+    /// Maximum number of channels in the first stage.
     pub const WIDTH_MAX: u16 = 256;
     /// Maximum length of an image's code.
     pub const CODE_MAX: u16 = 512;
@@ -82,9 +82,9 @@ impl Embedding {
         seen.collect()
     }
 
-    /// Estimated cost of the whole embedding, in epochs over `train_images` images at full size, assuming
-    /// that formats are drawn uniformly within a family and families uniformly too. Each probe is read once
-    /// in every format without computing gradients, which counts as a third.
+    /// Estimated cost of the whole embedding, in epochs over `train_images` images at full size, assuming that families
+    /// are drawn uniformly, as are the formats within a family. Each probe is read once in every format without
+    /// computing gradients, which counts as a third of a training pass.
     pub fn cost_epochs(&self, formats: &[Format], size: Size, train_images: u32) -> f64 {
         let share = |format: &Format| format.area_share(size);
         let families = by_family(formats);

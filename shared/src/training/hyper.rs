@@ -19,7 +19,7 @@ pub struct Hyper {
     pub batch_size: u32,
     /// Number of passes over the training images.
     pub epochs: u32,
-    /// Seed of the initial weights, the order of images and all augmentations.
+    /// Seed for the initial weights, the image order and all augmentations.
     pub seed: u64,
     /// Whether the batch may be halved if it does not fit into memory. True only for `batch_size = "auto"`.
     pub batch_auto: bool,
@@ -27,7 +27,7 @@ pub struct Hyper {
     pub optimizer: Optimizer,
     /// How the learning rate changes after the warm-up.
     pub schedule: Schedule,
-    /// Number of epochs in which the learning rate rises linearly to its peak.
+    /// Number of epochs over which the learning rate rises linearly to its peak.
     pub warmup_epochs: u32,
     /// Share of the target that is distributed evenly over all classes, in [0, 1) (Szegedy et al.,
     /// "Rethinking the Inception Architecture for Computer Vision", section 7).
@@ -65,7 +65,7 @@ pub enum Schedule {
     Constant,
     /// Is multiplied by `factor` every `every` epochs.
     Step {
-        /// Number of epochs between two changes.
+        /// Number of epochs between changes.
         every: u32,
         /// Multiplier, in (0, 1].
         factor: f64,
@@ -84,7 +84,7 @@ pub enum Precision {
 }
 
 impl Default for Hyper {
-    /// The preset `sigmod24`, with the settings of the published training (Sirin and Idreos, "The Image
+    /// The `sigmod24` preset, with the settings of the published training (Sirin and Idreos, "The Image
     /// Calculator", SIGMOD 2024, the experimental set-up).
     fn default() -> Self {
         Hyper {
@@ -112,7 +112,7 @@ impl Hyper {
     pub const EPOCHS_MAX: u32 = 100_000;
     /// Maximum number of images per step.
     pub const BATCH_MAX: u32 = 65_536;
-    /// Upper bound of the learning rate, exclusive.
+    /// Exclusive upper bound on the learning rate.
     pub const RATE_BELOW: f64 = 100.0;
 
     /// Returns an error for a hyper-parameter that is out of range.

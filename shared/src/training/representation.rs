@@ -20,8 +20,8 @@ pub enum Representation {
     Channels,
 }
 
-/// The normalisation of the pictures on which weights were trained: pixels are scaled to 0..1, then `mean` is
-/// subtracted, then they are divided by `std`.
+/// The normalisation of the pictures on which weights were trained: pixels are scaled to 0..1, `mean` is subtracted,
+/// and the result is divided by `std`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Normalisation {
@@ -41,7 +41,7 @@ impl Representation {
         }
     }
 
-    /// Shape of the net's input for planes of this shape, in which each block fills a square of this side.
+    /// Shape of the net's input for planes of this shape, in which each block fills a square with this side length.
     pub fn shape(&self, planes: InputShape, side: u16) -> InputShape {
         match self {
             Representation::Coefficients | Representation::Picture(_) => planes,
@@ -55,7 +55,7 @@ impl Representation {
 }
 
 impl Default for Normalisation {
-    /// That of torchvision's weights, and of most others that were trained on ImageNet.
+    /// The normalisation used by torchvision's weights and by most other weights trained on ImageNet.
     fn default() -> Self {
         Normalisation {
             mean: [0.485, 0.456, 0.406],
@@ -72,7 +72,7 @@ impl Normalisation {
             ensure((0.0..=1.0).contains(&value), "mean", value, allowed)?;
         }
         for value in self.std {
-            let allowed = "must be above 0 and at most 1, because pixels are from 0 to 1";
+            let allowed = "must be above 0 and at most 1, because pixels range from 0 to 1";
             ensure(value > 0.0 && value <= 1.0, "std", value, allowed)?;
         }
         Ok(())

@@ -1,4 +1,4 @@
-"""Runs the programs that a benchmark compares with. Reads JSON requests from stdin, writes answers to stdout, one per line."""
+"""Runs a benchmark's comparison programs. Reads JSON requests from stdin and writes answers to stdout, one per line."""
 
 import importlib.metadata
 import json
@@ -7,13 +7,13 @@ import sys
 import traceback
 
 
-# Output of libraries must not mix with the answers, so it goes to stderr.
+# Output from libraries must not mix with the answers, so it goes to stderr.
 ANSWERS = os.fdopen(os.dup(1), "w")
 os.dup2(2, 1)
 
 
 def ask_back(question):
-    """Sends a question to the benchmark before the answer, and returns its reply."""
+    """Sends a question to the benchmark before answering, and returns the benchmark's reply."""
     print(json.dumps({"ask": question}), file=ANSWERS, flush=True)
     return json.loads(sys.stdin.readline())
 
@@ -23,7 +23,7 @@ def versions(packages):
 
 
 def photos(**request):
-    import photos  # needs NumPy and Pillow, which not every list in tests/setup contains
+    import photos  # needs NumPy and Pillow, which are not in every package list in tests/setup
 
     return photos.cut_all(**request)
 

@@ -8,9 +8,9 @@ import numpy as np
 from PIL import Image
 
 SUFFIXES = (".jpg", ".jpeg")
-# Crops to choose from, as a multiple of the requested number. Those of all photographs might not fit into memory.
+# Crops to choose from, as a multiple of the requested number. The full set of crops might not fit in memory.
 CANDIDATES = 4
-# Photographs count as the same if thumbnails of this side differ by less than ALIKE on average (levels of 0 to 255).
+# Photographs are duplicates if their thumbnails of this size differ by less than ALIKE on average (on a scale of 0 to 255).
 THUMBNAIL = 16
 ALIKE = 4
 
@@ -60,7 +60,7 @@ def scaled(file, side, shorter):
 
 
 def is_new(pixels, thumbnails):
-    """Returns False if this is an earlier photograph in another resolution; otherwise remembers it and returns True."""
+    """Returns False if this is an earlier photograph at another resolution; otherwise records it and returns True."""
     small = Image.fromarray(pixels).resize((THUMBNAIL, THUMBNAIL), Image.BOX)
     thumbnail = np.asarray(small).astype(int)
     if any(np.abs(thumbnail - other).mean() < ALIKE for other in thumbnails):

@@ -15,7 +15,7 @@ pub fn timed<T>(call: impl FnOnce() -> T) -> (T, f64) {
     (result, now() - start)
 }
 
-/// Like [`timed`], but measures a second call: the first one finds memory and caches as other work left them.
+/// Like [`timed`], but measures a second call: the first call warms up memory and caches.
 pub fn timed_again<T>(mut call: impl FnMut() -> T) -> (T, f64) {
     black_box(call());
     timed(call)

@@ -38,7 +38,7 @@ impl Figures {
         pairs.map(|(a, b)| a / b).collect()
     }
 
-    /// The median of [`Figures::ratios`]. Whatever slows the machine for a while slows both sides of a round.
+    /// The median of [`Figures::ratios`]. A temporary slowdown of the machine affects both figures in a round.
     pub fn ratio(&self, numerator: &str, denominator: &str) -> f64 {
         median(&self.ratios(numerator, denominator))
     }

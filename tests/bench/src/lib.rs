@@ -1,13 +1,13 @@
-//! What all benchmarks share: choice of sections, clocks, medians, tables, peers (programs to compare with) in Python,
+//! Code shared by all benchmarks: section selection, clocks, medians, tables, Python peers (programs to compare against),
 //! photographs, and the file that collects the tables.
 //!
-//! It is a crate of its own, because `shared/codec`, `coordinator`, `coordinator/planning` and `worker` have
+//! This is a separate crate because `shared/codec`, `coordinator`, `coordinator/planning` and `worker` have
 //! benchmarks too, and nothing may depend on `tests`. The engine's benchmark cannot move to `tests`, because
-//! it times the engine from inside. This crate is only ever a dev-dependency and uses nothing else in the
+//! it times the engine's internals. This crate is only ever a dev-dependency and uses nothing else in the
 //! workspace.
 //!
 //! A benchmark is a `[[bench]]` target, so neither `cargo build` nor `cargo test` compiles it. Its `main` is
-//! a single call of [`run`]; `make bench-NAME` sets up what it needs and starts it. `QUICK=1` and
+//! a single call to [`run`]; `make bench-NAME` sets up what it needs and starts it. `QUICK=1` and
 //! `SECTIONS` work with every benchmark.
 
 mod clock;
@@ -17,7 +17,7 @@ mod peer;
 mod run;
 mod table;
 
-/// For benchmarks of crates that must not depend on anyhow themselves.
+/// For benchmarks in crates that must not depend on anyhow themselves.
 pub use anyhow;
 pub use clock::{timed, timed_again, wall};
 pub use figures::{Figures, median, quantile};
@@ -29,7 +29,7 @@ use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-/// Environment variables that change what benchmarks do. A results file names those that were set.
+/// Environment variables that change what benchmarks do. A results file lists those that were set.
 const SETTINGS: [&str; 8] = [
     "QUICK", "PHOTOS", "NETS", "THREADS", "ROUNDS", "KILLS", "SEEDS", "RECORD",
 ];
@@ -68,8 +68,8 @@ pub fn fresh(folder: PathBuf) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// Copies every file in a folder of class folders `times` times into a new folder `to`, for more images of the
-/// same kind.
+/// Makes `times` copies of every file in the class folders under `from` and puts them in a new folder `to`, to provide
+/// more images of the same kind.
 pub fn repeated(from: &Path, to: PathBuf, times: u32) -> anyhow::Result<PathBuf> {
     let to = fresh(to)?;
     for class in std::fs::read_dir(from)? {
@@ -80,7 +80,7 @@ pub fn repeated(from: &Path, to: PathBuf, times: u32) -> anyhow::Result<PathBuf>
             for nth in 0..times {
                 let name = format!("{nth}-{}", file.file_name().display());
                 let mut bytes = std::fs::read(file.path())?;
-                // Decoders ignore these bytes, but they make each copy a different image for an import.
+                // Decoders ignore these bytes, but they make the import treat each copy as a different image.
                 bytes.extend(nth.to_le_bytes());
                 std::fs::write(folder.join(name), bytes)?;
             }

@@ -1,4 +1,4 @@
-//! The machine and the commit that figures come from.
+//! The machine and the commit on which figures were measured.
 
 use crate::root;
 use std::fs::read_to_string;
@@ -23,7 +23,7 @@ fn field(file: &str, wanted: &str) -> Option<String> {
     })
 }
 
-/// Share of the processors that is busy while this program waits for one second. Includes time that a
+/// Share of processor capacity that is in use while this program waits for one second. Includes time that a
 /// hypervisor gives to other machines.
 pub fn busy() -> f64 {
     let [before, after] = [Duration::ZERO, Duration::from_secs(1)].map(|pause| {
@@ -38,7 +38,7 @@ pub fn busy() -> f64 {
 fn ticks() -> [f64; 2] {
     let text = read_to_string("/proc/stat").unwrap_or_default();
     let line = text.lines().next().unwrap_or_default();
-    // user, nice, system, idle, iowait, irq, softirq, steal; guests are part of user.
+    // user, nice, system, idle, iowait, irq, softirq, steal; guest time is included in user.
     let ticks: Vec<f64> = line
         .split_whitespace()
         .skip(1)
@@ -48,7 +48,7 @@ fn ticks() -> [f64; 2] {
     [ticks.iter().skip(3).take(2).sum(), ticks.iter().sum()]
 }
 
-/// The commit that is checked out, and whether any file except documents differs from it.
+/// The commit that is checked out, and whether any file other than documentation differs from it.
 pub fn commit() -> String {
     let commit = printed("git", &["rev-parse", "--short", "HEAD"]);
     let changes = printed(

@@ -1,4 +1,4 @@
-//! Runs peers, the programs to compare with, in a Python process; `python/peer.py` is its other end.
+//! Runs peers, the programs to compare against, in a Python process; `python/peer.py` is the Python side.
 
 use crate::{Bench, root, setting};
 use anyhow::Context;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-/// The Python process that runs the peers. It ends when its stdin closes.
+/// The Python process that runs the peers. It exits when its stdin is closed.
 pub struct Peer {
     child: Child,
     stdin: Option<ChildStdin>,
@@ -14,7 +14,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Starts a program of this repository. `packages` names the lists in `tests/setup` with the packages it
+    /// Starts a program from this repository. `packages` names the lists in `tests/setup` that contain the packages it
     /// needs.
     pub fn start(program: &str, packages: &[&str]) -> anyhow::Result<Peer> {
         let mut folders = vec![root().canonicalize()?.join("tests/bench/python")];
@@ -41,9 +41,9 @@ impl Peer {
         })
     }
 
-    /// Sends a request, whose field `do` names the action, and waits for the answer.
+    /// Sends a request, whose `do` field names the action, and waits for the answer.
     pub fn ask(&mut self, request: &Value) -> anyhow::Result<Value> {
-        const ENDED: &str = "the Python process has ended; see above";
+        const ENDED: &str = "the Python process has exited; see above";
         let stdin = self.stdin.as_mut().context("stdin is already closed")?;
         writeln!(stdin, "{request}").context(ENDED)?;
         let mut line = String::new();
@@ -60,7 +60,7 @@ impl Peer {
         number_in(&self.ask(request)?, field)
     }
 
-    /// Like [`Peer::ask`], for a peer that asks back before it answers.
+    /// Like [`Peer::ask`], for a peer that asks questions of its own before it answers.
     pub fn converse(
         &mut self,
         request: &Value,
@@ -80,9 +80,9 @@ impl Peer {
         Ok(packages.iter().map(version).collect::<Vec<_>>().join(", "))
     }
 
-    /// Cuts distinct square crops from the photographs in `PHOTOS`, or from those of tests/setup/photos.sh,
-    /// into the benchmark's folder: `crops.u8`, consecutive RGB images, and `jpegQUALITY` with a folder per
-    /// class. The files are kept until other crops are requested.
+    /// Cuts distinct square crops from the photographs in `PHOTOS`, or from those provided by tests/setup/photos.sh,
+    /// and writes them to the benchmark's folder: `crops.u8` (consecutive RGB images) and `jpegQUALITY` (one folder per
+    /// class). The files are kept until different crops are requested.
     pub fn photos(&mut self, bench: &mut Bench, cut: &Cut) -> anyhow::Result<()> {
         let photos = root().join(setting("PHOTOS").unwrap_or(".deps/photos".into()));
         let request = json!({
@@ -135,5 +135,5 @@ impl Drop for Peer {
 /// The number in this field of an answer.
 pub fn number_in(answer: &Value, field: &str) -> anyhow::Result<f64> {
     let number = answer[field].as_f64();
-    number.with_context(|| format!("the answer {answer} has no number {field}"))
+    number.with_context(|| format!("the answer {answer} has no numeric field {field}"))
 }

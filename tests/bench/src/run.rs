@@ -1,6 +1,6 @@
 //! One run of a benchmark: the chosen sections, and the file that collects their tables.
 //!
-//! The file is `benches/NAME.md` beside the benchmark, with a chapter for each section. A run replaces the
+//! The file is `benches/NAME.md` next to the benchmark, with a chapter for each section. A run replaces the
 //! chapters of its sections and keeps the others. Figures from a quick run or a busy machine go to
 //! `target/bench/NAME.md` instead.
 
@@ -9,7 +9,7 @@ use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-/// Share of the processors that other work may use if the figures are to be kept.
+/// Share of processor capacity that other work may use if the figures are to be kept.
 const BUSY_MAX: f64 = 0.1;
 
 /// A section's name, and the function that measures it.
@@ -19,7 +19,7 @@ pub type Section<S> = (&'static str, fn(&Bench, &mut S) -> anyhow::Result<Vec<Ta
 pub struct Bench {
     /// Whether the run should be short, with figures that are too rough to keep.
     pub quick: bool,
-    /// A folder below `target/bench` that is kept between runs.
+    /// A folder under `target/bench` that is kept between runs.
     pub folder: PathBuf,
     name: String,
     results: PathBuf,
@@ -58,7 +58,7 @@ fn choose<S>(sections: &[Section<S>], mut words: Vec<String>) -> anyhow::Result<
     words.retain(|word| word != "--bench");
     let names: Vec<&str> = sections.iter().map(|(name, _)| *name).collect();
     if let Some(unknown) = words.iter().find(|word| !names.contains(&word.as_str())) {
-        anyhow::bail!("there is no section {unknown}; choose among {}", names.join(", "));
+        anyhow::bail!("there is no section {unknown}; choose from {}", names.join(", "));
     }
     let chosen = sections
         .iter()
@@ -121,7 +121,7 @@ impl Bench {
         if self.quick { quick } else { whole }
     }
 
-    /// Reports on stderr what happens next, and how long the run has taken so far.
+    /// Prints the next step to stderr, and how long the run has taken so far.
     pub fn progress(&self, what: &str) {
         eprintln!("{:4.0} s  {what}", self.began.elapsed().as_secs_f64());
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Rows below a head. The first column says what a row is about.
+/// A header and rows. The first column labels each row.
 #[derive(Clone, Debug)]
 pub struct Table {
     title: String,
@@ -20,10 +20,10 @@ impl Table {
         }
     }
 
-    /// Appends a row. Missing cells at its end become dashes.
+    /// Appends a row. Missing trailing cells are filled with dashes.
     ///
     /// # Panics
-    /// If the row has more cells than the head.
+    /// If the row has more cells than the header.
     pub fn row(&mut self, what: impl Into<String>, cells: impl IntoIterator<Item = impl ToString>) {
         let mut row = vec![what.into()];
         row.extend(cells.into_iter().map(|cell| cell.to_string()));
@@ -32,7 +32,7 @@ impl Table {
         self.rows.push(row);
     }
 
-    /// Appends a row of figures, written by [`short`].
+    /// Appends a row of figures, formatted by [`short`].
     pub fn figures(&mut self, what: impl Into<String>, figures: &[f64]) {
         self.row(what, figures.iter().copied().map(short));
     }
@@ -49,8 +49,7 @@ impl fmt::Display for Table {
     }
 }
 
-/// Three digits, or all digits before the decimal point of a large number; a dash if it is not
-/// finite.
+/// Formats a figure with three digits, or as a whole number if it is large; a dash if it is not finite.
 pub fn short(figure: f64) -> String {
     match figure.abs() {
         _ if !figure.is_finite() => "–".into(),

@@ -13,27 +13,27 @@ use std::time::Duration;
 const BUILDS: usize = 12;
 /// Builds are submitted within the first ten hours.
 const SUBMITTED_BY: u64 = 36_000;
-/// Seconds that a task takes in addition to its work, for example to start.
+/// Seconds that a task takes in addition to its work, for example for start-up.
 const OVERHEAD: u64 = 5;
-/// Seconds of one epoch on pixels.
+/// Duration of one epoch on pixels, in seconds.
 const EPOCH: f64 = 60.0;
-/// Seconds until a worker that got a machine is registered.
+/// Seconds from when a worker gets a machine until it is registered.
 const START: u64 = 20;
-/// A machine becomes free after up to this many seconds.
+/// Maximum wait for a free machine, in seconds.
 const QUEUE: u64 = 180;
 
-/// A worker is not told to end until it has been idle for this many seconds.
+/// A worker is not told to exit until it has been idle for this many seconds.
 const PATIENCE: u64 = 2;
 /// The same, for a worker that has not had a task yet.
 const PATIENCE_AT_FIRST: u64 = 10;
-/// Seconds between two searches for idle workers that can end.
+/// Seconds between checks for idle workers that can exit.
 const RELEASE: u64 = 5;
 
 /// Decides how many workers there are.
 pub trait Rule {
-    /// How long workers stay without a task.
+    /// How long a worker may be idle before it exits.
     fn idle_seconds(&self) -> u64;
-    /// Whether idle workers end when they will not be needed soon.
+    /// Whether idle workers exit if they will not be needed soon.
     fn foresees(&self) -> bool {
         false
     }
@@ -49,7 +49,7 @@ pub struct Look {
     pub starting: usize,
     pub queued: usize,
     pub ready: usize,
-    /// Workers that waiting tasks need, as the leader counts them. It is 0 if [`Rule::foresees`] is false.
+    /// Number of workers needed for the waiting tasks, as calculated by the leader. It is 0 if [`Rule::foresees`] is false.
     pub needed: usize,
 }
 
@@ -65,13 +65,13 @@ struct Submitted {
     build: Build,
     results: BTreeMap<TaskId, Ended>,
     plan: Plan,
-    /// Tasks that were given to a worker, including those that have ended, with the seconds of their start and end.
+    /// Tasks that were given to a worker, including those that have finished, with their start and end times in seconds.
     taken: BTreeMap<TaskId, (u64, u64)>,
     pace: Pace,
-    /// Since when each task has been ready.
+    /// When each task became ready.
     ready_at: BTreeMap<TaskId, u64>,
     ended_at: Option<u64>,
-    /// Numbers of results and of taken tasks, the tasks that end soon, and the answer of [`ready_after`] for them.
+    /// Counts of results and taken tasks, the tasks that will finish soon, and what [`ready_after`] returned for them.
     foreseen: ((usize, usize, BTreeSet<TaskId>), usize),
 }
 
@@ -254,7 +254,7 @@ impl Submitted {
         tasks.filter(|planned| planned.status == Readiness::Ready && !self.taken.contains_key(&planned.id))
     }
 
-    /// Running tasks, and for how long each has been running.
+    /// Running tasks, and how long each has been running.
     fn running(&self, now: u64) -> impl Iterator<Item = (&Planned, Duration)> {
         self.plan.tasks.iter().filter_map(move |planned| {
             let (from, until) = *self.taken.get(&planned.id)?;
@@ -262,7 +262,7 @@ impl Submitted {
         })
     }
 
-    /// Trials that the search would start if there were more workers, counted as the leader does.
+    /// Trials that the search would start if there were more workers, counted the same way as by the leader.
     fn further(&self) -> usize {
         let slots = self.build.search_slots().map_or(0, |slots| slots.now());
         let (done, all) = self.plan.progress(Stage::Trials);
@@ -288,7 +288,7 @@ impl Submitted {
         OVERHEAD + planned.map_or(0.0, |planned| planned.cost * EPOCH) as u64
     }
 
-    /// Number of further workers that the build could use before new ones would be ready.
+    /// Number of additional workers that the build could use before new ones would be ready.
     fn soon(&mut self, now: u64) -> usize {
         if !self.runs(now) {
             return 0;
@@ -323,7 +323,7 @@ impl Submitted {
     }
 }
 
-/// A build of one of four kinds: a chain, a chain in segments, a search over nets, or one over hyper-parameters.
+/// A build of one of four kinds: a chain, a chain in segments, a search over nets, or a hyper-parameter search.
 fn made(kind: u8) -> Build {
     let budget = Budget {
         trainings: Some(40),

@@ -1,13 +1,13 @@
-//! `make bench-cluster`: how soon workers start, and how long they are idle, compared with the rules of HyperQueue and KEDA.
+//! `make bench-cluster`: how quickly workers start and how long they are idle, compared with HyperQueue's and KEDA's rules.
 //!
-//! The same day of builds is simulated with each rule, in virtual time: plans come from the real planner, the rule of
-//! `imgcalc scale` is the real one, and only machines and trainings are made up. Times are therefore the same on every
-//! machine. The other two rules follow the documentation of their projects; the programs themselves do not run here.
+//! The same day of builds is simulated with each rule, in virtual time: plans come from the real planner, `imgcalc
+//! scale` uses its real rule, and only machines and trainings are made up. Times are therefore the same on every
+//! machine. The other two rules are based on their projects' documentation; the programs themselves are not run here.
 //!
-//! - **HyperQueue** 0.2x, automatic allocation: one allocation waits at a time (`backlog = 1`), as long as waiting tasks
-//!   could use another worker. Workers end after 5 min without work.
-//! - **KEDA** 2.x, `ScaledJob` with the strategy `accurate`: every 30 s, it starts a job for each waiting task, minus the jobs
-//!   that are still pending. A job ends when it finds no task.
+//! - **HyperQueue** 0.2x, automatic allocation: one allocation is queued at a time (`backlog = 1`), as long as waiting tasks
+//!   could use another worker. Workers exit after 5 min without work.
+//! - **KEDA** 2.x, `ScaledJob` with the `accurate` strategy: every 30 s, it starts a job for each waiting task, minus
+//!   the jobs that are still pending. A job exits when it finds no task.
 
 mod day;
 
@@ -17,9 +17,9 @@ use imgcalc_cluster::{Decision, Limits, Scaler, Seen};
 use std::time::Duration;
 
 const SECTIONS: [Section<()>; 1] = [("day", run)];
-/// Machines that the cluster has for these builds.
+/// Number of cluster machines available to these builds.
 const MACHINES: usize = 16;
-/// Number of simulated days. The seed of a day decides when builds are submitted and machines become free.
+/// Number of simulated days. Each day's seed determines when builds are submitted and machines become free.
 const SEEDS: u64 = 10;
 
 type NewRule = fn() -> Box<dyn Rule>;
@@ -32,13 +32,13 @@ fn run(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
     let seeds = bench.quick_or(2, SEEDS);
     let head = [
         "total time of all builds, h",
-        "a task waits for a worker, s",
+        "wait for a worker, s",
         "idle, h",
         "busy, h",
         "workers started",
-        "started for nothing",
+        "started but never used",
     ];
-    let title = format!("Means of {seeds} simulated days with 12 builds and {MACHINES} machines");
+    let title = format!("Means over {seeds} simulated days with 12 builds and {MACHINES} machines");
     let mut table = Table::new(title, head);
     let rules: [(&str, NewRule); 3] = [
         ("imgcalc scale", || Box::new(Ours::default())),

@@ -1,11 +1,11 @@
 //! The cost of giving tasks to a thousand simulated workers, with three coordinators.
 //!
 //! A simulated worker uses the complete protocol over its own connection: it registers, asks for work,
-//! reports every two seconds, and returns a made-up result whose weights exist in the base. About ten
-//! thousand tasks are always open. They are trainings from scratch, so no task waits for another.
+//! reports every two seconds, and returns a made-up result whose weights exist in the base. About ten thousand tasks
+//! are open at any time. They are trainings from scratch, so no task waits for another.
 //!
-//! The coordinators' CPU time per task is measured while tasks take no time. The wait for a lease is measured
-//! with tasks of four seconds (real ones take minutes). Both are measured after a thousand tasks and again
+//! The coordinators' CPU time per task is measured with tasks that take no time. The wait for a lease is measured
+//! with four-second tasks (real ones take minutes). Both are measured after a thousand tasks and again
 //! after a hundred thousand, because the cost of a task must not grow with the number of finished tasks.
 
 use crate::fleet::Fleet;
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const WORKERS: usize = 1000;
-/// Trainings of one build.
+/// Trainings per build.
 const TRAININGS_PER_BUILD: usize = 1000;
 /// Approximate number of open tasks at any time.
 const OPEN: usize = 10_000;
@@ -31,7 +31,7 @@ const SPAN_BUSY: usize = 4_000;
 const TASK: Duration = Duration::from_secs(4);
 /// Maximum CPU time per task, in milliseconds.
 const BUDGET_MS: f64 = 1.0;
-/// Maximum time without a finished task; after that something is considered stuck.
+/// Maximum time without a finished task; after that, the run is considered stuck.
 const SILENT_MAX: Duration = Duration::from_secs(60);
 
 struct Dispatch {
@@ -82,7 +82,7 @@ pub async fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
 }
 
 impl Dispatch {
-    /// CPU time per task of the leader and of all coordinators together, after this number of tasks.
+    /// CPU time per task for the leader and for all coordinators combined, after this number of tasks.
     async fn cpu_ms_per_task(&mut self, after: usize) -> anyhow::Result<[f64; 2]> {
         self.fleet.epoch_takes(Duration::ZERO);
         self.until(after).await?;
@@ -105,7 +105,7 @@ impl Dispatch {
     /// How long workers wait between the end of a task and the next lease.
     async fn waits_ms(&mut self) -> anyhow::Result<Vec<f64>> {
         self.fleet.epoch_takes(TASK);
-        // Until the workers no longer finish at the same moments.
+        // Wait until the workers no longer finish in lockstep.
         self.until(self.fleet.done()? + 2 * WORKERS).await?;
         let since = Instant::now();
         self.until(self.fleet.done()? + SPAN_BUSY).await?;
@@ -125,7 +125,7 @@ impl Dispatch {
             }
             anyhow::ensure!(
                 last.1.elapsed() < SILENT_MAX,
-                "no task has ended for {SILENT_MAX:?}"
+                "no task has finished for {SILENT_MAX:?}"
             );
             // If there is no leader, the next pass tries again.
             while self.submitted * TRAININGS_PER_BUILD < done + OPEN

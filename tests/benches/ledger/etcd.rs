@@ -1,5 +1,5 @@
-//! etcd with its default settings, which its documentation recommends for a local network, and the two calls
-//! of its v3 API that the benchmark needs (etcd 3.4, `rpc.proto`).
+//! etcd with its default settings, which its documentation recommends for a local network, and the two v3 API calls
+//! that the benchmark needs (etcd 3.4, `rpc.proto`).
 
 use crate::group::Timeouts;
 use std::path::Path;
@@ -9,7 +9,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 
-/// The same length as a command of the ledger.
+/// The same length as a ledger command.
 const VALUE: [u8; 130] = [b'a'; 130];
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -53,7 +53,7 @@ pub async fn leads(channel: &Channel) -> anyhow::Result<bool> {
     Ok(status.leader != 0 && status.leader == status.header.unwrap_or_default().member_id)
 }
 
-/// The command that starts a member. Each has a port for clients and one for the other members.
+/// The command that starts a member. Each member has a port for clients and one for the other members.
 pub fn command(index: usize, clients: &[u16], peers: &[u16], folder: &Path, timeouts: Timeouts) -> Command {
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let group: Vec<String> = (0..)

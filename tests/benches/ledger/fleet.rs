@@ -11,15 +11,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::AbortHandle;
 
-/// Standard deviation of the logarithm of an epoch's time: two thirds of the times are within a factor of
+/// Standard deviation of the logarithm of an epoch's duration: two thirds of the durations are within a factor of
 /// 1.65 of the median.
 const SPREAD: f64 = 0.5;
 
-/// Workers of one group of coordinators. They end when this is dropped.
+/// Workers for one group of coordinators. They stop when the fleet is dropped.
 pub struct Fleet {
     addresses: Vec<String>,
     shared: Arc<Shared>,
-    /// From the oldest to the youngest.
+    /// Oldest first.
     workers: Vec<(usize, AbortHandle)>,
     next_name: usize,
 }
@@ -32,7 +32,7 @@ struct Shared {
     failure: Mutex<Option<String>>,
 }
 
-/// From the end of a task, or the start of a worker, to its next lease.
+/// The time from the end of a worker's task, or from its start-up, to its next lease.
 struct Wait {
     worker: usize,
     from: Instant,
@@ -41,7 +41,7 @@ struct Wait {
 }
 
 impl Fleet {
-    /// Starts workers whose results name these weights.
+    /// Starts workers whose results refer to these weights.
     pub fn start(addresses: &[String], workers: usize, weights: ObjectRef) -> anyhow::Result<Fleet> {
         let mut fleet = Fleet {
             addresses: addresses.to_vec(),
@@ -82,7 +82,7 @@ impl Fleet {
         self.shared.end_wait(name);
     }
 
-    /// Sets the median time of an epoch from now on. The time of each task is log-normal.
+    /// Sets the median duration of an epoch from now on. Task durations are log-normally distributed.
     pub fn epoch_takes(&self, median: Duration) {
         self.shared
             .epoch_ms
@@ -163,7 +163,7 @@ async fn work(mut worker: Simulated, name: usize, shared: &Shared) -> anyhow::Re
 }
 
 impl Shared {
-    /// A training takes the time of its epochs, or of one epoch if it has no range. Other tasks take no time.
+    /// A training takes as long as its epochs, or as long as one epoch if it has no range. Other tasks take no time.
     fn duration(&self, task: &Task) -> Duration {
         let epochs = match task {
             Task::Train(task) => task.range.map_or(1, |range| range.until - range.after),
@@ -176,7 +176,7 @@ impl Shared {
     }
 }
 
-/// A time whose logarithm is normal (Box and Muller, "A Note on the Generation of Random Normal Deviates",
+/// A log-normally distributed duration (Box and Muller, "A Note on the Generation of Random Normal Deviates",
 /// 1958).
 pub fn log_normal(median: Duration, dice: &mut Dice) -> Duration {
     // 1 − share is never 0.
@@ -184,7 +184,7 @@ pub fn log_normal(median: Duration, dice: &mut Dice) -> Duration {
     median.mul_f64((SPREAD * radius * (std::f64::consts::TAU * dice.share()).cos()).exp())
 }
 
-/// A made-up outcome whose objects exist. That of a whole training has a realistic length: a point for every epoch.
+/// A made-up outcome whose objects exist. For a full training, it has a realistic size: one point per epoch.
 fn outcome(task: &Task, weights: &ObjectRef) -> Outcome {
     let mut outcome = made_up::outcome(task);
     if let Outcome::Train(trained) = &mut outcome {

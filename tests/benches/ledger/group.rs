@@ -21,9 +21,9 @@ use tonic::transport::{Channel, Endpoint};
 const CHANNELS: usize = 8;
 const START_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(10);
-/// A commit that takes longer is tried again; normally it takes a few milliseconds.
+/// A commit that takes longer than this is retried; a commit normally takes a few milliseconds.
 const TRY_MAX: Duration = Duration::from_millis(100);
-/// Limits a call to a process that has been killed, so that it does not delay the next call.
+/// Timeout for a call, so that a call to a killed process does not delay the next one.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum Kind {
 /// The next priority to set. Every commit needs a different one, because it must change something.
 static PRIORITY: AtomicI32 = AtomicI32::new(0);
 
-/// How soon the followers replace a silent leader.
+/// How quickly the followers replace a silent leader.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
     pub heartbeat_ms: u64,
@@ -74,7 +74,7 @@ pub struct Client {
 }
 
 impl Group {
-    /// Starts a group of `size` processes with data below `root`, and waits for its leader.
+    /// Starts a group of `size` processes with data under `root`, and waits for its leader.
     pub async fn start(kind: Kind, size: usize, root: &Path, timeouts: Timeouts) -> anyhow::Result<Group> {
         let folder = TempDir::new_in(root)?;
         let ports = free_ports(size * 2)?;
@@ -172,7 +172,7 @@ impl Group {
         Ok(())
     }
 
-    /// Commits one entry through any process. All are asked at the same time and repeatedly, because a
+    /// Commits one entry through any process. All processes are asked concurrently and repeatedly, because a
     /// process without a leader may keep a request waiting.
     pub async fn commit_by(&self, by: Instant) -> anyhow::Result<()> {
         let mut tries = tokio::task::JoinSet::new();
@@ -185,7 +185,7 @@ impl Group {
             });
         }
         let first = tokio::time::timeout_at(by.into(), tries.join_next()).await;
-        first.with_context(|| format!("{:?} no longer commits anything", self.kind))?;
+        first.with_context(|| format!("{:?} has stopped committing", self.kind))?;
         Ok(())
     }
 

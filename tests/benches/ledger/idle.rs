@@ -1,9 +1,9 @@
-//! How long workers are idle during a search over hyper-parameters.
+//! How long workers are idle during a hyper-parameter search.
 //!
-//! A coordinator with default settings runs a build that searches with ASHA, and simulated workers do the
-//! trials. For comparison, the idle time of synchronous successive halving is computed for trials of the same
-//! duration: there, a rung starts only when the previous one is complete. A worker that disappears keeps its
-//! slot until its lease and the grace period are over, two minutes in all, so the measurement starts after that.
+//! A coordinator with default settings runs a build that searches with ASHA, and simulated workers run the trials. For
+//! comparison, the idle time of synchronous successive halving is computed for trials of the same duration: there, a
+//! rung starts only once the previous one is complete. A worker that disappears keeps its slot until its lease and the
+//! grace period are over, two minutes in all, so the measurement starts after that.
 
 use crate::fleet::{Fleet, log_normal};
 use crate::group::{Group, Kind};
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 const WORKERS: usize = 8;
-/// Median time of an epoch.
+/// Median duration of an epoch.
 const EPOCH: Duration = Duration::from_secs(2);
 /// Maximum idle time, as a percentage of the workers' time.
 const BUDGET: f64 = 3.0;

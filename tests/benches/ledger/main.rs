@@ -1,15 +1,15 @@
 //! `make bench-ledger`: what coordinators cost, compared with etcd or with a budget of our own. Coordinators and etcd
 //! are real processes.
 //!
-//! - `commits`: commits of three coordinators and of three etcd members in turn, on the same disk and with new data
-//!   directories in each round. Each of many proposers waits for its commit before it requests the next one.
-//!   A commit is a small entry that passes through gRPC, leader, log, followers and state.
+//! - `commits`: commits by three coordinators and by three etcd members in turn, on the same disk and with new data
+//!   directories in each round. There are many proposers, and each waits for its commit before requesting the next. A
+//!   commit is a small entry that passes through gRPC, the leader, the log, the followers and the state machine.
 //! - `kills`: the time from killing a leader to the next commit.
 //! - `dispatch`: a thousand simulated workers take tasks from three coordinators; see [`dispatch`].
 //! - `idle`: how long workers are idle during a search; see [`idle`].
 //! - `redone`: how much training is repeated after a worker is killed; see [`redone`].
 //!
-//! `ROUNDS=n` sets the number of rounds of `commits`, `KILLS=n` the number of kills in `kills` and `redone`.
+//! `ROUNDS=n` sets the number of rounds in `commits`, and `KILLS=n` the number of kills in `kills` and `redone`.
 
 mod dispatch;
 mod etcd;
@@ -37,7 +37,7 @@ const SECTIONS: [Section<Runtime>; 5] = [
 const PROPOSERS: usize = 64;
 const WARM_UP: Duration = Duration::from_secs(1);
 const SPAN: Duration = Duration::from_secs(4);
-/// Maximum time until a commit; after that the group is considered stuck.
+/// Maximum time to wait for a commit; after that, the group is considered stuck.
 const COMMIT_MAX: Duration = Duration::from_secs(60);
 
 fn main() -> anyhow::Result<()> {
@@ -150,7 +150,7 @@ async fn kills(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table])
 }
 
-/// Kills the leader, returns the seconds until the next commit, and starts the leader again.
+/// Kills the leader and later restarts it. Returns the seconds from the kill to the next commit.
 async fn gap(group: &mut Group) -> anyhow::Result<f64> {
     group.commit_by(Instant::now() + COMMIT_MAX).await?;
     let leader = group.leader().await?;
@@ -159,7 +159,7 @@ async fn gap(group: &mut Group) -> anyhow::Result<f64> {
     group.commit_by(since + COMMIT_MAX).await?;
     let gap = since.elapsed().as_secs_f64();
     group.restart(leader)?;
-    // It must catch up before the next kill.
+    // The restarted member must catch up before the next kill.
     tokio::time::sleep(Duration::from_secs(2)).await;
     Ok(gap)
 }

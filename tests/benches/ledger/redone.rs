@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 const WORKER: &str = "w1";
 /// The default interval in seconds. A checkpoint is written at the end of the epoch in which it is due.
 const CADENCE: f64 = 10.0;
-/// Maximum time of an epoch in seconds.
+/// Maximum duration of an epoch in seconds.
 const EPOCH_MAX: f64 = 1.0;
 /// After twenty lost runners, the coordinator gives up on a task.
 const KILLS_MAX: usize = 16;
@@ -97,7 +97,7 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
 struct Log {
     /// Bytes read from the current worker's log.
     read: usize,
-    /// Whether the current attempt has done a step.
+    /// Whether the current attempt has completed a step.
     trains: bool,
     /// When the last checkpoint was written or the attempt started.
     since: Option<Instant>,

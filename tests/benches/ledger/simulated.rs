@@ -21,8 +21,9 @@ use tokio_stream::wrappers::ReceiverStream;
 /// Hardware class of simulated workers.
 pub const HARDWARE: &str = "simulated";
 
-/// The spec of a search over hyper-parameters on one format. Its longest trials have `epochs` epochs, one trial in `eta` continues
-/// after each rung, and `trainings` is its budget. The table `search.hyper` comes last, so that callers can append to it.
+/// The spec of a hyper-parameter search on one format. Its longest trials run for `epochs` epochs, one trial in `eta`
+/// continues after each rung, and `trainings` is its budget. The `search.hyper` table comes last, so that callers can
+/// append to it.
 pub fn search(name: &str, epochs: u32, eta: u32, trainings: u32) -> String {
     format!(
         "name = \"{name}\"\nbase = \"b\"\ndataset = \"d\"\n\
@@ -42,14 +43,14 @@ const WAIT_MS: u64 = 5_000;
 /// Maximum time to open a stream of reports.
 const OPEN_LIMIT: Duration = Duration::from_secs(30);
 
-/// A worker. When this is dropped, it disappears without notice.
+/// A worker that disappears without notice when dropped.
 pub struct Simulated {
     client: LeaderClient,
     name: String,
-    /// Its id since it last registered.
+    /// The id from its latest registration.
     worker: String,
     machine: String,
-    /// Number of its last request for work; it increases across restarts.
+    /// Sequence number of its latest request for work; it increases across restarts.
     sequence: u64,
 }
 
@@ -81,8 +82,8 @@ impl Simulated {
         Ok(())
     }
 
-    /// Asks for work once. Returns `None` if there is none for some seconds, or if a new leader did not know
-    /// the worker, which has then registered again.
+    /// Asks for work once. Returns `None` if none arrives within a few seconds, or if a new leader does not know the
+    /// worker, in which case the worker registers again.
     pub async fn lease(&mut self) -> anyhow::Result<Option<Assignment>> {
         self.sequence += 1;
         let request = LeaseRequest {

@@ -1,12 +1,12 @@
-//! `make bench-papers`: the figures of the papers, measured with our builds. The papers are "The Image Calculator" (SIGMOD
+//! `make bench-papers`: the figures from the papers, measured with our builds. The papers are "The Image Calculator" (SIGMOD
 //! 2024), "Frequency-Store" (CIDR 2025) and "Scalable Image AI via Self-Designing Storage" (2025).
 //!
-//! - `tradeoffs`: accuracy, inference time and bytes of formats and all baselines.
-//! - `components`: the parts of the inference time of each of them.
+//! - `tradeoffs`: accuracy, inference time and size of the formats and all baselines.
+//! - `components`: a breakdown of the inference time for each format and baseline.
 //! - `primitives`: how much each primitive of a format contributes.
 //!
-//! The images are those of Fashion-MNIST or, with `PHOTOS=folder`, photographs in one folder per class, scaled to 64×64 pixels.
-//! All builds share a data directory, so an interrupted run continues where it stopped.
+//! The images come from Fashion-MNIST or, with `PHOTOS=folder`, are photographs in one folder per class, scaled to
+//! 64×64 pixels. All builds share a data directory, so an interrupted run resumes where it left off.
 
 mod primitives;
 mod tradeoffs;

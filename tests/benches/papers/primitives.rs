@@ -1,4 +1,4 @@
-//! The sensitivity analysis by which the papers justify their design space.
+//! The sensitivity analysis that the papers use to justify their design space.
 
 use crate::training;
 use anyhow::Context;
@@ -23,11 +23,11 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
     let facts = answer
         .sensitivity
         .filter(|facts| !facts.primitives.is_empty())
-        .context("too few trainings succeeded; the log of the build says why")?;
+        .context("too few trainings succeeded; see the build log for the reason")?;
     let title = format!(
         "Differences between the best and the worst level of each primitive, averaged over the others, from {} trainings. The \
          papers change one primitive at a time, starting from one format. Here all of them change, so that interactions show \
-         too. Blocks are at most as large as these images, so larger ones could not be compared.",
+         too. Blocks cannot be larger than these images, so larger blocks were not compared.",
         facts.trainings
     );
     let head = [

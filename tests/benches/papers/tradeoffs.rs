@@ -6,7 +6,7 @@ use imgcalc_bench::{Bench, Table, short};
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 
-/// Points of accuracy that count as little loss.
+/// The largest loss of accuracy, in points, that counts as small.
 const LITTLE: f64 = 1.0;
 /// Formats are compared with these files.
 const JPEG: &str = "jpeg-75";
@@ -82,7 +82,7 @@ impl Parts {
     }
 }
 
-/// The baselines, then the formats that the build recommends for its budgets, each once.
+/// The baselines, then the formats that the build recommends for its budgets, without duplicates.
 fn stored(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Stored>> {
     let text = format!(
         "[space]\npreset = \"sigmod24\"\n{}\n[buckets]\ncount = 16\nsampled = {}\nformats_per_bucket = {}\n\
@@ -119,7 +119,7 @@ fn stored(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Stored>> {
 
 fn reference(all: &[Stored]) -> anyhow::Result<&Stored> {
     let jpeg = all.iter().find(|one| one.name == JPEG);
-    jpeg.context("JPEG files could not be measured; the log of the build says why")
+    jpeg.context("JPEG files could not be measured; see the build log for the reason")
 }
 
 pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
@@ -132,8 +132,8 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
     let title = format!(
         "Compared with JPEG, the papers report up to 14.2 times less time and 8.2 times fewer bytes with little or no loss of \
          accuracy. Here the factors are {} and {}, with a loss of at most {LITTLE} point. The images are smaller than those \
-         of the papers, so tables and headers are a large part of a JPEG file, and the net runs on processor cores instead of a \
-         GPU, so its own time weighs more.",
+         in the papers, so tables and headers are a large part of a JPEG file, and the net runs on processor cores \
+         instead of a GPU, so it takes a larger share of the time.",
         short(most(&|one| jpeg.parts.sum() / one.parts.sum())),
         short(most(&|one| jpeg.bytes / one.bytes)),
     );
@@ -157,9 +157,9 @@ pub fn components(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Tabl
     let all = stored(bench, builds)?;
     let before = |parts: Parts| 100.0 * (1.0 - parts.execute_us / parts.sum());
     let title = format!(
-        "Microseconds per image. In the papers, moving and decoding images dominates the time of JPEG files, because a GPU runs \
-         the net. Here it takes {:.0} % of the time, on the cores that also run the net. Files are read from memory, since the \
-         operating system caches them.",
+        "Microseconds per image. In the papers, moving and decoding images dominates the time for JPEG files, because a GPU \
+         runs the net. Here it takes {:.0} % of the time, on the cores that also run the net. Files are read from memory, \
+         since the operating system caches them.",
         before(reference(&all)?.parts)
     );
     let head = ["read", "decode", "transfer", "execute", "before the net runs, %"];

@@ -1,13 +1,13 @@
 //! `make bench-pretrained PHOTOS=folder`: how well pretrained nets read stored formats, compared with JPEG and WebP files.
 //!
-//! The folder holds colour photographs in one folder for each class. They are imported at 128×128 pixels, as a user would do
-//! it. Then they are stored in twelve formats, which nets read as small pictures and as coefficients. They are also stored
-//! as files, at full size and at the sizes of those pictures.
+//! The folder holds colour photographs in one folder per class. They are imported at 128×128 pixels, just as a user
+//! would import them, and then stored in twelve formats, which nets read as small pictures and as coefficients. They
+//! are also stored as files, at full size and at the sizes of those pictures.
 //!
-//! - `frozen`: the unchanged nets. *Same answer* is the share of photographs for which a net chooses the same one of its own
-//!   1,000 classes as for the full pixels; this needs no labels. *Probe* is the accuracy of a linear classifier on the
-//!   net's features, over random halves of the photographs.
-//! - `tuned`: the accuracy after training the whole net, over seeds. This takes most of the time.
+//! - `frozen`: the unchanged nets. *Same answer* is the share of photographs for which a net chooses the same class,
+//!   out of its own 1,000, as it does for the original image; this needs no labels. *Probe* is the accuracy of a linear
+//!   classifier on the net's features, over random halves of the photographs.
+//! - `tuned`: the accuracy after training the whole net, averaged over seeds. This takes most of the time.
 //!
 //! `NETS='resnet18.a1_in1k …'` selects nets: names from timm, `efficientnet_lite0` or `efficientnet_lite1`.
 //! `SEEDS=n` sets the number of trainings for each cell, and `THREADS=n` the number of threads.
@@ -27,7 +27,7 @@ const SHAPES: [(u32, u32); 6] = [(8, 4), (16, 8), (32, 16), (8, 2), (16, 4), (32
 const QUANTS: [u32; 2] = [20, 50];
 /// A nearly lossless format.
 const WHOLE: &str = "1x1-b8-k15-q1";
-/// Random halves for a probe.
+/// Number of random splits into halves for a probe.
 const PROBES: u32 = 10;
 const EPOCHS: u32 = 4;
 
@@ -42,7 +42,7 @@ fn formats() -> Vec<String> {
 
 fn prepare(bench: &mut Bench) -> anyhow::Result<Peer> {
     let photos = setting("PHOTOS")
-        .context("name a folder with one folder of photographs for each class: PHOTOS=folder")?;
+        .context("specify a folder with one subfolder of photographs per class: PHOTOS=folder")?;
     let photos = root().canonicalize()?.join(photos);
     let base = bench.folder.join("base");
     bench.progress("importing the photographs");
@@ -52,7 +52,7 @@ fn prepare(bench: &mut Bench) -> anyhow::Result<Peer> {
         "import",
         photos
             .to_str()
-            .context("the path of the photographs is not UTF-8")?,
+            .context("the path to the photographs is not UTF-8")?,
         "--base",
         base.to_str().context("the repository's path is not UTF-8")?,
         "--name=photos",
@@ -64,7 +64,7 @@ fn prepare(bench: &mut Bench) -> anyhow::Result<Peer> {
     let images = |split: &str| {
         summary["splits"][split]
             .as_u64()
-            .context("the summary of the import has no number of images")
+            .context("the import summary lacks the number of images")
     };
     let [train, validation, test] = [images("train")?, images("validation")?, images("test")?];
     let used = [
@@ -89,11 +89,11 @@ fn prepare(bench: &mut Bench) -> anyhow::Result<Peer> {
     Ok(peer)
 }
 
-/// A way to store photographs, and the side of the net's input if they are files.
+/// A way to store photographs, and the side length of the net's input if they are stored as files.
 type Stored = (String, u32);
 
-/// Measures every way to store the photographs with every net. `request` says what to measure; `cells` makes a row from the
-/// answers for pictures and, for a format, also for coefficients.
+/// Measures every way of storing the photographs with every net. `request` specifies what to measure; `cells` builds a
+/// row from the answers for pictures and, for a format, also for coefficients.
 fn each_net(
     bench: &Bench,
     peer: &mut Peer,

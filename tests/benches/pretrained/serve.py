@@ -1,6 +1,6 @@
 """The measurements of `make bench-pretrained`, made as a user of the Python package would make them in PyTorch.
 
-Photographs are stored as JPEG and WebP files, or in a format whose values a net gets as a picture or as coefficients. All
+Photographs are stored as JPEG and WebP files, or in a format whose values a net reads as a picture or as coefficients. All
 measurements use the same photographs, nets, weights, schedules and seeds.
 """
 
@@ -16,7 +16,7 @@ import torch
 from PIL import Image
 from torch import nn
 
-# Nearly all that the dataset's pixels contain: every coefficient, rounded.
+# Nearly all the information in the dataset's pixels: every coefficient, rounded.
 WHOLE = "1x1-b8-k15-q1"
 BATCH = 32
 IMAGENET = ((0.485, 0.456, 0.406), (0.229, 0.224, 0.225))
@@ -54,7 +54,7 @@ class Photos:
         return imgcalc.Dataset(self.base, format=format, split=split, images=self.counts[split])
 
     def stored(self, format):
-        """Planes of both splits, bytes and CPU time per photograph."""
+        """The planes of both splits, and the bytes and CPU time per photograph."""
         # All training images, because columns are read in whole row groups.
         everything = imgcalc.Dataset(self.base, format=format)
         begin = time.process_time()
@@ -69,7 +69,7 @@ class Photos:
         return sum(file.stat().st_size for file in folder.iterdir()) / self.total
 
     def files(self, kind, side):
-        """Like `stored`, for JPEG or WebP files of quality 75 whose images have this side."""
+        """Like `stored`, for JPEG or WebP files of quality 75 whose images have this side length."""
         made, size, seconds, images = {}, 0, 0, 0
         for split, pixels in self.pixels.items():
             files = []
@@ -88,7 +88,7 @@ class Photos:
 
 
 class Net:
-    """A pretrained net, and the mean and deviation of the pixels that its weights expect."""
+    """A pretrained net, and the pixel mean and standard deviation that its weights expect."""
 
     def __init__(self, name):
         self.name, (self.mean, self.std) = name, IMAGENET
@@ -118,7 +118,7 @@ class Net:
 
     @torch.no_grad()
     def answers(self, inputs):
-        """The net's answers among its own classes, and the features from which it makes them."""
+        """The net's answers among its own classes, and the features they are based on."""
         features = []
         hook = last_layer(self.whole)[2].register_forward_pre_hook(lambda _, given: features.append(given[0]))
         answers = [self.whole(batch).argmax(-1) for batch in inputs.split(BATCH)]
@@ -127,7 +127,7 @@ class Net:
 
 
 def last_layer(net):
-    """The layer that makes the answers: the module that holds it, its name there, and the layer itself."""
+    """The output layer: its parent module, its name in that module, and the layer itself."""
     path = [name for name, module in net.named_modules() if isinstance(module, nn.Linear)][-1]
     holder, _, name = path.rpartition(".")
     return net.get_submodule(holder), name, net.get_submodule(path)
@@ -140,7 +140,7 @@ def net(name):
 
 
 def measure(stored, representation, side, probes, seeds, epochs):
-    """Measures a way to store photographs: bytes and time per photograph, and what the net makes of them."""
+    """Measures one way of storing photographs: bytes and time per photograph, and what the net makes of them."""
     photographs, net = State.photos, State.net
     if stored in ("JPEG", "WEBP"):
         made, size, us = photographs.files(stored, side)
@@ -165,7 +165,7 @@ def measure(stored, representation, side, probes, seeds, epochs):
 
 
 def standardised(planes, side):
-    """Coefficients with mean 0 and deviation 1 for each channel and frequency, as workers give them to nets."""
+    """Coefficients with mean 0 and standard deviation 1 per channel and frequency, as workers feed them to nets."""
 
     def cells(values):
         images, channels, rows, columns = values.shape
@@ -197,7 +197,7 @@ def fine_tuned(inputs, labels, seed, epochs):
     setattr(holder, name, nn.Linear(layer.in_features, int(labels["train"].max()) + 1))
     for module in net.modules():
         if isinstance(module, nn.BatchNorm2d):
-            # Some nets change their statistics so slowly that a short training would end with those of other images.
+            # Some nets update their statistics so slowly that a short training would keep those from pretraining.
             module.momentum = 0.1
     optimiser = torch.optim.SGD(net.parameters(), lr=0.02, momentum=0.9, weight_decay=1e-4)
     steps = epochs * (len(labels["train"]) // BATCH)

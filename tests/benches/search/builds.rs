@@ -5,7 +5,7 @@ use imgcalc_shared::format::Format;
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 
-/// A space of 72 formats: two block sizes, keeps up to the block size, three factors.
+/// A space of 72 formats: two block sizes, keeps up to the block size, three quantisation factors.
 const SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = [20, 50, 100]\n\
     [training]\npreset = \"small-images\"\nepochs = 8\nlearning_rate = 0.1\nlearning_rate_transfer = 0.05\n\
     batch_size = 64\ntrain_images = 3000\nvalidation_images = 1000\ntest_images = 5000\n";
@@ -51,7 +51,7 @@ struct Status {
     embedding: Option<EmbeddingFacts>,
 }
 
-/// Runs a build over the space of formats. In the spec, `head` comes before all tables, `training` continues the
+/// Runs a build over the space of formats. In the spec, `head` comes before all tables, `training` is appended to the
 /// table of that name, and `rest` follows.
 pub fn formats(builds: &Builds, name: &str, head: &str, training: &str, rest: &str) -> anyhow::Result<Found> {
     let (build, status) = builds.status::<Status>(name, &format!("{head}\n{SPACE}{training}\n{rest}"))?;

@@ -1,9 +1,9 @@
-//! Compares the formats found by the chain, by embedding and by other methods with brute force.
+//! Compares the formats that the chain, the embedding and other methods find with those that brute force finds.
 //!
 //! All 72 formats of a small space are trained from scratch; their mean accuracy over the seeds, on test
-//! images, is the truth. For each of 12 time budgets, a search chooses a format. Its regret is the difference
-//! from the accuracy of the best format within the budget. Costs are in epochs over images of full size, so an
-//! epoch on a format counts in proportion to the size of its planes. Profiles, which every search needs, are not counted.
+//! images, is the ground truth. For each of 12 time budgets, a search chooses a format. Its regret is how far its
+//! accuracy falls short of the best format within the budget. Costs are in epochs over full-size images, so an epoch on
+//! a format counts in proportion to the size of its planes. Profiles, which every search needs, are not counted.
 
 use crate::SEEDS;
 use crate::builds::{self, Found, Training};
@@ -52,9 +52,9 @@ type Values = BTreeMap<Format, f64>;
 struct Truth {
     /// In order of time.
     formats: Vec<Format>,
-    /// Mean test accuracy over seeds, points.
+    /// Mean test accuracy over seeds, in points.
     accuracy: Vec<f64>,
-    /// Epochs of a training from scratch.
+    /// Number of epochs in a training from scratch.
     epochs: usize,
 }
 
@@ -103,7 +103,7 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
         let facts = found
             .embedding
             .as_ref()
-            .context("a build by embedding has no walk; its log says why")?;
+            .context("a build by embedding has no walk; see its log for the reason")?;
         let agreement = facts
             .steps
             .iter()
@@ -277,7 +277,7 @@ impl Truth {
 
     /// Scores successive halving (Jamieson and Talwalkar, "Non-stochastic best arm identification", 2016)
     /// with factor 2 over as many of these formats as the budget allows. Its partial trainings are taken from
-    /// the curves of brute force, whose learning rate is scheduled for all epochs.
+    /// the brute-force curves, whose learning-rate schedule spans all epochs.
     fn halving(&self, order: &[Training], budget: f64) -> Score {
         let mut best = (Values::new(), 0.0, 0);
         for count in 1..=order.len() {

@@ -1,14 +1,12 @@
-//! Compares searches over hyper-parameters with Optuna's: how close they get to the best point, and at what
+//! Compares our hyper-parameter searches with Optuna's: how close they get to the best point, and at what
 //! cost.
 //!
-//! They search a recorded grid of 216 real trainings on Fashion-MNIST (`hyper/table.csv`; `RECORD=1` trains
-//! it again). Between its points, the curves are interpolated. Hundreds of searches therefore take only
-//! seconds, and the best point is known. Both sides have the same space, curves and number of epochs, and all
-//! epochs take the same time.
+//! They search a recorded grid of 216 real trainings on Fashion-MNIST (`hyper/table.csv`; `RECORD=1` retrains it).
+//! Curves are interpolated between grid points. Hundreds of searches therefore take only seconds, and the best point is
+//! known. Both sides have the same space, curves and number of epochs, and all epochs take the same time.
 //!
 //! The incumbent of a search is the point with the best score at the highest of the epochs 1, 3 and 9 that
-//! any trial has reached. Its regret is the accuracy of the best point minus its own, both after a whole
-//! training.
+//! any trial has reached. Its regret is the accuracy of the best point minus its own, both after a full training.
 
 mod ours;
 mod record;
@@ -20,7 +18,7 @@ use imgcalc_tests::builds::Builds;
 use serde_json::{Value, json};
 use surrogate::Surrogate;
 
-/// Budgets at which searches are compared, in whole trainings.
+/// Budgets at which searches are compared, in full trainings.
 const BUDGETS: [u32; 5] = [5, 10, 20, 40, 80];
 /// Numbers of trials that run at the same time.
 const SLOTS: [usize; 2] = [1, 4];
@@ -65,12 +63,12 @@ const OPTUNA: [(&str, &str, &str); 3] = [
 /// A score of a trial.
 #[derive(Clone, Copy, Debug)]
 struct Score {
-    /// Epochs of all trials up to this score.
+    /// Epochs spent on all trials up to this score.
     spent: u32,
     /// The trial's epoch.
     at: u32,
     score: f64,
-    /// The accuracy of the point after a whole training.
+    /// The accuracy of the point after a full training.
     value: f64,
 }
 
@@ -84,7 +82,7 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
     let epochs = BUDGETS[BUDGETS.len() - 1] * surrogate.epochs.max;
     let mut tables = Vec::new();
     for slots in SLOTS {
-        bench.progress(&format!("hyper: {slots} at once"));
+        bench.progress(&format!("hyper: {slots} at a time"));
         let title = format!(
             "Regret in points of accuracy, {slots} trial(s) at a time: median of {seeds} searches (quartiles)"
         );
@@ -128,7 +126,7 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
     Ok(tables)
 }
 
-/// The regret of the incumbent, in percentage points, after this many whole trainings.
+/// The regret of the incumbent, in percentage points, after this many full trainings.
 fn regret(surrogate: &Surrogate, scores: &[Score], trainings: u32) -> f64 {
     let most = trainings * surrogate.epochs.max;
     let known = scores

@@ -4,11 +4,11 @@
 //!   space; see [`formats`].
 //! - `segments`: how much accuracy it costs to cut a chain into segments.
 //! - `nets`: rankings of untrained nets, compared with their accuracies after training; see [`nets`].
-//! - `hyper`: searches over hyper-parameters, compared with Optuna's; see [`hyper`].
+//! - `hyper`: hyper-parameter searches, compared with Optuna's; see [`hyper`].
 //!
-//! `imgcalc build` does all trainings in one data directory, so nothing is trained twice and an interrupted
-//! run continues where it stopped. With `QUICK=1`, trainings have one seed. `SEEDS=n` sets the number of
-//! searches in `hyper`, and `RECORD=1` trains its grid again.
+//! `imgcalc build` runs all trainings in one data directory, so nothing is trained twice and an interrupted
+//! run resumes where it left off. With `QUICK=1`, trainings use only one seed. `SEEDS=n` sets the number of
+//! searches in `hyper`, and `RECORD=1` retrains its grid.
 
 mod builds;
 mod formats;
@@ -27,7 +27,7 @@ const SECTIONS: [Section<Builds>; 4] = [
     ("hyper", hyper::run),
 ];
 
-/// Seeds of the trainings.
+/// Seeds for the trainings.
 const SEEDS: [u64; 3] = [1, 2, 3];
 
 fn main() -> anyhow::Result<()> {

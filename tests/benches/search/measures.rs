@@ -2,11 +2,11 @@
 
 use imgcalc_tests::dice::Dice;
 
-/// Number of time budgets; the chain has as many buckets.
+/// Number of time budgets; the chain has the same number of buckets.
 pub const BUDGETS: usize = 12;
 /// Differences in accuracy up to this many percentage points count as noise.
 const BAND: f64 = 2.0;
-/// Samples of the bootstrap.
+/// Number of bootstrap resamples.
 const RESAMPLES: usize = 2000;
 
 /// The regret of a choice at each time budget. Items are in order of time. Within the budget, the item with
@@ -44,9 +44,8 @@ pub struct Run {
     pub truth: Vec<f64>,
 }
 
-/// Kendall's tau-a (Kendall, "A new measure of rank correlation", 1938) over the pairs that count, as the
-/// mean over runs, with its 95 % interval from a bootstrap over items. Pairs of an item with itself do not
-/// count.
+/// Kendall's tau-a (Kendall, "A new measure of rank correlation", 1938) over the pairs that `counts` accepts, averaged
+/// over runs, with its 95 % interval from a bootstrap over items. An item is never paired with itself.
 pub fn tau(runs: &[Run], counts: impl Fn(usize, usize) -> bool) -> [f64; 3] {
     let items = runs.first().map_or(0, |run| run.truth.len());
     // First and second item, the sum of agreements, and the number of runs with scores for both.

@@ -1,8 +1,8 @@
 //! Compares rankings of untrained nets with the accuracies of these nets after training.
 //!
 //! Nets of both families are drawn at random, and all of them are trained. The mean accuracy of each over the seeds, on test
-//! images, is the truth. From its top five nets, a ranking chooses the one that is most accurate on
-//! validation images.
+//! images, is the ground truth. From each ranking's top five nets, the one that is most accurate on validation images
+//! is chosen.
 
 use crate::SEEDS;
 use crate::measures::{Run, tau};
@@ -51,7 +51,7 @@ struct Status {
 struct Pool {
     /// The results of the search for each seed, with the same nets in the same order.
     seeds: Vec<Vec<NetCandidate>>,
-    /// Mean accuracy on test images, points.
+    /// Mean accuracy on test images, in points.
     truth: Vec<f64>,
 }
 
@@ -120,7 +120,7 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table])
 }
 
-/// Trains all nets in two searches, one of which also measures proxies; the other also trains a supernet. Both train
+/// Trains all nets in two searches: one also measures proxies, and the other also trains a supernet. Both train
 /// the same nets, so each is trained only once.
 fn trained(builds: &Builds, seed: u64) -> anyhow::Result<Vec<NetCandidate>> {
     let searched = |name: &str, algorithm: &str| -> anyhow::Result<Vec<NetCandidate>> {
@@ -132,7 +132,7 @@ fn trained(builds: &Builds, seed: u64) -> anyhow::Result<Vec<NetCandidate>> {
         let (_, status): (_, Status) = builds.status(&format!("{name}-{seed}"), &search)?;
         ensure!(
             status.nets.candidates.len() > 1,
-            "the search found no nets; its log says why"
+            "the search found no nets; see its log for the reason"
         );
         Ok(status.nets.candidates)
     };
@@ -255,7 +255,7 @@ fn predicted(nets: &[NetCandidate], with_proxies: bool, split: u64) -> anyhow::R
         accuracy: nets[at].accuracy.unwrap_or(f64::NAN),
     });
     let predictor = Predictor::fit(&space, &judged.collect::<Vec<_>>(), split)
-        .context("half of the nets are too few to predict from")?;
+        .context("half of the nets is not enough to fit a predictor")?;
     let mut scores = vec![None; nets.len()];
     for &at in held_out {
         let prediction = predictor.predict(&nets[at].point, proxies(&nets[at]).as_ref());

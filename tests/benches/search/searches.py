@@ -1,4 +1,4 @@
-"""Optuna's searches over hyper-parameters. Several trials run at the same time, one epoch each in turn."""
+"""Optuna's hyper-parameter searches. Several trials run concurrently, taking turns one epoch at a time."""
 
 import optuna
 import peer
@@ -18,7 +18,7 @@ def suggest(trial, parameters):
 
 
 def search(sampler, pruner, seed, slots, epochs, eta, min, max, parameters):
-    """Returns for every score the epochs spent so far, the number of the trial and its epoch."""
+    """For every score, returns the epochs spent so far, the trial's number and its epoch."""
     hyperband = optuna.pruners.HyperbandPruner(min_resource=min, max_resource=max, reduction_factor=eta)
     study = optuna.create_study(
         direction="maximize",

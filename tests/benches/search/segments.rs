@@ -12,7 +12,7 @@ use imgcalc_shared::format::Format;
 use imgcalc_tests::builds::Builds;
 use std::collections::BTreeMap;
 
-/// Epochs of a link; a training from scratch has 8.
+/// Epochs per link; a training from scratch has 8.
 const EPOCHS: u32 = 4;
 
 pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {

@@ -1,4 +1,4 @@
-//! Load on a server: from one client, or by a plan that does not wait for answers.
+//! Load on a server: from one client, or on a schedule that does not wait for answers.
 
 use anyhow::{Context, ensure};
 use imgcalc_bench::median;
@@ -15,10 +15,10 @@ use tokio::time::sleep;
 
 /// An answer is in time if it arrives at most this long after its request was due.
 const LIMIT: Duration = Duration::from_millis(10);
-/// Number of open connections. If all of them wait for answers, further requests are not sent, and count as late: their answers
-/// could not come in time.
+/// Number of open connections. If all of them are waiting for answers, further requests are not sent and count as late,
+/// since their answers could not arrive in time.
 const CONNECTIONS: usize = 256;
-/// Time for a server to answer what is left after a run.
+/// Time for a server to answer the remaining requests after a run.
 const REST: Duration = Duration::from_secs(5);
 
 /// Requests to a server. After the last one, the first is sent again.
@@ -76,14 +76,14 @@ impl Requests {
         }
     }
 
-    /// Median time in µs until an answer, for one client that waits for each answer before the next request.
+    /// Median time in µs until an answer, for one client that waits for each answer before sending the next request.
     pub async fn alone(&self, span: Duration) -> anyhow::Result<f64> {
         let mut connection = Connection::open(self.to).await?;
         let begin = Instant::now();
         let mut times = Vec::new();
         for request in self.bytes.iter().cycle() {
             let sent = Instant::now();
-            // On a busy machine, some answers exceed the servers' own time limit, so they are errors.
+            // On a busy machine, some answers exceed the servers' own time limit and come back as errors.
             if connection.ask(request).await? {
                 times.push(1e6 * sent.elapsed().as_secs_f64());
             }
@@ -94,8 +94,8 @@ impl Requests {
         Ok(median(&times))
     }
 
-    /// Sends requests at random moments (a Poisson process), whether or not earlier ones are answered. Returns the share of
-    /// answers in time.
+    /// Sends requests at random moments (a Poisson process), whether or not earlier ones have been answered. Returns
+    /// the share of answers that arrive in time.
     pub async fn in_time(&self, rate: f64, span: Duration) -> anyhow::Result<f64> {
         LocalSet::new().run_until(self.planned(rate, span)).await
     }
@@ -128,7 +128,7 @@ impl Requests {
                 free.borrow_mut().extend(connection);
             });
         }
-        // Requests that are still open must not slow the next run.
+        // Outstanding requests must not slow down the next run.
         let begin = Instant::now();
         while free.borrow().len() < CONNECTIONS && begin.elapsed() < REST {
             sleep(LIMIT).await;
@@ -137,8 +137,8 @@ impl Requests {
     }
 }
 
-/// Random moments, each of which is sent when it comes. A separate thread waits for them, because tokio's timers are
-/// accurate only to a millisecond.
+/// Random instants, each sent on the channel when it is reached. A separate thread waits for them, because tokio's
+/// timers are accurate only to a millisecond.
 fn plan(rate: f64, span: Duration) -> UnboundedReceiver<Instant> {
     let (now, moments) = unbounded_channel();
     std::thread::spawn(move || {

@@ -1,8 +1,8 @@
 //! `make bench-serve`: how fast does `imgcalc-host` answer, compared with LitServe, mosec and Triton?
 //!
 //! All servers run the same untrained net with ONNX Runtime in one thread. The processes of a server share one processor, and the
-//! clients have another one. Each round measures every server, and ratios are medians over the rounds. So other work on the
-//! machine affects all servers alike.
+//! clients have another one. Each round measures every server, and ratios are medians over the rounds, so other work on
+//! the machine affects all servers alike.
 
 mod load;
 mod net;
@@ -28,7 +28,7 @@ const SECTIONS: [Section<Shared>; 4] = [
     ("sent", sent::sent),
 ];
 
-/// Side of the images in pixels: Fashion-MNIST is scaled as in the demo.
+/// Side length of the images in pixels: Fashion-MNIST is scaled as in the demo.
 const SIDE: u32 = 32;
 const PICTURES: usize = 256;
 /// A very small format and a larger one. Their nets read 8×8 and 14×14 values.
@@ -36,20 +36,20 @@ const FORMATS: [&str; 2] = ["1x1-b32-k8-q50", "1x1-b32-k14-q20"];
 /// A format whose planes are as large as the image, so its net takes as long as one on pixels.
 const PIXELS: &str = "1x1-b8-k8-q1";
 const QUALITY: u8 = 75;
-/// The largest batch of `imgcalc-host`.
+/// The maximum batch size of `imgcalc-host`.
 const BATCH: usize = 32;
-/// Lowest and highest rate that are tried, in requests per second.
+/// Lowest and highest rates to try, in requests per second.
 const RATES: [f64; 2] = [50.0, 50_000.0];
-/// Number of rates that are tried. The result is accurate to 5 %.
+/// Number of rates to try. The result is accurate to 5 %.
 const STEPS: usize = 7;
-/// Share of the answers that must be in time.
+/// Share of the answers that must arrive in time.
 const IN_TIME_MIN: f64 = 0.99;
 const BEST: &str = "best peer";
 
 struct Shared {
     runtime: Runtime,
     pictures: Vec<Picture>,
-    /// The processor of the servers.
+    /// The processor that the servers run on.
     processor: usize,
 }
 
@@ -70,14 +70,14 @@ fn main() -> anyhow::Result<()> {
              at least 1 ms for a batch, so its batching is off for a single client. Triton runs the net in Python, because no \
              other backend can be installed without a container.",
         );
-        // The servers share the last processor. Once this process is limited to the first one, it sees no others.
+        // The servers share the last processor. Once this process is pinned to the first one, it sees no others.
         let processor = std::thread::available_parallelism()?.get() - 1;
         let this = std::process::id().to_string();
         let pinned = Command::new("taskset")
             .args(["--cpu-list", "--pid", "0", &this])
             .output();
         let pinned = pinned.context("cannot start taskset; install util-linux")?;
-        ensure!(pinned.status.success(), "taskset cannot choose a processor");
+        ensure!(pinned.status.success(), "taskset cannot set the CPU affinity");
         Ok(Shared {
             // This thread also handles the clients' connections.
             runtime: Builder::new_current_thread().enable_all().build()?,
@@ -87,7 +87,7 @@ fn main() -> anyhow::Result<()> {
     })
 }
 
-/// The first test images of Fashion-MNIST, in the size of the demo.
+/// The first test images of Fashion-MNIST, at the size used in the demo.
 fn pictures() -> anyhow::Result<Vec<Picture>> {
     const HEAD: usize = 16;
     let file = root().join(".deps/fashion-mnist/t10k-images-idx3-ubyte.gz");
@@ -134,7 +134,7 @@ impl Sent {
 }
 
 impl Shared {
-    /// Starts a server with a net for this format. `batch` is the largest batch of a peer.
+    /// Starts a server with a net for this format. `batch` is the maximum batch size for a peer.
     fn start(
         &self,
         bench: &Bench,
@@ -188,7 +188,7 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
         times.push(BEST, best);
     }
     let mut table = Table::new(
-        "One client: median time of an answer",
+        "One client: median response time",
         ["µs", "÷ best peer", "target"],
     );
     for server in &servers {
@@ -220,7 +220,8 @@ fn files(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     rates(bench, shared, &servers, &title, "≥ 8")
 }
 
-/// Finds the highest rate of each server. Then sends twice as many requests, and compares the answers in time with that rate.
+/// Finds the highest rate that each server sustains. Then doubles the load and compares the rate of timely answers with
+/// that highest rate.
 fn rates(
     bench: &Bench,
     shared: &Shared,
@@ -260,7 +261,7 @@ fn rates(
         "requests per second",
         "÷ best peer",
         "target",
-        "at twice the rate: answers in time ÷ highest rate",
+        "at twice the rate: timely answers ÷ highest rate",
         "target",
     ];
     let mut table = Table::new(title, head);

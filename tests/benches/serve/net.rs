@@ -1,4 +1,4 @@
-//! Untrained nets. They take as long as trained ones.
+//! Untrained nets. They take as long to run as trained ones.
 
 use anyhow::Context;
 use imgcalc_codec::Picture;

@@ -31,7 +31,7 @@ const FORMAT: &str = "1x1-b32-k14-q20";
 /// Accuracy that may be lost.
 const LOSE: &str = "1%";
 
-/// Trains a net and a smaller one that answers before it, and counts the bytes that arrive at the host.
+/// Trains a net and a smaller one that answers first, and counts the bytes that arrive at the host.
 pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let folder = fresh(bench.folder.join("sent"))?;
     let images = root().canonicalize()?.join(".deps/fashion-mnist");
@@ -45,7 +45,7 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let deploy = ["deploy", "net", "--format", FORMAT, "--out", &out, "--json"];
     let (files, jpeg) = files(shared, &folder)?;
     let image = Sent::Encoded.bytes(&shared.pictures[0], FORMAT.parse()?)?;
-    // Returns the bytes per image, and what `imgcalc deploy` says.
+    // Returns the bytes per image, and the output of `imgcalc deploy`.
     let measure = |more: &[&str], packages: &[&Path]| -> anyhow::Result<(f64, Value)> {
         let deployed = builds.json(&[&deploy, more].concat())?;
         let images = slice::from_ref(&image);
@@ -105,7 +105,7 @@ fn files(shared: &Shared, folder: &Path) -> anyhow::Result<(Vec<String>, f64)> {
     Ok((paths, mean))
 }
 
-/// Calls `ask` with an address that leads to a server. Returns the number of bytes that the first connection sends.
+/// Calls `ask` with an address that forwards to a server. Returns the number of bytes that the first connection sends.
 fn counted(server: SocketAddr, ask: impl FnOnce(SocketAddr) -> anyhow::Result<Value>) -> anyhow::Result<u64> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;

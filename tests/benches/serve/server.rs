@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Time limit for the start of a server.
+/// Time limit for a server to start.
 const START: Duration = Duration::from_secs(120);
-/// Time for a server to end by itself, so that it can tidy up.
+/// Time for a server to exit on its own, so that it can clean up.
 const END: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Kind {
     Triton,
 }
 
-/// A running server. It ends when this is dropped.
+/// A running server, stopped when dropped.
 pub struct Server {
     pub name: String,
     pub is_ours: bool,
@@ -47,7 +47,7 @@ impl Kind {
         }
     }
 
-    /// The command that serves nets. Peers serve only one, and `batch` is their largest batch.
+    /// The command that serves nets. Peers serve only one, and `batch` is their maximum batch size.
     fn command(self, nets: &[&Path], port: u16, batch: usize, processor: usize) -> anyhow::Result<Command> {
         let mut command = Command::new("taskset");
         command.args(["--cpu-list", &processor.to_string()]);
@@ -98,7 +98,7 @@ impl Kind {
     }
 }
 
-/// What precedes a binary tensor in the Open Inference Protocol. Answers later than 10 ms are not needed.
+/// The header that precedes a binary tensor in the Open Inference Protocol. Answers that take over 10 ms are not needed.
 fn tensor(datatype: &str, shape: &[usize], bytes: usize) -> String {
     let input = json!({
         "name": "image", "datatype": datatype, "shape": shape, "parameters": { "binary_data_size": bytes },
@@ -107,7 +107,7 @@ fn tensor(datatype: &str, shape: &[usize], bytes: usize) -> String {
 }
 
 impl Server {
-    /// Starts a server for nets on this processor. It may not answer yet.
+    /// Starts a server for nets on this processor. It may not be ready yet.
     pub fn start(
         bench: &Bench,
         kind: Kind,
@@ -150,7 +150,7 @@ impl Server {
             let is_over = self.process.try_wait()?.is_some() || begin.elapsed() > START;
             ensure!(
                 !is_over,
-                "{} does not answer: see {}",
+                "{} is not responding: see {}",
                 self.name,
                 self.log.display()
             );
@@ -173,7 +173,7 @@ impl Drop for Server {
         while matches!(self.process.try_wait(), Ok(None)) && begin.elapsed() < END {
             std::thread::sleep(Duration::from_millis(20));
         }
-        // Some leave children behind.
+        // Some servers leave child processes behind.
         self.signal(Signal::KILL);
         let _ = self.process.wait();
     }

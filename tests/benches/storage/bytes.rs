@@ -9,7 +9,7 @@ const ONE_SET: &str = "ours, one set of q = 1 that serves every factor";
 const ENTROPY: &str = "order-0 entropy, a table for each column";
 const PICTURES: [&str; 5] = ["JPEG 96", "JPEG 75", "WebP 80", "AVIF 60", "JPEG XL 1.0"];
 
-/// A table of image files, then one table per factor.
+/// A table of image files, then one table per quantisation factor.
 pub fn run(bench: &Bench, storage: &mut Storage) -> anyhow::Result<Vec<Table>> {
     let count = storage.pictures.len();
     let head = ["bytes/image", "PSNR, dB", "encoded, images/s"];

@@ -11,7 +11,7 @@ use imgcalc_tests::store::{self, FaultProxy, S3Server};
 use std::collections::BTreeSet;
 
 const FORMAT: &str = "1x1-b32-k8-q50";
-/// Number of copies of each of the 1,024 crops, and so also the number of row groups.
+/// Number of copies of each of the 1,024 crops, and therefore also the number of row groups.
 const TIMES: u32 = 2;
 const HEAD: &str = "HEAD of a column object";
 const FOOTER: &str = "range with the footer";
@@ -55,7 +55,7 @@ pub fn run(bench: &Bench, _: &mut Storage) -> anyhow::Result<Vec<Table>> {
     let objects = objects.len();
     anyhow::ensure!(
         objects > 0,
-        "the build read no columns; has the path of columns changed?"
+        "the build read no columns; has the path to the columns changed?"
     );
     let title = format!("Reading {FORMAT} from S3 for the only training of a build, {objects} row groups");
     let mut table = Table::new(title, ["requests", "fewest possible", "bytes"]);

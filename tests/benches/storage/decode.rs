@@ -1,4 +1,4 @@
-//! Section `decode`: the speed of decoding. Each round measures all codings in turn.
+//! Section `decode`: decoding speed. Each round measures all codings in turn.
 
 use crate::jpeg::Jpegs;
 use crate::ours::{self, Buffers, Images};
@@ -7,7 +7,7 @@ use imgcalc_bench::{Bench, Figures, Table, timed_again};
 use serde_json::json;
 
 const QUANT: u16 = 50;
-/// Maximum seconds that a peer may spend on a format; after that it skips further rounds.
+/// Maximum seconds that a peer may spend on a format; after that, it skips the remaining rounds.
 const PEER_SECONDS_MAX: f64 = 6.0;
 const CHUNKS: &str = "ours, coefficient by coefficient";
 const PLANES: &str = "ours, into planes";
@@ -38,7 +38,7 @@ pub fn run(bench: &Bench, storage: &mut Storage) -> anyhow::Result<Vec<Table>> {
         }
     }
     let title = format!("Decoded, thousand images/s per core, q = {QUANT} (block/keep)");
-    let ratios_title = "The same compared with libjpeg-turbo, medians of the rounds' ratios (block/keep)";
+    let ratios_title = "The same, compared with libjpeg-turbo, medians of the rounds' ratios (block/keep)";
     let tables = [(title.as_str(), speeds), (ratios_title, ratios)].map(|(title, figures)| {
         let mut table = Table::new(title, ours::names(shapes));
         figures

@@ -8,14 +8,14 @@ use serde_json::json;
 use std::path::Path;
 use std::process::Command;
 
-/// Number of copies of each file, so that the start of the program hardly matters.
+/// Number of copies of each file, so that the program's startup time hardly matters.
 const TIMES: u32 = 16;
 /// Maximum number of rounds, because each takes seconds.
 const ROUNDS_MAX: usize = 3;
 
-/// Compares `imgcalc data import` with only decoding the files.
+/// Compares `imgcalc data import` with merely decoding the files.
 pub fn run(bench: &Bench, storage: &mut Storage) -> anyhow::Result<Vec<Table>> {
-    let title = "From JPEG files of 256×256, all cores, wall time, images/s";
+    let title = "From 256×256 JPEG files, all cores, wall time, images/s";
     let head = ["libjpeg-turbo decodes", "imgcalc data import", "÷ libjpeg-turbo"];
     let mut table = Table::new(title, head);
     for quality in [96, 75] {

@@ -12,7 +12,7 @@ const SCALES: [&str; 4] = ["", " at 1/2", " at 1/4", " at 1/8"];
 /// Images of each quality that are decoded in a round.
 const IMAGES: usize = 256;
 
-/// The files for zune-jpeg, the decoder of `imgcalc data import`. The Python process has those for
+/// The files for zune-jpeg, the decoder that `imgcalc data import` uses. The Python process holds the files for
 /// libjpeg-turbo.
 pub struct Jpegs(Vec<(u16, Vec<Vec<u8>>)>);
 

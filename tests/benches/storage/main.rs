@@ -3,17 +3,17 @@
 //!
 //! All sections use 1,024 distinct crops of 256×256 pixels from photographs, and sampling 1x1:
 //!
-//! - `bytes`: bytes per image of twelve formats, compared with other codings, image files and the order-0
+//! - `bytes`: bytes per image for twelve formats, compared with other codings, image files and the order-0
 //!   entropy.
 //! - `decode`: images decoded per second on one core, compared with the same codings and JPEG decoders, all in
 //!   turn.
-//! - `import`: images per second of `imgcalc data import`, compared with only decoding the JPEG files.
+//! - `import`: images per second for `imgcalc data import`, compared with merely decoding the JPEG files.
 //! - `reads`: bytes read by trainings on nested keeps, from one set of columns, from separate files per
 //!   format, and from JPEG files.
-//! - `cold`: requests and bytes of a build that reads a prefix of columns from an S3 server.
+//! - `cold`: requests and bytes for a build that reads a prefix of columns from an S3 server.
 //!
 //! `PHOTOS=folder` uses other photographs. Speeds refer to the CPU time of one core unless a table says
-//! otherwise; threads that peers start count too. `make` sets the allocator to keep freed memory, here and in
+//! otherwise; threads that peers start count too. `make` configures the allocator to keep freed memory, here and in
 //! the Python process. Otherwise, decoders that return hundreds of megabytes would spend as much time in the
 //! kernel, which clears new pages, as in decoding.
 
@@ -110,7 +110,7 @@ impl Storage {
             .collect())
     }
 
-    /// Encodes the first crops as image files of a kind. Returns their size, CPU time and PSNR.
+    /// Encodes the first crops as image files of this kind. Returns their size, CPU time and PSNR.
     fn encode(&mut self, bench: &Bench, kind: &str, images: usize) -> anyhow::Result<serde_json::Value> {
         let crops = bench.folder.join("crops.u8");
         self.peers

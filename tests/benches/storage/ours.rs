@@ -10,7 +10,7 @@ pub const SIZE: Size = Size {
 };
 pub const CHANNELS: u16 = 3;
 
-/// Block side and keep of twelve formats without sampling.
+/// Block size and keep of twelve formats without sampling.
 const SHAPES: [(u16, u16); 12] = [
     (8, 1),
     (8, 4),
@@ -27,7 +27,7 @@ const SHAPES: [(u16, u16); 12] = [
 ];
 const SHAPES_QUICK: [(u16, u16); 3] = [(8, 4), (32, 16), (256, 24)];
 
-/// From this block side on, peers get the values image by image.
+/// From this block size upwards, peers get the values image by image.
 const IMAGES_FIRST_FROM: u16 = 32;
 
 /// All images in one format.
@@ -72,7 +72,7 @@ pub fn coefficients(pictures: &[Picture], block: u16, keep: u16) -> anyhow::Resu
 }
 
 impl Images {
-    /// The same images with this factor and a keep that is not larger. The images must have a factor of 1.
+    /// The same images with this quantisation factor and an equal or smaller keep. The original factor must be 1.
     pub fn at(&self, keep: u16, quant: u16) -> Images {
         let count = self.layout.values(keep);
         let image = |image: &Vec<i16>| {
@@ -114,8 +114,8 @@ impl Images {
     }
 
     /// All values, chunk by chunk, and the number of values in each chunk (an anti-diagonal of a channel).
-    /// Within a chunk, they are in order of columns. For large blocks, peers get them in order of images
-    /// instead, because the best peers then need fewer bytes.
+    /// Within a chunk, they are ordered by column. For large blocks, peers get them ordered by image instead, because
+    /// the best peers then need fewer bytes.
     pub fn columns(&self, for_peers: bool) -> (Vec<i16>, Vec<usize>) {
         let layout = self.layout;
         let images_first = for_peers && layout.family().block >= IMAGES_FIRST_FROM;

@@ -6,7 +6,7 @@ use imgcalc_bench::{Bench, Table, number_in};
 const QUANT: u16 = 50;
 /// Files occupy a multiple of this many bytes.
 const FILE_BLOCK: usize = 4096;
-/// Block side, step from one keep to the next, and number of keeps.
+/// Block size, step from one keep to the next, and number of keeps.
 const NESTED: [(u16, u16, u16); 6] = [
     (8, 1, 8),
     (32, 2, 8),
@@ -19,7 +19,7 @@ const NESTED: [(u16, u16, u16); 6] = [
 /// One row for each set of nested keeps.
 pub fn run(bench: &Bench, storage: &mut Storage) -> anyhow::Result<Vec<Table>> {
     let title = format!(
-        "Read by trainings on nested keeps, q = {QUANT}, bytes per image; in parentheses relative to ours"
+        "Read by trainings on nested keeps, q = {QUANT}, bytes per image; in parentheses: relative to ours"
     );
     let head = [
         "ours, read once",

@@ -1,7 +1,7 @@
-//! zstd on the values of single images. Each value is first stored in one byte (zigzag); larger values are
+//! zstd on the values of individual images. Each value is first stored in one byte (zigzag); larger values are
 //! appended.
 //!
-//! This halves the input of zstd. It needs fewer bytes and less time than zstd on plain i16.
+//! This halves the input to zstd and takes fewer bytes and less time than zstd on plain i16.
 
 use crate::ours::on_all_cores;
 use anyhow::Context;
@@ -23,7 +23,7 @@ pub fn encode(images: &[Vec<i16>], level: i32) -> anyhow::Result<Vec<Vec<u8>>> {
     })
 }
 
-/// Decodes all images into one buffer; each has this number of values.
+/// Decodes all images into one buffer; each image has this many values.
 pub fn decode(frames: &[Vec<u8>], values: usize, out: &mut Vec<i16>) -> anyhow::Result<()> {
     let mut decompressor = Decompressor::new()?;
     let mut bytes = Vec::with_capacity(3 * values);

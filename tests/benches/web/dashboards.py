@@ -16,7 +16,7 @@ import peer
 from optuna.distributions import CategoricalDistribution, IntDistribution
 from optuna.storages.journal import JournalFileBackend
 
-# MLflow reads these when it is loaded, and so does its server. The jobs only judge answers of language models.
+# MLflow reads these when it is loaded, and so does its server. Its jobs only evaluate answers from language models.
 os.environ |= {"MLFLOW_DISABLE_TELEMETRY": "true", "MLFLOW_SERVER_ENABLE_JOB_EXECUTION": "false"}
 from mlflow.store.tracking.dbmodels import models  # noqa: E402
 from mlflow.store.tracking.sqlalchemy_store import SqlAlchemyStore  # noqa: E402
@@ -84,7 +84,7 @@ def mlflow_page(folder, trials):
         store.engine.dispose()
         unfinished.rename(data)
     port = free_port()
-    # One worker is enough for one user, and the others would have to warm up, too.
+    # One worker is enough for one user, and additional ones would also have to warm up.
     start("mlflow", ["server", f"--backend-store-uri=sqlite:///{data}", f"--port={port}", "--workers=1"], port, folder)
     return {
         "url": f"http://127.0.0.1:{port}/#/experiments/1/runs",
@@ -118,7 +118,7 @@ def free_port():
 
 
 def start(module, arguments, port, folder):
-    """Starts a server, which ends with this program, and waits until it answers."""
+    """Starts a server, which is stopped when this program exits, and waits until it responds."""
     with open(folder / f"{module}.log", "w") as log:
         command = [sys.executable, "-m", module, *arguments]
         server = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -135,7 +135,7 @@ def start(module, arguments, port, folder):
             time.sleep(0.1)
         finally:
             connection.close()
-    raise RuntimeError(f"{module} has ended: see {log.name}")
+    raise RuntimeError(f"{module} has exited: see {log.name}")
 
 
 optuna.logging.set_verbosity(optuna.logging.WARNING)

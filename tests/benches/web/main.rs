@@ -1,9 +1,9 @@
-//! `make bench-web`: how fast the page of `imgcalc web` is in a real browser, compared with those of Optuna Dashboard and
+//! `make bench-web`: how fast the page of `imgcalc web` is in a real browser, compared with Optuna Dashboard and
 //! MLflow. Results come from simulated workers, and the coordinator is real.
 //!
 //! There are two builds: one that trains every format of the published design space, and a search of more than 100,000 tasks.
 //!
-//! - `leader`: CPU time that an open page costs the leader while the search runs.
+//! - `leader`: CPU time that an open page costs the leader while the search is running.
 //! - `first`: from opening a link with an empty cache until the first plot or table shows 6,048 formats or trials. MLflow
 //!   shows only the newest 100. Optuna's trials have no learning curves, because plotting them would take another minute.
 //! - `changes`: how long the page takes to draw a change.
@@ -33,14 +33,14 @@ use std::time::Duration;
 use thirtyfour::Cookie;
 use tokio::runtime::Runtime;
 
-/// Number of formats of the published design space.
+/// Number of formats in the published design space.
 const FORMATS: u32 = 6048;
-/// Side of the images in pixels. Every format can store images of this size.
+/// Side length of the images in pixels. Every format can store images of this size.
 const SIDE: u32 = 1024;
 const WORKERS: usize = 32;
-/// Tasks of the search that are done before anything is measured.
+/// Number of search tasks that are completed before anything is measured.
 const TASKS: usize = 100_000;
-/// Time of an epoch while the leader's cost is measured, so that the search keeps running.
+/// Duration of an epoch while the leader's cost is being measured, so that the search keeps running.
 const SLOW: Duration = Duration::from_secs(2);
 
 const FORMATS_SPEC: &str = "name = \"formats\"\nbase = \"b\"\ndataset = \"d\"\n\
@@ -101,14 +101,14 @@ impl<'a> Page<'a> {
                 anyhow::Ok(client.call(BuildsClient::submit, request).await?)
             })
         };
-        bench.progress("simulated workers train every format");
+        bench.progress("simulated workers are training every format");
         submit(FORMATS_SPEC)?;
         while runs(&group) {
             fleet.done()?;
             std::thread::sleep(Duration::from_secs(1));
         }
         let tasks = fleet.done()? + bench.quick_or(5_000, TASKS);
-        bench.progress("simulated workers do the search");
+        bench.progress("simulated workers are running the search");
         // Half of the trials continue at each rung, so a trial has almost two tasks on average.
         submit(&simulated::search("search", 8, 2, 60_000))?;
         while fleet.done()? < tasks {
@@ -128,7 +128,7 @@ impl<'a> Page<'a> {
         })
     }
 
-    /// Lets the search end, so that nothing else changes on the page.
+    /// Lets the search finish, so that nothing else changes on the page.
     async fn end_search(&self, bench: &Bench) -> anyhow::Result<()> {
         self.fleet.epoch_takes(Duration::ZERO);
         while !bench.quick && runs(&self.group) {
@@ -177,7 +177,7 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
         shown: "document.querySelector('.u-over')".into(),
     }];
     for (name, peer) in [("Optuna Dashboard", "optuna"), ("MLflow", "mlflow")] {
-        bench.progress(&format!("{name} gets {FORMATS} trials"));
+        bench.progress(&format!("giving {name} {FORMATS} trials"));
         let folder = bench.folder.join(peer);
         std::fs::create_dir_all(&folder)?;
         let mut request = json!({"do": peer, "folder": folder, "trials": FORMATS});
@@ -192,7 +192,7 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
             shown: text("shown"),
         });
     }
-    let title = format!("Until the first plot or table of {FORMATS} formats or trials, medians");
+    let title = format!("Time to the first plot or table of {FORMATS} formats or trials, medians");
     let mut table = Table::new(title, ["s", "KB sent", "files"]);
     for opened in &pages {
         let mut figures = [const { Vec::new() }; 3];
@@ -211,7 +211,7 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
 
 /// Opens a page, and returns the seconds until it shows its content, the kilobytes that were sent, and the number of files.
 async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 3]> {
-    // Looks at every frame, from the first one on.
+    // Checks every frame, starting with the first.
     let watch = format!(
         "const look = () => {{
            let isShown = false;
@@ -239,7 +239,7 @@ async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 3]> {
     Ok([0, 1, 2].map(|at| found[at].as_f64().unwrap_or(f64::NAN)))
 }
 
-/// Changes on the page itself. Each has a name, the view in which it happens, a script that makes it, and a target in ms.
+/// Changes on the page itself. Each has a name, the view in which it happens, a script that triggers it, and a target in ms.
 /// `rows` returns the text of the table, and the change is complete once `waits` returns false.
 const CHANGES: [(&str, &str, &str, f64); 5] = [
     (
@@ -288,7 +288,7 @@ async fn changes(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
     let browser = Browser::start(page.group.sandbox).await?;
     page.sign_in(&browser).await?;
     let mut table = Table::new(
-        "From a click or key until the change is painted, ms",
+        "From a click or key press until the change is painted, ms",
         ["median", "longest", "target"],
     );
     for (name, view, change, target) in CHANGES {
@@ -347,7 +347,7 @@ async fn leader(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table])
 }
 
-/// CPU seconds of a process so far.
+/// CPU seconds that a process has used so far.
 fn cpu(process: i32) -> anyhow::Result<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
     // The name in parentheses may contain spaces; user and system time are fields 14 and 15.

@@ -1,7 +1,7 @@
-//! The node of the test's cluster. It does what a kubelet does, but runs containers as processes of this machine.
+//! The node of the test's cluster. It does what a kubelet does, but runs containers as processes on this machine.
 //!
-//! Containers have neither a file system nor names of their own here. So the node gives each pod a loopback address, and
-//! replaces mount paths, host names and 0.0.0.0 in commands and variables with what they stand for.
+//! Containers have neither a file system nor host names of their own here, so the node gives each pod a loopback
+//! address, and replaces mount paths, host names and 0.0.0.0 in commands and variables with what they stand for.
 
 use super::Access;
 use crate::processes::{self, MARK_VARIABLE};
@@ -25,7 +25,7 @@ const NUMBERS: std::ops::RangeInclusive<u8> = 1..=9;
 
 #[derive(Debug)]
 pub(super) struct Node {
-    /// Second and third byte of the addresses of its pods, so that several tests can run at the same time.
+    /// Second and third bytes of its pods' addresses, so that several tests can run at the same time.
     network: u16,
     stops: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -109,7 +109,7 @@ impl Node {
         }
     }
 
-    /// Replaces host names of pods with their addresses.
+    /// Replaces pod host names with their addresses.
     pub(super) fn resolved(&self, text: &str) -> String {
         resolved(text, self.network)
     }
@@ -125,14 +125,14 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         self.stops.store(true, Ordering::Relaxed);
-        // The containers' processes end with the thread.
+        // The containers' processes are killed when the thread exits.
         let _ = self.thread.take().map(JoinHandle::join);
         let _ = self.watch.kill();
         let _ = self.watch.wait();
     }
 }
 
-/// Address of a pod with this number; 0 for pods without one.
+/// Address of the pod with this number; pods without a number use 0.
 fn address(network: u16, number: u8) -> String {
     let [high, low] = network.to_be_bytes();
     format!("127.{high}.{low}.{}", 10 + number)

@@ -1,4 +1,4 @@
-//! The faults of a group, and the warnings that each may cause.
+//! The faults injected into a group, and the warnings that each may cause.
 
 pub mod round;
 
@@ -10,9 +10,9 @@ use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::spec::{LONG_EPOCHS, LONG_EPOCHS_TRANSFER, Spec};
 use std::collections::BTreeSet;
 
-/// Number of images in the dataset, without the test images.
+/// Number of images in the dataset, excluding the test images.
 pub const IMAGES: u32 = 1000;
-/// Epochs of five links and two trainings from scratch.
+/// Total epochs for five links and two trainings from scratch.
 pub const EPOCHS_ALL: u64 = (2 * LONG_EPOCHS + 5 * LONG_EPOCHS_TRANSFER) as u64;
 
 /// One fault.
@@ -20,7 +20,7 @@ pub const EPOCHS_ALL: u64 = (2 * LONG_EPOCHS + 5 * LONG_EPOCHS_TRANSFER) as u64;
 pub enum Fault {
     /// The leader is killed.
     KillLeader,
-    /// A coordinator that does not lead is killed.
+    /// A follower is killed.
     KillFollower,
     /// Two of three coordinators are killed, so there is no majority for a while.
     KillMajority,
@@ -28,27 +28,27 @@ pub enum Fault {
     FreezeLeader,
     /// The leader cannot be reached.
     PartitionLeader,
-    /// A coordinator that does not lead cannot be reached.
+    /// A follower cannot be reached.
     PartitionFollower,
-    /// The leader and another coordinator cannot reach each other; all others reach both.
+    /// The leader and another coordinator cannot reach each other; everyone else can reach both.
     PartitionPair,
-    /// The disk of a coordinator is full.
+    /// A coordinator's disk is full.
     FillDisk,
     /// A worker is killed.
     KillWorker,
     /// A runner is killed, but not its worker.
     KillRunner,
-    /// A worker and its runner are frozen for longer than a lease and its grace.
+    /// A worker and its runner are frozen for longer than a lease plus its grace period.
     FreezeWorker,
-    /// A worker reaches no coordinator for longer than a lease and its grace.
+    /// A worker cannot reach any coordinator for longer than a lease plus its grace period.
     PartitionWorker,
-    /// The object store answers 500 and 503.
+    /// The object store responds with 500 and 503.
     StoreFails,
-    /// The object store does not answer.
+    /// The object store stops responding.
     StoreHangs,
 }
 
-/// Faults of coordinators. They strike one at a time, because two at once could leave too few coordinators running.
+/// Coordinator faults. They are injected one at a time, because two at once could leave too few coordinators running.
 const OF_COORDINATORS: [Fault; 8] = [
     Fault::KillLeader,
     Fault::KillFollower,
@@ -59,7 +59,7 @@ const OF_COORDINATORS: [Fault; 8] = [
     Fault::PartitionPair,
     Fault::FillDisk,
 ];
-/// All other faults, which can occur together with any fault of a coordinator.
+/// All other faults, which can occur together with any coordinator fault.
 const OF_OTHERS: [Fault; 6] = [
     Fault::KillWorker,
     Fault::KillRunner,
@@ -69,8 +69,8 @@ const OF_OTHERS: [Fault; 6] = [
     Fault::StoreHangs,
 ];
 
-/// Strikes that contain every fault once: each has one fault of a coordinator, and most have another fault at
-/// the same time.
+/// Strikes (sets of simultaneous faults) that together contain every fault once. Each has one coordinator fault, and
+/// most also have one other fault.
 pub fn deck(dice: &mut Dice) -> Vec<Vec<Fault>> {
     let (mut first, mut second) = (OF_COORDINATORS, OF_OTHERS);
     dice.shuffle(&mut first);
@@ -108,7 +108,7 @@ const ALARMS: [Alarm; 7] = [
     Alarm {
         line: Expected {
             text: "closed the connection; if it is a coordinator with certificates",
-            why: "a new worker cannot distinguish a coordinator that fails from one that requires certificates",
+            why: "a new worker cannot distinguish a failing coordinator from one that requires certificates",
         },
         by: &[Fault::KillWorker],
     },
@@ -136,14 +136,14 @@ const ALARMS: [Alarm; 7] = [
     Alarm {
         line: Expected {
             text: "error: the disk is full",
-            why: "a coordinator without room for its ledger does not start",
+            why: "a coordinator with no space for its ledger does not start",
         },
         by: &[Fault::FillDisk],
     },
     Alarm {
         line: Expected {
             text: "failed: storage",
-            why: "an attempt fails if the store does not answer for some time",
+            why: "an attempt fails if the store is unavailable for some time",
         },
         by: &[Fault::StoreFails, Fault::StoreHangs],
     },
@@ -156,7 +156,7 @@ pub fn expected(strikes: &[Vec<Fault>]) -> Vec<Expected> {
     ALARMS.iter().filter(may).map(|alarm| alarm.line).collect()
 }
 
-/// Runs the build undisturbed on one machine, and writes `profile`, the profile that all rounds use.
+/// Runs the build on one machine without faults, and writes `profile`, the profile that all rounds use.
 pub fn undisturbed(sandbox: &Sandbox) -> Outcome {
     sandbox.import_fashion("base", IMAGES);
     profile::made_up(sandbox, &Spec::long(), "profile");
@@ -170,7 +170,7 @@ pub fn undisturbed(sandbox: &Sandbox) -> Outcome {
 pub struct Epochs(BTreeSet<(String, String)>);
 
 impl Epochs {
-    /// Reads the first lines of requests and returns the completed epochs of all trainings together.
+    /// Takes HTTP request lines and returns the total number of epochs completed across all trainings.
     pub fn done(&mut self, requests: Vec<String>) -> u64 {
         for line in requests.iter().filter(|line| line.starts_with("PUT ")) {
             let key = line.split_once("/tasks/").map(|(_, key)| key);

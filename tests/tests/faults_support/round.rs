@@ -1,4 +1,4 @@
-//! One round: a new group, one build, some strikes, and checks of the result.
+//! One round: a new group, one build, some strikes, and checks on the result.
 
 use super::{EPOCHS_ALL, Epochs, Fault, IMAGES, expected};
 use imgcalc_tests::answers::{Attempts, Outcome, assert_all_done, assert_never_repeated, attempts_in};
@@ -26,7 +26,7 @@ const STORE: &str = "store";
 const SERVE: [&str; 4] = ["--lease-seconds", "6", "--grace-seconds", "4"];
 /// Lease and grace together.
 const LEASE: Duration = Duration::from_secs(10);
-/// Minimum time of each request to the store. An epoch makes two requests, so a build lasts longer than a
+/// Minimum duration of each request to the store. An epoch makes two requests, so a build lasts longer than a
 /// strike even on a fast machine.
 const STORE_DELAY: Duration = Duration::from_millis(80);
 
@@ -35,12 +35,12 @@ pub struct Round<'a> {
     expected: &'a Outcome,
     dice: Dice,
     proxy: FaultProxy,
-    /// The programs reach the store through this line, so that it can hang.
+    /// The programs reach the store through this proxy, so that the test can make the store hang.
     _store: Line,
-    /// Declared after the group, so that it is unmounted after the coordinators have ended.
+    /// Declared after the group, so that it is unmounted after the coordinators have exited.
     disk: SmallDisk,
     epochs: Epochs,
-    /// The attempts at all tasks after each strike.
+    /// A snapshot of every task's attempts, taken after each strike.
     seen: Vec<Attempts>,
     /// The last acknowledged priority.
     priority: i64,
@@ -117,8 +117,11 @@ impl<'a> Round<'a> {
         let replay = self.replay();
         watch.finish(PATIENCE).ok();
         let outcome = Outcome::printed(|arguments| self.group.ask(arguments));
-        assert_eq!(outcome.chain, self.expected.chain, "the same trainings{replay}");
-        assert_eq!(outcome.formats, self.expected.formats, "the same answers{replay}");
+        assert_eq!(outcome.chain, self.expected.chain, "the trainings differ{replay}");
+        assert_eq!(
+            outcome.formats, self.expected.formats,
+            "the answers differ{replay}"
+        );
         self.check_acknowledged();
         let last = self.seen.pop().expect("just checked");
         assert_all_done(&last, "profile", &replay);
@@ -144,7 +147,7 @@ impl<'a> Round<'a> {
             class = first.unwrap_or_default().to_string();
             workers.len() == WORKERS.len()
         });
-        assert!(all_registered, "all workers register");
+        assert!(all_registered, "not all workers registered");
         class
     }
 
@@ -156,7 +159,7 @@ impl<'a> Round<'a> {
         let replay = self.replay();
         assert!(
             is_reached && !watch.is_over(),
-            "the build ended before the strike, or makes no progress{replay}\n{}\n{}",
+            "the build ended before the strike, or is making no progress{replay}\n{}\n{}",
             watch.stderr(),
             self.last_log_lines()
         );
@@ -172,11 +175,11 @@ impl<'a> Round<'a> {
         ends.collect()
     }
 
-    /// Starts all faults of a strike, sends a request in the meantime, and ends all faults.
+    /// Injects all faults in a strike, sends a request while they are active, and then clears them.
     fn strike(&mut self, faults: &[Fault]) {
         let leader = self.group.leader();
         eprintln!(
-            "{faults:?} after {} of {EPOCHS_ALL} epochs; coordinator {leader} leads",
+            "{faults:?} after {} of {EPOCHS_ALL} epochs; coordinator {leader} is the leader",
             self.epochs.done(Vec::new())
         );
         let mut cures: Vec<(Duration, Cure)> = Vec::new();
@@ -287,8 +290,8 @@ impl<'a> Round<'a> {
         vec![(after, cure)]
     }
 
-    /// Fills the small disk. The coordinator continues at first, because room for its ledger is allocated in
-    /// advance. After a restart there may be too little room, and it must then say so.
+    /// Fills the small disk. The coordinator keeps running at first, because space for its ledger is preallocated.
+    /// After a restart there may not be enough space, in which case the coordinator must report that.
     fn fill_disk(&mut self) {
         self.disk.leave_room(0);
         self.priority += 1;
@@ -316,8 +319,7 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// Starts a coordinator unless it is running. One that is just ending because of the full disk is started
-    /// again.
+    /// Starts a coordinator unless it is already running. If it is exiting because of the full disk, it is restarted.
     fn revive(&mut self, id: u64) {
         let list = ["peers", "list"];
         let answers = within(PATIENCE, || {
@@ -349,7 +351,7 @@ impl<'a> Round<'a> {
         let builds = self.group.ask(&["ls", "--json"]).json();
         assert_eq!(
             builds[0]["priority"], self.priority,
-            "the acknowledged priority is kept{replay}"
+            "the acknowledged priority was lost{replay}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Images per second of each augmentation on coefficients, compared with torchvision on pixels and a DCT.
+//! Images per second for each augmentation on coefficients, compared with torchvision on pixels followed by a DCT.
 
 use crate::{BATCH, Engine, SIDE};
 use imgcalc_bench::{Bench, Figures, Table, median, number_in};
@@ -8,7 +8,8 @@ use serde_json::json;
 
 const REPEATS_MIN: usize = 5;
 
-/// Strengths. Every image is flipped or turned, because torchvision spends no time on unchanged images.
+/// The strength of each augmentation. Every image is flipped or rotated, because torchvision spends no time on
+/// unchanged images.
 const AUGMENTATIONS: [(&str, f64); 9] = [
     ("horizontal_flip", 1.0),
     ("vertical_flip", 1.0),
@@ -65,7 +66,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table])
 }
 
-/// A batch of synthetic coefficients of 8×8 blocks. The time of an operation does not depend on the values.
+/// A batch of synthetic coefficients in 8×8 blocks. The time an operation takes does not depend on the values.
 fn planes() -> anyhow::Result<Planes> {
     let shape = InputShape {
         channels: 3,

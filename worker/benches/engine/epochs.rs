@@ -1,4 +1,4 @@
-//! Images per second of training: ours, PyTorch on tensors in memory, and PyTorch on JPEG files.
+//! Training throughput in images per second: our engine, PyTorch on tensors in memory, and PyTorch on JPEG files.
 
 use crate::images::Imported;
 use crate::ours::{self, Training};
@@ -17,7 +17,7 @@ const FORMATS: [&str; 4] = [
 ];
 /// Processes that decode JPEG files.
 const WORKERS: u32 = 2;
-/// Number of images of the short trainings that estimate the speed of a net.
+/// Number of images in the short trainings that estimate the speed of a net.
 const PROBE_IMAGES: u32 = 2 * BATCH;
 
 /// Returns a table with a row for each net and input.
@@ -46,7 +46,10 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
     for net in &engine.nets {
         let mut trainings = Vec::new();
         for &input in &inputs {
-            bench.progress(&format!("epochs: {}, a first look at {input}", net.name()));
+            bench.progress(&format!(
+                "epochs: {}, estimating the speed on {input}",
+                net.name()
+            ));
             let mut training = Training {
                 net: net.clone(),
                 input,
@@ -104,7 +107,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table])
 }
 
-/// Images per second of PyTorch on images of the same shape in memory.
+/// PyTorch's throughput, in images per second, on in-memory images of the same shape.
 fn pytorch(peer: &mut Peer, imported: &Imported, training: &Training) -> anyhow::Result<f64> {
     let ask = json!({
         "do": "train", "net": training.net, "shape": shape(imported, training.input), "hyper": training.hyper_json(),
@@ -113,7 +116,7 @@ fn pytorch(peer: &mut Peer, imported: &Imported, training: &Training) -> anyhow:
     peer.number(&ask, "images_per_second")
 }
 
-/// Channels, rows and columns of the input of a net.
+/// Channels, rows and columns of a net's input.
 fn shape(imported: &Imported, input: Input) -> [u32; 3] {
     let plane = match input {
         Input::Format(format) => format.plane(imported.manifest.size),

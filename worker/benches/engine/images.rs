@@ -17,7 +17,7 @@ pub struct Imported {
 }
 
 impl Imported {
-    /// Imports class folders of pictures, with columns of these formats.
+    /// Imports class folders of pictures, with columns for these formats.
     pub fn new(bench: &Bench, pictures: &Path, columns: &[&str]) -> anyhow::Result<Imported> {
         let folder = tempfile::tempdir_in(&bench.folder)?;
         let url = format!("file://{}", folder.path().display());

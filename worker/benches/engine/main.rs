@@ -1,16 +1,16 @@
 //! `make bench-engine`: how fast the worker trains compared with PyTorch, how much it reads, and how much
 //! memory it needs.
 //!
-//! All trainings use 2,000 JPEG files of 64×64 pixels, cut from photographs and imported in the usual way. The sections:
+//! All trainings use 2,000 JPEG files of 64×64 pixels, cropped from photographs and imported as usual. The sections are:
 //!
-//! - `epochs`: training images per second of each net on formats and on pixels, compared with PyTorch on
+//! - `epochs`: training images per second for each net on formats and on pixels, compared with PyTorch on
 //!   tensors in memory and on JPEG files. `worker/benches/peers/train.py` describes how PyTorch is set up.
-//! - `shared`: four trainings on one family on one worker, compared with the same four on separate workers.
-//! - `augment`: images per second of each augmentation, compared with torchvision on pixels and a block DCT.
+//! - `shared`: four trainings in one family on a single worker, compared with the same four on separate workers.
+//! - `augment`: images per second for each augmentation, compared with torchvision on pixels followed by a block DCT.
 //! - `memory`: peak memory of trainings on several copies of the files, each in a separate process.
 //!
-//! `NETS='resnet18 …'` or `NETS=all` selects nets, and `THREADS=n` sets the number of threads of both sides.
-//! Times are wall times.
+//! `NETS='resnet18 …'` or `NETS=all` selects nets, and `THREADS=n` sets the number of threads for both sides.
+//! All times are wall-clock times.
 
 mod augment;
 mod epochs;
@@ -95,7 +95,7 @@ fn nets(quick: bool) -> anyhow::Result<Vec<Net>> {
         blocks: vec![1, 1, 1],
     };
     let all: Vec<Net> = std::iter::once(small).chain(Net::PUBLISHED).collect();
-    // Without the two nets that take longer than all others together.
+    // Omits the two nets that take longer than all the others combined.
     let usual = "small_resnet resnet18 mobilenet_v3_small shufflenet_v2_x1_0";
     let chosen = setting("NETS").unwrap_or(if quick { "small_resnet" } else { usual }.into());
     if chosen == "all" {
@@ -106,7 +106,7 @@ fn nets(quick: bool) -> anyhow::Result<Vec<Net>> {
         let net = all.iter().find(|net| net.name() == name).cloned();
         net.with_context(|| {
             format!(
-                "there is no net {name}; NETS must be `all` or some of {}",
+                "there is no net {name}; NETS must be `all` or one or more of {}",
                 names()
             )
         })

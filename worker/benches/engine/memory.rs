@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 pub const CHILD: &str = "--train-and-tell-memory";
 
 const FORMAT: &str = "1x1-b8-k8-q20";
-/// Number of images whose planes are negligible compared with libtorch.
+/// So few images that their planes take negligible memory compared with libtorch.
 const FEW_IMAGES: u32 = 64;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
     for (images, windows) in [(FEW_IMAGES, false), (all / 2, false), (all, false), (all, true)] {
         let training = Training {
             input: Input::Format(FORMAT.parse()?),
-            // The net and its steps are small, because activations must not count.
+            // The net and its batches are small, so that activations do not affect the result.
             net: Net::SmallResnet {
                 width: 2,
                 blocks: vec![1],
@@ -69,7 +69,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
             .output()?;
         anyhow::ensure!(
             output.status.success(),
-            "the training ended with {}; see above",
+            "the training exited with {}; see above",
             output.status
         );
         let (main, device, images_per_second): Answer = serde_json::from_slice(&output.stdout)?;

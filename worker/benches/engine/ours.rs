@@ -18,27 +18,27 @@ pub const VALIDATION_IMAGES: u32 = 64;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Training {
     pub dataset: Digest,
-    /// Number of training images, from the first one on.
+    /// Number of training images, starting from the first.
     pub images: u32,
     pub input: Input,
     pub net: Net,
     pub epochs: u32,
     /// Images per step.
     pub batch: u32,
-    /// Each run needs a different seed. Otherwise, it would continue from the checkpoint of the last one.
+    /// Each run needs a different seed. Otherwise, it would continue from the previous run's checkpoint.
     pub seed: u64,
     pub threads: u16,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Trained {
-    /// Validation does not count.
+    /// Excludes validation.
     pub images_per_second: f64,
     /// Bytes read from the base.
     pub bytes_read: u64,
     /// Time until the first step: reading, decoding and building the net.
     pub seconds_before: f64,
-    /// Time of the whole task.
+    /// Duration of the whole task.
     pub seconds: f64,
 }
 
@@ -70,7 +70,7 @@ impl Training {
         }
     }
 
-    /// The hyper-parameters for PyTorch. The JSON of a task would omit defaults.
+    /// The hyper-parameters for PyTorch. A task's JSON would omit defaults.
     pub fn hyper_json(&self) -> serde_json::Value {
         let hyper = self.hyper();
         serde_json::json!({
@@ -119,7 +119,7 @@ impl Training {
     }
 }
 
-/// A context as in a runner, but without checkpoints in the middle of a measurement.
+/// A context like a runner's, but without checkpoints in the middle of a measurement.
 pub fn context(url: &str, threads: u16) -> anyhow::Result<Context> {
     let never = Duration::from_secs(86_400);
     let cadence = Cadence {

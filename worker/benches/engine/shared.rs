@@ -1,4 +1,4 @@
-//! Four trainings on one family on one worker, as the scheduler places them, compared with the same four on
+//! Four trainings in one family on a single worker, as the scheduler places them, compared with the same four on
 //! separate workers.
 
 use crate::Engine;
@@ -8,7 +8,7 @@ use imgcalc_bench::{Bench, Figures, Table, mebibytes, ratio, short};
 use imgcalc_shared::task::Input;
 
 const COLUMNS: &str = "1x1-b8-k8-q20";
-/// In the order of a chain: from the densest to the sparsest.
+/// In chain order: from the densest to the sparsest.
 const FORMATS: [&str; 4] = ["1x1-b8-k8-q20", "1x1-b8-k6-q20", "1x1-b8-k4-q20", "1x1-b8-k2-q20"];
 /// The name of a figure, and how to format it.
 type Row = (&'static str, fn(f64) -> String);
@@ -38,7 +38,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
                     .zip(figures)
                     .for_each(|(sum, figure)| *sum += figure);
             }
-            // The first round warms up.
+            // The first round is a warm-up.
             for ((name, _), sum) in ROWS.iter().zip(sum).filter(|_| round > 0) {
                 sums.push(format!("{side}: {name}"), sum);
             }

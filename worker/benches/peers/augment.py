@@ -78,7 +78,7 @@ def measure(name, strength, batch, seconds):
 
 
 def median_seconds(work, budget):
-    """Median time of a call, including the wait for the device."""
+    """Median time per call, including the wait for the device."""
     with torch.inference_mode():
         for _ in range(3):
             work()

@@ -1,4 +1,4 @@
-"""Training in PyTorch on JPEG files, which the processes of a DataLoader decode with torchvision and libjpeg-turbo."""
+"""Training in PyTorch on JPEG files, which a DataLoader's processes decode with torchvision and libjpeg-turbo."""
 
 import time
 
@@ -11,7 +11,7 @@ import train
 
 
 class Folder(Dataset):
-    """Reads a folder per class, like torchvision's ImageFolder. Images stay 8-bit integers until they form a batch."""
+    """Reads one folder per class, like torchvision's ImageFolder. Images stay 8-bit integers until they are batched."""
 
     def __init__(self, root):
         names, index = find_classes(root)
@@ -27,9 +27,9 @@ class Folder(Dataset):
 
 
 def epochs(net, root, count, side, workers, hyper):
-    """Images per second over all epochs of a training. Starting and stopping its processes does not count."""
+    """Images per second over all epochs of a training, excluding the time to start and stop the loader's processes."""
     folder = Folder(root)
-    # A random choice covers all classes; the first files all belong to one.
+    # A random sample covers all classes, whereas the first files all belong to the same class.
     chosen = torch.randperm(len(folder), generator=torch.Generator().manual_seed(1))[:count].tolist()
     loader = DataLoader(
         Subset(folder, chosen),

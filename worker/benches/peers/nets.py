@@ -1,4 +1,4 @@
-"""The nets of torchvision, adapted to the number of channels, and the small net that it lacks."""
+"""The torchvision nets, adapted to the number of channels, and our small net, which torchvision does not have."""
 
 import torch
 from torch import nn
@@ -53,7 +53,7 @@ class Block(nn.Module):
 
 
 class SmallResnet(nn.Module):
-    """The net of shared/src/net/small_resnet.rs."""
+    """The net defined in shared/src/net/small_resnet.rs."""
 
     def __init__(self, width, blocks, channels, classes):
         super().__init__()

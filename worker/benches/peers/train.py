@@ -13,10 +13,10 @@ import nets
 DEVICE = torch.device("cuda" if torch.cuda.is_available() else "cpu")
 # Maximum number of steps between two reads of the loss, as in our program. Each read waits for the device.
 STEPS_UNSEEN_MAX = 16
-# Seconds to measure a net with and without compiling.
+# Seconds spent timing a net, both with and without compilation.
 TRY = 1.0
 
-# Each net is compiled for each shape of images, and all compiled versions are kept.
+# Each net is compiled for each image shape, and all compiled versions are kept.
 torch._dynamo.config.recompile_limit = 64
 
 settings = {"compile": True}
@@ -45,7 +45,7 @@ class Training:
         self.losses.append(step(self.forward, self.optimizer, images, labels))
         self.done += 1
         if self.done % min(max(self.steps // 8, 1), STEPS_UNSEEN_MAX) == 0 or self.done == self.steps:
-            # The speed of a diverged training means nothing.
+            # The speed of a diverged training is meaningless.
             assert math.isfinite(sum(loss.item() for loss in self.losses)), "the loss is not a number"
             self.losses.clear()
 
@@ -59,7 +59,7 @@ def step(forward, optimizer, images, labels):
 
 
 def fastest(net, shape, classes, hyper):
-    """Returns a net; the faster of the net and its compiled version for this shape; and the net's initial weights."""
+    """Returns the net, its faster version for this shape (compiled or not), and its initial weights."""
     key = json.dumps([net, shape, classes, hyper["batch_size"]])
     if key not in _nets:
         built = nets.build(net, shape[0], classes).to(DEVICE, memory_format=torch.channels_last).train()
@@ -83,7 +83,7 @@ def seconds_per_step(forward, net, shape, classes, hyper):
 
 
 def images_of(shape, classes, count):
-    """Synthetic standardised images, channels last. The time of an operation does not depend on the values."""
+    """Synthetic standardised images, channels last. The time an operation takes does not depend on the values."""
     key = (*shape, classes, count)
     if key not in _images:
         # Keeps only one set in memory.
@@ -96,7 +96,7 @@ def images_of(shape, classes, count):
 
 
 def resident(net, shape, classes, count, hyper):
-    """Images per second over all epochs of a training. Drawing the order does not count, as in our program."""
+    """Images per second over all epochs of a training. As in our program, the time for shuffling is excluded."""
     steps = count // hyper["batch_size"]
     training = Training(net, shape, classes, hyper, hyper["epochs"] * steps)
     images, labels = images_of(shape, classes, count)

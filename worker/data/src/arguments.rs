@@ -1,4 +1,4 @@
-//! How command lines and specs name files, folders and bases.
+//! How files, folders and bases are specified on the command line and in specs.
 
 use clap::builder::{OsStringValueParser, Resettable, TypedValueParser};
 use clap::{Arg, Command, Parser, ValueHint};
@@ -8,8 +8,8 @@ use std::path::{Component, Path, PathBuf};
 
 /// Parses the command line of this program.
 ///
-/// Every argument of type `PathBuf` is read by [`local`], because a shell does not replace the `~` in
-/// `--out=~/x`. An environment variable that is empty counts as not set.
+/// Every argument of type `PathBuf` is read by [`local`], because a shell does not expand the `~` in
+/// `--out=~/x`. An empty environment variable is treated as unset.
 pub fn parse<P: Parser>() -> P {
     let mut command = with_rules(P::command());
     let mut matches = command.clone().get_matches();
@@ -31,20 +31,20 @@ fn with_rules(command: Command) -> Command {
     command.mut_args(with_rules).mut_subcommands(self::with_rules)
 }
 
-/// The file or folder that a string names, as described at [`Location::parse`]. A relative path stays relative.
+/// The file or folder that a string refers to, as described in [`Location::parse`]. A relative path stays relative.
 pub fn local(text: impl AsRef<OsStr>) -> Result<PathBuf, String> {
     match Location::parse(text.as_ref(), Path::new(""), home().as_deref())? {
         Location::Local(path) => Ok(path),
         Location::Store { .. } | Location::Memory => {
-            Err("only a file or folder on this machine will do".into())
+            Err("it must be a file or folder on this machine".into())
         }
     }
 }
 
-/// The base that a string names, as described at [`Location::parse`]. A relative path starts at `folder`.
+/// The base that a string refers to, as described in [`Location::parse`]. Relative paths are resolved against `folder`.
 ///
-/// However a base is written, its URL is the same, because workers compare the URLs of bases. Links are the
-/// exception: they may lead elsewhere on another machine.
+/// Every spelling of a base gives the same URL, because workers compare bases by URL. Symlinks are the exception: they
+/// may point elsewhere on another machine.
 pub fn base(text: &str, folder: &Path) -> Result<Location, String> {
     // A worker may outlive the folder that it was started in.
     let folder = std::env::current_dir().unwrap_or_default().join(folder);
@@ -58,7 +58,7 @@ fn home() -> Option<PathBuf> {
     std::env::home_dir().filter(|home| home.is_absolute())
 }
 
-/// Resolves each `..` as the operating system does: after a link, it is the parent of the link's target.
+/// Resolves each `..` as the operating system does: after a symlink, it means the parent of the link's target.
 fn without_parents(path: &Path) -> PathBuf {
     let mut whole = PathBuf::new();
     for part in path.components() {

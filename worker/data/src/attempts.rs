@@ -1,6 +1,6 @@
-//! Keys of what the attempts at a task write: `tasks/<task>/attempt-<token>/<name>`.
+//! Keys of the objects that a task's attempts write: `tasks/<task>/attempt-<token>/<name>`.
 //!
-//! Tokens of different ledgers differ, so a token also tells which ledger an object belongs to.
+//! Different ledgers issue different tokens, so a token also identifies which ledger an object belongs to.
 
 use imgcalc_shared::task::TaskId;
 
@@ -26,10 +26,10 @@ pub fn are_of_one_ledger(one: u64, other: u64) -> bool {
     one.abs_diff(other) < 1 << 32
 }
 
-/// Whether a name is that of a checkpoint, from which a later attempt can continue.
+/// Whether a name refers to a checkpoint, from which a later attempt can continue.
 pub fn is_checkpoint(name: &str) -> bool {
     name.starts_with(CHECKPOINT)
 }
 
-/// How the names of checkpoints start.
+/// The prefix of checkpoint names.
 pub const CHECKPOINT: &str = "checkpoint-";

@@ -1,7 +1,7 @@
 //! The base: a location in an object store. Everything that a build keeps is stored there under keys.
 //!
-//! Calls block until they are done, so async code must call them inside `spawn_blocking`. Transient errors of
-//! a remote base are retried within [`Limits`]; all other errors are returned at once.
+//! Calls block until they are done, so async code must call them inside `spawn_blocking`. Transient errors from a
+//! remote base are retried within [`Limits`]; all other errors are returned immediately.
 
 mod again;
 mod conditions;
@@ -42,7 +42,7 @@ pub use limits::Limits;
 pub(crate) use sweep::is_unfinished;
 pub use sweep::{Object, now_ms};
 
-/// A handle to a base. Clones share the connection and the counters of reads and writes.
+/// A handle to a base. Clones share the connection and the read and write counters.
 #[derive(Clone, Debug)]
 pub struct Base {
     inner: Arc<Inner>,
@@ -52,18 +52,18 @@ pub struct Base {
 
 #[derive(Debug)]
 struct Inner {
-    /// The canonical URL, because workers compare the URLs of bases.
+    /// The canonical URL, because workers compare bases by URL.
     url: String,
     store: Box<dyn ObjectStore>,
     /// The same location without fsync. Set only for a folder on disk.
     unsynced: Option<LocalFileSystem>,
-    /// Drives stores that use sockets. Disk and memory need no runtime: called outside one, they do their
+    /// Drives stores that use sockets. Disk and memory need no runtime: when called outside one, they do their
     /// work on the calling thread, and profiles rely on that.
     runtime: Option<tokio::runtime::Runtime>,
     limits: Limits,
-    /// For reads. Disk and memory read whole objects at no extra cost, so there a request may have any size.
+    /// The limits for reads. Disk and memory read whole objects at no extra cost, so their requests can be of any size.
     read_limits: Limits,
-    /// Whether the location is known to exist. A store may give the same answer for a missing location as for
+    /// Whether the location is known to exist. A store may give the same response for a missing location as for
     /// a missing object.
     place_seen: AtomicBool,
     /// Whether the store was found to support conditional puts.
@@ -74,8 +74,8 @@ struct Inner {
 
 impl Base {
     /// Opens a folder (created if missing), `s3://bucket/prefix` (settings from the `AWS_*` environment
-    /// variables) or `memory://` (empty at first, dropped with its last clone). [`crate::arguments::base`] says how
-    /// they are written.
+    /// variables) or `memory://` (empty at first, dropped with its last clone). See [`crate::arguments::base`] for the
+    /// syntax.
     pub fn open(url: &str) -> Result<Base, Failure> {
         Base::open_with(url, &s3::from_env(), Limits::default())
     }
@@ -86,7 +86,7 @@ impl Base {
         Base::opened(open::open(url, &s3::from_env(), &limits, false)?, limits)
     }
 
-    /// Like [`Base::open`], with explicit limits and settings. Each setting is named like its environment
+    /// Like [`Base::open`], with explicit limits and settings. Each setting has the same name as its environment
     /// variable.
     pub fn open_with(url: &str, settings: &[(String, String)], limits: Limits) -> Result<Base, Failure> {
         Base::opened(open::open(url, settings, &limits, true)?, limits)
@@ -147,8 +147,8 @@ impl Base {
         self.inner.meter.written()
     }
 
-    /// Writes an object and replaces an existing one atomically: readers see the old object or the new one.
-    /// On disk, the object is synced when this returns.
+    /// Writes an object and atomically replaces any existing one: readers see the old object or the new one.
+    /// On disk, the object has been synced by the time this returns.
     pub fn put(&self, key: &str, bytes: impl Into<Bytes>) -> Result<ObjectRef, Failure> {
         let bytes: Bytes = bytes.into();
         let object = ObjectRef {
@@ -168,7 +168,7 @@ impl Base {
         let length = bytes.len() as u64;
         if length > self.inner.limits.request_bytes_max {
             return Err(Failure::application(format!(
-                "{key} has {length} bytes, more than the {} that fit into one request: write it with `put` under a unique key",
+                "{key} has {length} bytes, more than the {} that fit in one request: write it with `put` under a unique key",
                 self.inner.limits.request_bytes_max
             )));
         }
@@ -207,7 +207,7 @@ impl Base {
             bytes: bytes.len() as u64,
             digest,
         };
-        // Read and compared, not only looked up, so that writing again repairs a damaged object.
+        // The object is read and verified, not just looked up, so that writing it again repairs any damage.
         if !self.is_young(&object.key)? || self.get_verified(&object).is_err() {
             self.write(&object, bytes)?;
         }
@@ -236,7 +236,7 @@ impl Base {
         if self.is_remote() {
             return transfer::write(store, path, bytes, &self.inner.limits).await;
         }
-        // Disk and memory move whole objects at no extra cost and replace them in one step.
+        // Disk and memory transfer whole objects at no extra cost and replace them in one step.
         store.put(path, bytes.into()).await.map(|_| ())
     }
 
@@ -247,7 +247,7 @@ impl Base {
             Err(error @ StoreError::AlreadyExists { .. }) => error,
             Err(error) => return Err(error),
         };
-        // The existing object may be our own, from a request that was retried because its answer was lost.
+        // The existing object may be our own, from a request that was retried because its response was lost.
         match self.store().get(path).await {
             Ok(existing) if existing.meta.size != bytes.len() as u64 => Ok(false),
             Ok(existing) => Ok(existing.bytes().await? == *bytes),
@@ -308,7 +308,7 @@ impl Drop for Inner {
 
 /// Parses a key. Keys also come from manifests, so a key that points outside the base is refused.
 fn path(key: &str) -> Result<Path, Failure> {
-    Path::parse(key).map_err(|error| Failure::bad_data(format!("{key:?} is not a key of a base: {error}")))
+    Path::parse(key).map_err(|error| Failure::bad_data(format!("{key:?} is not a valid object key: {error}")))
 }
 
 #[cfg(test)]

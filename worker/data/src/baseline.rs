@@ -1,5 +1,5 @@
-//! Images as they are usually stored: scaled down, then compressed by a common codec. Most codecs have one file per image; some
-//! put all images of a batch into one.
+//! Images as they are usually stored: scaled down, then compressed by a common codec. Most codecs write one file per
+//! image; some put a whole batch in a single file.
 
 pub mod dct;
 mod npz;
@@ -101,7 +101,7 @@ fn gzip(samples: &[u8]) -> io::Result<Vec<u8>> {
 /// Decodes one of these files to images of this size and number of channels.
 pub fn decode(file: &[u8], files: Files, size: Size, channels: u16) -> Result<Vec<Picture>, Failure> {
     decoded(file, files, size, channels)
-        .map_err(|why| Failure::bad_data(format!("a file of a baseline cannot be decoded: {why}")))
+        .map_err(|why| Failure::bad_data(format!("a baseline file cannot be decoded: {why}")))
 }
 
 fn decoded(file: &[u8], files: Files, size: Size, channels: u16) -> anyhow::Result<Vec<Picture>> {
@@ -129,7 +129,7 @@ fn decoded(file: &[u8], files: Files, size: Size, channels: u16) -> anyhow::Resu
             return images.collect();
         }
         Codec::Webp(_) => {
-            // By the reference library, as in most programs. The import has a reader of its own.
+            // Uses the reference library, as most programs do. Imports use a different decoder.
             let image = webp::Decoder::new(file).decode().context("it is not WebP")?;
             match channels {
                 1 => image.iter().step_by(3).copied().collect(),
@@ -155,8 +155,8 @@ fn decoded(file: &[u8], files: Files, size: Size, channels: u16) -> anyhow::Resu
     Ok(vec![Picture::new(size, channels, samples)?])
 }
 
-/// Decodes 4×4, 2×2 or 1×1 pixels of each block instead of 8×8 if they are enough for an image of this size, as Pillow does in
-/// its draft mode. The image is not turned upright.
+/// Decodes 4×4, 2×2 or 1×1 pixels per block instead of 8×8 if that is enough for this size, as Pillow does in
+/// its draft mode. The EXIF orientation is not applied.
 fn scaled_jpeg(file: &[u8], size: Size, channels: u16) -> anyhow::Result<Picture> {
     let mut decoder = jpeg_decoder::Decoder::new(file);
     let (width, height) = decoder.scale(size.width.try_into()?, size.height.try_into()?)?;
@@ -182,7 +182,7 @@ fn scaled_jpeg(file: &[u8], size: Size, channels: u16) -> anyhow::Result<Picture
     Ok(picture.scaled(size)?.with_channels(channels)?)
 }
 
-/// An image after it was stored this way, and the size of its file in bytes.
+/// The image after a round trip through this encoding, and the size of its file in bytes.
 pub fn stored(picture: &Picture, encoding: Encoding) -> Result<(Picture, usize), Failure> {
     let file = encode(slice::from_ref(picture), encoding)?.concat();
     let size = encoding.scaled(picture.size).unwrap_or(picture.size);
@@ -281,7 +281,7 @@ mod tests {
             let file = encode(slice::from_ref(&picture), encoding).unwrap().concat();
             let found = dct::read(&file, SIZE, channels).unwrap();
             assert_eq!(found.len(), expected.len());
-            // Colours have half the resolution, so only the luma plane is the same.
+            // The chroma planes have half the resolution, so only the luma plane matches.
             for (at, (found, expected)) in found.iter().zip(&expected).take(64 * 48).enumerate() {
                 assert!((found - expected).abs() <= 3, "{at}: {found}, not {expected}");
             }

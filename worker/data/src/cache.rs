@@ -1,7 +1,7 @@
-//! A cache on local disk for what many tasks read from remote bases: prefixes of column objects, and whole
+//! A cache on local disk for data that many tasks read from remote bases: prefixes of column objects, and whole
 //! objects such as pixels.
 //!
-//! A file is named after what identifies its original, so a rewritten object gets a new file. Files are
+//! A file is named after the identity of its original, so a rewritten object gets a new file. Files are
 //! verified when they are read. Any number of processes may share the folder: a file appears under its name
 //! only when it is complete, and if one disappears, the base is read instead. Cache errors never fail
 //! a task.
@@ -29,7 +29,7 @@ const UNFINISHED: &str = "part";
 /// Why a folder cannot be used as a cache.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the cache folder {} cannot be used: {error}; give one on a local disk that this user may write to",
+    "the cache folder {} cannot be used: {error}; choose one on a local disk that this user can write to",
     .folder.display()
 )]
 pub struct CacheError {
@@ -50,26 +50,26 @@ pub struct Cache {
     damage_reported: AtomicBool,
 }
 
-/// Name of a copy: a hash of what identifies its original.
+/// Name of a copy: a hash of the identity of its original.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name(Digest);
 
 impl Name {
-    /// Names the copy of an object's beginning. `None` if the store gives no entity tag.
+    /// Names the copy of an object's prefix. `None` if the store provides no entity tag.
     pub(crate) fn of_object(base: &str, key: &str, identity: &Identity) -> Option<Name> {
         let tag = identity.tag.as_ref()?;
         Some(Name(Digest::of_value(&(base, key, identity.length, tag))))
     }
 
-    /// Names the copy of a whole object with this content, wherever the object lies.
+    /// Names the copy of a whole object with this content, wherever the object is stored.
     pub(crate) fn of_content(digest: &Digest, bytes: u64) -> Name {
         Name(Digest::of_value(&(digest, bytes)))
     }
 }
 
 impl Cache {
-    /// Opens a folder, creates it if it is missing, and checks that it is writable. The total size may exceed
-    /// `bytes_max` by the files that other processes are writing at the moment.
+    /// Opens a folder, creating it if necessary, and checks that it is writable. The total size may exceed
+    /// `bytes_max` by the size of the files that other processes are currently writing.
     pub fn open(folder: &Path, bytes_max: u64) -> Result<Cache, CacheError> {
         let cache = Cache {
             folder: folder.to_path_buf(),
@@ -96,7 +96,7 @@ impl Cache {
     pub(crate) fn find(&self, name: &Name) -> Option<Copy<'_>> {
         // The file never existed or was evicted. Either way, the base has the object.
         let file = File::open(self.finished(name)).ok()?;
-        // If this fails, the file is only evicted sooner.
+        // If this fails, the file is merely evicted sooner.
         let _ = file.set_modified(SystemTime::now());
         match Copy::open(self, name, file) {
             Ok(copy) => Some(copy),
@@ -112,7 +112,7 @@ impl Cache {
         }
         let head = copy::head(&name.0, prefix, tail);
         let bytes = (head.len() + prefix.len()) as u64;
-        // Do not evict useful files for one that cannot stay.
+        // Do not evict useful files for one that will not be kept.
         if !self.room.can_hold(bytes) || self.holds(name, prefix.len() as u64) {
             return;
         }
@@ -139,7 +139,7 @@ impl Cache {
             let folder = self.folder.display();
             tracing::warn!(
                 "a file in the cache {folder} is damaged ({fault}), so the base is read instead; further damaged files are \
-                 replaced without a message"
+                 replaced silently"
             );
         }
         None
@@ -149,7 +149,7 @@ impl Cache {
         if !self.given_up.swap(true, Relaxed) {
             let folder = self.folder.display();
             tracing::warn!(
-                "the cache {folder} cannot be written to, so nothing more is added to it: {error}"
+                "the cache {folder} cannot be written to, so nothing more will be added to it: {error}"
             );
         }
     }

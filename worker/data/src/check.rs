@@ -35,7 +35,7 @@ pub(super) struct Found {
     pub(super) damaged: Vec<String>,
 }
 
-/// The objects that a manifest names.
+/// The objects that a manifest refers to.
 pub(super) fn named(manifest: &Manifest) -> Vec<Object<'_>> {
     let pixels = (0u32..)
         .zip(&manifest.images)
@@ -116,7 +116,7 @@ impl Object<'_> {
     }
 }
 
-/// All faults in one sentence, or the first [`FAULTS_SHOWN_MAX`] and the number of the others.
+/// All faults in one sentence, or the first [`FAULTS_SHOWN_MAX`] and a count of the rest.
 fn listed(faults: &[ColumnError]) -> String {
     let shown: Vec<String> = faults
         .iter()

@@ -1,8 +1,8 @@
 //! Columns of datasets: one object for each family, row group and quantisation factor. If a build uses only some images of
-//! a row group, the object holds only these.
+//! a row group, the object holds only those images.
 //!
-//! Values are stored after the division by the factor. Undivided values would serve every factor, but they
-//! take more bytes than the columns of all factors in use together (`worker/data/DECISIONS.md`). One set of
+//! Values are stored after division by the factor. Undivided values would serve every factor, but they
+//! take more bytes than the combined columns for all factors in use (`worker/data/DECISIONS.md`). One set of
 //! columns serves every keep up to the stored one.
 
 mod ahead;
@@ -29,8 +29,8 @@ pub use many::make_all;
 pub use stored::{Stored, read_footer, stored};
 
 /// Makes the missing columns of these formats for the images of the subset. Returns the number of objects that
-/// now exist for them, and their total bytes. Calls `stop` before each row group and fails as pre-empted if it
-/// returns true; finished columns stay and serve the next attempt.
+/// now exist for them, and their total size. Calls `stop` before each row group and fails as pre-empted if it
+/// returns true; finished columns are kept for the next attempt.
 pub fn make(
     base: &Base,
     manifest: &Manifest,
@@ -77,7 +77,7 @@ pub fn stored_for(
         ))
     })?;
     for object in choice.objects.values().flatten() {
-        // These columns are read next. Recording them here saves looking them up again if they were read
+        // These columns are about to be read. Recording them here saves looking them up again if they were read
         // before or are cached.
         let key = column::key_of(manifest, choice.stored, object);
         base.known().see(&key, existing[&key].clone());
@@ -85,7 +85,7 @@ pub fn stored_for(
     Ok(choice)
 }
 
-/// Like [`stored_for`], but makes the columns if they are missing. They may be missing although a ledger lists them: they
+/// Like [`stored_for`], but makes the columns if they are missing. They may be missing even if a ledger lists them: they
 /// were made in another base with the same dataset, or this base has since been emptied.
 pub fn stored_or_made(
     base: &Base,
@@ -95,7 +95,7 @@ pub fn stored_or_made(
 ) -> Result<Choice, Failure> {
     match stored_for(base, manifest, format, images) {
         Err(missing) if missing.class == FailureClass::BadData => {
-            tracing::warn!("making columns again: {}", missing.message);
+            tracing::warn!("remaking columns: {}", missing.message);
             make(base, manifest, &[format], images, || false)?;
             stored_for(base, manifest, format, images)
         }
@@ -103,7 +103,7 @@ pub fn stored_or_made(
     }
 }
 
-/// The images of each object that the columns of a subset consist of.
+/// The range of images in each column object for a subset.
 pub fn objects_of(manifest: &Manifest, images: Splits) -> Vec<Range<u32>> {
     let mut objects: Vec<Range<u32>> = Vec::new();
     let group = |image: u32| image / manifest.row_group;
@@ -123,8 +123,8 @@ pub fn objects_of(manifest: &Manifest, images: Splits) -> Vec<Range<u32>> {
     objects
 }
 
-/// The length of an object in bytes. `None` if it is missing, has another header or is damaged; then it is
-/// made again.
+/// The length of an object in bytes. `None` if it is missing, has a different header or is damaged, in which
+/// case it is remade.
 fn intact(base: &Base, key: &str, expected: &Header) -> Result<Option<u64>, Failure> {
     if !base.exists(key)? {
         return Ok(None);
@@ -138,7 +138,7 @@ fn intact(base: &Base, key: &str, expected: &Header) -> Result<Option<u64>, Fail
     match fault {
         None => Ok(Some(object.len() as u64)),
         Some(error) => {
-            tracing::warn!(key, base = base.url(), %error, "damaged columns are made again");
+            tracing::warn!(key, base = base.url(), %error, "remaking damaged columns");
             Ok(None)
         }
     }
@@ -167,7 +167,7 @@ pub(crate) fn damaged(base: &Base, key: &str, why: &dyn Display) -> Failure {
     Failure::bad_data(format!("the columns {key} in {} are damaged: {why}", base.url()))
 }
 
-/// The layout of a format's family. Fails if images of this dataset cannot have the format.
+/// The layout of a format's family. Fails if the format does not fit this dataset's images.
 fn layout(manifest: &Manifest, format: Format) -> Result<Layout, Failure> {
     let fitting = || -> Result<Layout, CodecError> {
         let layout = Layout::new(format.family(), manifest.size, manifest.channels)?;

@@ -16,7 +16,7 @@ pub fn load_manifest(base: &Base, digest: &Digest) -> Result<Manifest, Failure> 
         |why: String| Failure::bad_data(format!("the manifest {key} in {} is damaged: {why}", base.url()));
     let manifest = Manifest::from_bytes(&base.get(&key)?).map_err(|error| damaged(error.to_string()))?;
     if manifest.digest != *digest {
-        return Err(damaged(format!("it is that of dataset {}", manifest.digest)));
+        return Err(damaged(format!("it belongs to dataset {}", manifest.digest)));
     }
     Ok(manifest)
 }
@@ -32,7 +32,7 @@ pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
     if !base.exists(&key)? {
         let names = names(base)?;
         let known = if names.is_empty() {
-            "it holds no dataset; make one with `imgcalc data import`".to_string()
+            "it holds no datasets; make one with `imgcalc data import`".to_string()
         } else {
             format!("it holds {}", names.join(", "))
         };
@@ -91,7 +91,7 @@ pub fn publish(base: &Base, manifest: &Manifest, before: Option<&Bytes>) -> Resu
         return Ok(());
     }
     Err(Failure::application(format!(
-        "another import gave the name {} in {} to another dataset in the meantime; import again to replace it, or \
+        "another import gave the name {} in {} to a different dataset in the meantime; import again to replace it, or \
          choose another name",
         manifest.name,
         base.url()
@@ -157,7 +157,7 @@ pub(crate) fn check_range(manifest: &Manifest, images: &Range<u32>) -> Result<()
     }
 }
 
-/// Calls `work` with the wanted pixels of each row group, in order.
+/// Calls `work` with the requested pixels from each row group, in order.
 fn for_each_group(
     base: &Base,
     manifest: &Manifest,
@@ -170,7 +170,7 @@ fn for_each_group(
     Ok(())
 }
 
-/// Loads the pixels of images that lie in one row group.
+/// Loads the pixels of images that are all in one row group.
 pub(crate) fn load_part(base: &Base, manifest: &Manifest, images: &Range<u32>) -> Result<Vec<u8>, Failure> {
     check_range(manifest, images)?;
     let group = images.start / manifest.row_group;
@@ -205,7 +205,7 @@ pub fn load_picture(base: &Base, manifest: &Manifest, image: u32) -> Result<Pict
     })
 }
 
-/// Fails if pixels are not those that the manifest describes.
+/// Fails if a pixel object's header does not match the manifest.
 fn check_header(
     manifest: &Manifest,
     name: &str,

@@ -23,7 +23,7 @@ pub struct Encoded {
     pub psnr_db: Option<f64>,
 }
 
-/// Encodes an image file, or all below a folder, after scaling to `size` if it is given. Each
+/// Encodes an image file, or all image files below a folder, after scaling to `size` if given. Each
 /// file has its own result, and an error names its file.
 pub fn encode(
     input: &Path,

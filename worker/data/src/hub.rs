@@ -1,4 +1,4 @@
-//! Downloads files of models from the Hugging Face Hub, or from a mirror that `HF_ENDPOINT` names.
+//! Downloads model files from the Hugging Face Hub, or from the mirror set in `HF_ENDPOINT`.
 
 use anyhow::{Context, bail, ensure};
 use backon::{ExponentialBuilder, Retryable};
@@ -10,12 +10,12 @@ const HUB: &str = "https://huggingface.co";
 const CONNECT_SECONDS_MAX: u64 = 15;
 const SILENT_SECONDS_MAX: u64 = 60;
 
-/// Whether a string can be the name of a model: `owner/name`.
+/// Whether a string is a valid model name: `owner/name`.
 pub fn is_model(text: &str) -> bool {
     matches!(text.split_once('/'), Some((owner, name)) if is_name(owner) && is_name(name))
 }
 
-/// The newest version of a file of a model, or `None` if there is no such file. Must not be called in async code.
+/// The latest version of a model file, or `None` if there is no such file. Must not be called in async code.
 pub fn download(model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
     let endpoint = std::env::var("HF_ENDPOINT").unwrap_or_default();
     let endpoint = match endpoint.trim_end_matches('/') {
@@ -59,14 +59,14 @@ async fn fetch(url: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
     while let Some(chunk) = response.chunk().await? {
         ensure!(
             bytes.len() as u64 + chunk.len() as u64 <= bytes_max,
-            "it is longer than the {bytes_max} bytes such a file may have"
+            "it is longer than the {bytes_max} bytes allowed for such a file"
         );
         bytes.extend_from_slice(&chunk);
     }
     Ok(Some(bytes))
 }
 
-/// Whether another try can help: the connection failed, or the server reported an internal error or too many requests.
+/// Whether a retry can help: the connection failed, or the server reported an internal error or too many requests.
 fn is_transient(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<reqwest::Error>();
     error.is_some_and(|error| {

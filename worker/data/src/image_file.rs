@@ -11,7 +11,7 @@ pub(crate) const EXTENSIONS: [&str; 15] = [
 ];
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// Reads a file, or says why it cannot be used.
+/// Reads a file, or reports why it cannot be used.
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let bytes = std::fs::metadata(path).map_err(|error| error.to_string())?.len();
     match bytes {

@@ -1,9 +1,9 @@
-//! Imports image files as a dataset into a base.
+//! Imports image files into a base as a dataset.
 //!
 //! Images are sorted by a hash of the seed and their name, and every class is divided among the splits. The
 //! same source therefore gives the same dataset on every machine. The dataset's name is written after the images; until
-//! then nothing is visible. An import may be interrupted at any moment: the same import resumes after the last
-//! row group that was written.
+//! then nothing is visible. An import may be interrupted at any moment: when run again, it resumes
+//! after the last row group that was written.
 
 mod columns;
 mod copies;
@@ -39,7 +39,7 @@ pub(crate) use writer::PREFIX as CONTENT;
 pub struct Options {
     /// A folder with image files in class folders or listed in a table, or with the IDX files of the MNIST family.
     pub source: PathBuf,
-    /// Name of the dataset. An existing name then refers to the new dataset.
+    /// Name of the dataset. If the name already exists, it is reassigned to the new dataset.
     pub name: String,
     /// Files are scaled to this size, even if that changes their aspect ratio; smaller IDX images are centred
     /// and zero-padded. Defaults to 256x256 for files, and for IDX to their own size rounded up to a multiple of 8.
@@ -48,14 +48,14 @@ pub struct Options {
     pub grey: Option<bool>,
     /// Applies only to the splits that the source lacks.
     pub split: Split,
-    /// Determines the order of the images, and with it the split of each.
+    /// Determines the order of the images, and hence which split each one goes to.
     pub seed: u64,
     /// Maximum number of images to import. It applies separately to the source's own
     /// validation and test images.
     pub limit: Option<u32>,
     /// Class names of an IDX source, lowest label first. Defaults to the labels as digits.
     pub classes: Vec<String>,
-    /// Start of the file names of the IDX dataset to import, if a folder holds several.
+    /// File name prefix of the IDX dataset to import, if a folder holds several.
     pub prefix: Option<String>,
     /// Columns to make after the import.
     pub columns: Vec<Format>,
@@ -95,7 +95,7 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     let written = writer::write(base, &source, &plan, size, channels, options, observer)?;
     let manifest = written.manifest;
     if let [class] = &manifest.classes[..] {
-        bail!("all usable images are of one class, {class:?}, so a net can learn nothing");
+        bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
     }
     let splits = manifest.splits;
     if splits.train == 0 || splits.validation == 0 {
@@ -107,7 +107,7 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     }
     dataset::publish(base, &manifest, before.as_ref())?;
     let columns = columns::make(base, &manifest, &options.columns, observer)?;
-    // Cleared last: if the import is interrupted while columns are made, the images need not be decoded
+    // Cleared last: if the import is interrupted while columns are being made, the images need not be decoded
     // again.
     written.records.clear(base)?;
     Ok(Imported {

@@ -1,4 +1,4 @@
-//! Runs work on all cores and takes the results in order, with a limit on how many wait.
+//! Runs work on all cores and takes the results in order, with a limit on how many may be waiting.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::channel;
 
 /// Runs `work` for the numbers below `count` and passes the results to `take` one by one, in order, on this
-/// thread. There is no barrier: while a result is taken, the next ones are computed, at most `ahead_max` of
-/// them. `take` returns how many further results are certainly wanted; `wanted` is this number before the first
+/// thread. There is no barrier: while a result is being taken, up to `ahead_max` further ones are computed.
+/// `take` returns how many more results are definitely needed; `wanted` is that number before the first
 /// call. No other work is started, and 0 stops everything.
 pub(super) fn in_order<T: Send, E>(
     count: usize,

@@ -11,7 +11,7 @@ use imgcalc_shared::dataset::{is_name, manifest_key};
 pub use report::{Parts, Report};
 use std::path::Path;
 
-/// Maximum size of an inspected file or object, in bytes. It is read into memory as a whole.
+/// Maximum size of an inspected file or object, in bytes. It is read into memory in full.
 const BYTES_MAX: u64 = 8 << 30;
 
 /// Inspects a file that holds columns, pixels, an `.ic` image, a dataset manifest, weights or a package. Damage is an
@@ -19,13 +19,13 @@ const BYTES_MAX: u64 = 8 << 30;
 pub fn inspect_file(path: &Path) -> anyhow::Result<Report> {
     let name = path.display().to_string();
     if path.is_dir() {
-        bail!("{name} is a folder; name a file, or a base and a key in it");
+        bail!("{name} is a folder; specify a file, or a base and a key in it");
     }
     kinds::report(&name, &local_files::read(path, BYTES_MAX)?)
 }
 
 /// Inspects the object under a key, or the manifest of a named dataset. With `deep`, every object that a
-/// manifest names is also read and checked.
+/// manifest refers to is also read and checked.
 pub fn inspect(base: &Base, what: &str, deep: bool, observer: &dyn Observer) -> anyhow::Result<Report> {
     // A key always contains a folder; a name never does.
     let key = match is_name(what) {

@@ -1,4 +1,4 @@
-//! Files that users name: reads them with a size limit, writes them atomically, and finds them below a
+//! Files specified by the user: reads them with a size limit, writes them atomically, and finds them below a
 //! folder.
 
 use crate::image_file::EXTENSIONS;
@@ -17,7 +17,7 @@ pub(crate) struct Job {
     pub(crate) output: PathBuf,
 }
 
-/// Creates a folder, and those above it if necessary, so that all of them survive a power failure.
+/// Creates a folder and any missing parents in such a way that all of them survive a power failure.
 pub fn create_folder(folder: &Path) -> io::Result<()> {
     if folder.as_os_str().is_empty() || folder.exists() {
         return Ok(());
@@ -25,7 +25,7 @@ pub fn create_folder(folder: &Path) -> io::Result<()> {
     let parent = folder.parent().unwrap_or(Path::new(""));
     create_folder(parent)?;
     match std::fs::create_dir(folder) {
-        // Another process was faster.
+        // Another process created it first.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         made => made?,
     }
@@ -57,7 +57,7 @@ pub fn read(path: &Path, bytes_max: u64) -> anyhow::Result<Vec<u8>> {
     }
     ensure!(
         length.max(bytes.len() as u64) <= bytes_max,
-        "{} is longer than the {bytes_max} bytes such a file may have",
+        "{} is longer than the {bytes_max} bytes allowed for such a file",
         path.display()
     );
     Ok(bytes)
@@ -129,7 +129,7 @@ pub(crate) fn jobs(
         .collect())
 }
 
-/// Writes the file that a user names. Creates its folder if it is missing.
+/// Writes a file specified by the user. Creates its folder if it is missing.
 ///
 /// A regular file is replaced atomically if possible. Links are followed. Anything other than a regular file,
 /// such as a pipe or a device, is written to in place.
@@ -147,7 +147,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
                 return old.write_all(bytes);
             }
             match replace(path, bytes, Some(&metadata)) {
-                // The folder does not allow it, or the file is a mount point, as in containers.
+                // The folder is not writable, or the file is a mount point, as in containers.
                 Err(error) if is_fixed(&error) => old.set_len(0).and_then(|()| old.write_all(bytes)),
                 replaced => replaced,
             }
@@ -164,7 +164,7 @@ pub fn ignore_closed_pipe(written: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// Whether a path leads to where this program's stdout goes, as `/dev/stdout` does. If so, nothing but the bytes
+/// Whether a path refers to this program's stdout, as `/dev/stdout` does. If so, nothing but the bytes
 /// of the file may be printed.
 pub fn is_stdout(path: &Path) -> bool {
     let stdout = io::stdout().as_fd().try_clone_to_owned().map(File::from);
@@ -173,7 +173,7 @@ pub fn is_stdout(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|file| stdout.is_ok_and(|stdout| same(file, stdout)))
 }
 
-/// Puts a complete file where the path leads. It gets the permissions and the owner of the old one.
+/// Atomically writes the file that the path resolves to, keeping the old file's permissions and owner.
 fn replace(path: &Path, bytes: &[u8], old: Option<&Metadata>) -> io::Result<()> {
     let mut path = path.to_path_buf();
     while let Ok(target) = std::fs::read_link(&path) {
@@ -187,11 +187,11 @@ fn replace(path: &Path, bytes: &[u8], old: Option<&Metadata>) -> io::Result<()> 
         .tempfile_in(folder)?;
     file.write_all(bytes)?;
     if let Some(old) = old {
-        // Only root can give files away. For everybody else, the new file simply has a new owner.
+        // Only root can change a file's owner. For other users, the new file simply has a new owner.
         let _ = std::os::unix::fs::fchown(file.as_file(), Some(old.uid()), Some(old.gid()));
         file.as_file().set_permissions(old.permissions())?;
     }
-    // Some file systems notice only now that they are full.
+    // Some file systems report only at this point that they are full.
     file.as_file().sync_all()?;
     file.persist(path)?;
     Ok(())

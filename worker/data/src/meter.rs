@@ -1,4 +1,4 @@
-//! Counts what reading costs: bytes needed, bytes transferred for them, requests, and bytes served by a
+//! Measures the cost of reading: bytes needed, bytes transferred for them, requests, and bytes served by a
 //! cache. Also counts the bytes written.
 
 use imgcalc_shared::attempt::Reads;

@@ -58,7 +58,7 @@ pub fn publish_script(
     base.put(&script_name_key(name), seal_script(facts)).map(|_| ())
 }
 
-/// Writes a file of weights, then its name. An existing name is replaced.
+/// Writes a weights file, then its name. An existing name is replaced.
 pub fn publish_weights(
     base: &Base,
     name: &str,

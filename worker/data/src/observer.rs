@@ -9,7 +9,7 @@ pub struct Progress {
     pub step: &'static str,
     /// Finished parts, including resumed ones.
     pub done: u64,
-    /// All parts of the step. An import finds more when it replaces unusable images.
+    /// Total number of parts in the step. It grows when an import replaces unusable images.
     pub all: u64,
     /// Parts that an earlier run had finished.
     pub resumed: u64,

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! Numbers are little-endian. The last page may hold fewer images, and nothing follows it. Thanks to the
-//! pages, all cores can pack and unpack, and a few images can be read without the rest. Files are decoded and
+//! pages, all cores can compress and decompress, and a few images can be read without the rest. Files are decoded and
 //! scaled by the same function that an import uses, so both forms give the same pixels.
 
 mod header;
@@ -34,10 +34,10 @@ pub use header::{Header, MAGIC};
 const PAGE_IMAGES: u32 = 32;
 /// Maximum size in bytes of the pixels in one object.
 pub const BYTES_MAX: usize = 256 << 20;
-/// A file with more pixels than this multiple of the dataset's size is not kept, because decoding it again and
-/// again would take too long.
+/// A file with more pixels than this multiple of the dataset's image size is not kept, because decoding it
+/// repeatedly would take too long.
 const LARGER_MAX: u64 = 16;
-/// A file this many times smaller than its pixels is kept without packing them to compare: that hardly ever saves
+/// A file this many times smaller than its pixels is kept without compressing them for comparison: that rarely saves
 /// space, and takes as long as decoding the file.
 const SMALLER_MAX: usize = 4;
 
@@ -146,7 +146,7 @@ pub(crate) fn read_one(
     Ok((header, pixels))
 }
 
-/// Limits the memory, whatever the header claims.
+/// Bounds memory use, whatever the header claims.
 fn check_shape(name: &str, header: &Header) -> Result<(), Failure> {
     let sides = 1..=SIDE_MAX;
     if !sides.contains(&header.size.height)
@@ -155,7 +155,7 @@ fn check_shape(name: &str, header: &Header) -> Result<(), Failure> {
         || !(1..=PAGE_IMAGES).contains(&header.page_images)
         || header.images as usize > images_max(header.size, header.channels)
     {
-        return Err(damaged(name, "its header states an impossible shape"));
+        return Err(damaged(name, "its header specifies an impossible shape"));
     }
     Ok(())
 }

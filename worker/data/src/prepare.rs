@@ -1,5 +1,5 @@
-//! Turns an image file into the stored integers that a package's net expects, with the code that also imports images and makes
-//! columns. Hosts do this, and so do clients that send only these integers.
+//! Turns an image file into the stored integers that a package's net expects, using the same code that imports
+//! images and makes columns. Used by hosts, and by clients that send only these integers.
 
 use super::image_file;
 use imgcalc_codec::encoded::{self, EncodedError, Head};
@@ -7,8 +7,8 @@ use imgcalc_codec::{Layout, Transform, batch};
 use imgcalc_shared::package::Package;
 use std::ops::Range;
 
-/// The stored integers of an image, in storage order. Accepts every image file that can be imported, and `.ic` files of the
-/// package's format. Says why a file cannot be used.
+/// The stored integers of an image, in storage order. Accepts every image file that can be imported, and `.ic` files in the
+/// package's format. The error explains why a file cannot be used.
 pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     let (format, size, channels) = (package.format, package.size, package.channels);
     if encoded::is_encoded(file) {
@@ -16,7 +16,7 @@ pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
         let found = file.layout.channels();
         if (file.format, file.size, found) != (format, size, channels) {
             return Err(format!(
-                "it is an image of {}x{} in {} (channels: {found}), but the net needs {}x{} in {format} (channels: {channels})",
+                "its image is {}x{} in {} (channels: {found}), but the net needs {}x{} in {format} (channels: {channels})",
                 file.size.height, file.size.width, file.format, size.height, size.width
             ));
         }
@@ -28,7 +28,7 @@ pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     values.map_err(|error| error.to_string())
 }
 
-/// A batch of images for the package's host, from their values. Contains the anti-diagonals of this range.
+/// A batch of images for the package's host, from their values. Contains the anti-diagonals in this range.
 pub fn batch(images: &[&[i16]], package: &Package, diagonals: Range<u16>) -> Result<Vec<u8>, EncodedError> {
     let format = package.format;
     let layout = Layout::new(format.family(), package.size, package.channels)?;

@@ -1,4 +1,4 @@
-//! Shows what an image of a dataset looks like once it is stored: as pixels, in a format, or in a common kind of file.
+//! Shows what an image from a dataset looks like once it is stored: as pixels, in a format, or in a common kind of file.
 
 use crate::{Base, baseline, dataset, decode};
 use anyhow::{Context, anyhow, ensure};
@@ -25,7 +25,7 @@ pub struct Gallery {
     labels: Vec<u16>,
 }
 
-/// An image after it was stored.
+/// An image after it has been stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
     /// The image as a viewer sees it.

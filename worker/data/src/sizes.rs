@@ -1,4 +1,4 @@
-//! Sizes of stored columns, keep by keep.
+//! Sizes of stored columns for each keep.
 
 use crate::Base;
 use crate::columns::Stored;
@@ -16,7 +16,7 @@ pub struct ColumnsSizes {
     pub images: u64,
     /// Total length of the objects, including their footers.
     pub bytes: u64,
-    /// For the keeps 1, 2, 4, 8 and so on, up to the stored one.
+    /// For keeps 1, 2, 4, 8 and so on, up to the stored one.
     pub keeps: Vec<KeepSize>,
 }
 
@@ -26,7 +26,7 @@ pub struct KeepSize {
     pub keep: u16,
     pub bytes: u64,
     pub bytes_per_image: f64,
-    /// As a fraction of the bytes of the source's files.
+    /// As a fraction of the total size of the source files.
     pub of_source: f64,
 }
 

@@ -1,8 +1,9 @@
 //! What uses the space in a base, and what can be deleted because nothing needs it.
 //!
 //! An object is needed if it has a name in the base or if a build needs it. A ledger knows its own builds ([`Needs`]).
-//! Those of other ledgers left a note in the base ([`Note`]). What an attempt wrote has its fencing token in the key, which
-//! identifies the ledger. What attempts of other ledgers wrote is kept unless [`Case::gone`] names that ledger.
+//! Builds in other ledgers leave a note in the base ([`Note`]). The key of an object written by an attempt contains the
+//! attempt's fencing token, which identifies the ledger. Objects written by another ledger's attempts are kept unless
+//! [`Case::gone`] names that ledger.
 
 mod contents;
 mod key;
@@ -22,14 +23,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// The folder of objects that exist only during a measurement.
+/// The folder for objects that exist only during a measurement.
 pub const SCRATCH: &str = "scratch";
 
 /// What the builds of one ledger need.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Needs {
-    /// The fencing tokens of its attempts. The start also identifies the ledger.
+    /// The fencing tokens of its attempts. The start of the range also identifies the ledger.
     pub tokens: RangeInclusive<u64>,
     pub builds: Vec<BuildNeeds>,
     pub trainings: BTreeMap<TaskId, Training>,
@@ -47,7 +48,7 @@ pub struct BuildNeeds {
     pub build: String,
     /// URL of its base.
     pub base: String,
-    /// The dataset, and the script and the file of weights if there are any.
+    /// The dataset, and the script and the weights file if there are any.
     pub uses: BTreeSet<Digest>,
 }
 
@@ -55,9 +56,9 @@ pub struct BuildNeeds {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Training {
-    /// The build for which it ran first.
+    /// The build for which it first ran.
     pub build: String,
-    /// Keys that its result refers to. `None` without a result: then another attempt may need whatever the
+    /// Keys that its result refers to. `None` if there is no result; another attempt may then need whatever the
     /// earlier ones wrote.
     pub keys: Option<BTreeSet<String>>,
 }
@@ -85,7 +86,7 @@ pub enum What {
     Weights {
         name: String,
     },
-    /// Weights and states that trainings ended with.
+    /// Final weights and states from trainings.
     Trainings {
         build: String,
     },
@@ -107,7 +108,7 @@ pub enum What {
     },
 }
 
-/// What nothing needs.
+/// Kinds of objects that are no longer needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unused {
@@ -119,6 +120,6 @@ pub enum Unused {
     Nets,
     /// Written by trainings, but no result refers to it.
     Attempts,
-    /// Temporary files, old logs of workers, and notes and logs of removed builds.
+    /// Temporary files, old worker logs, and notes and logs from removed builds.
     Remains,
 }

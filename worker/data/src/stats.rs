@@ -15,7 +15,7 @@ use serde::Serialize;
 pub enum Selection {
     All,
     Family(Family),
-    /// Those stored as this format. They are decoded to analyse each anti-diagonal.
+    /// The columns stored in this format. They are decoded to analyse each anti-diagonal.
     Diagonals(Format),
 }
 
@@ -24,9 +24,9 @@ pub struct Stats {
     pub name: String,
     pub digest: Digest,
     pub images: u32,
-    /// Length of the stored pixels.
+    /// Size of the stored pixels.
     pub pixel_bytes: u64,
-    /// Length of the source's files.
+    /// Size of the source files.
     pub source_bytes: u64,
     pub columns: Vec<ColumnsSizes>,
     /// Only for [`Selection::Diagonals`].
@@ -62,7 +62,7 @@ pub fn stats(
                 };
                 let url = base.url();
                 Failure::bad_data(format!(
-                    "there are no columns {format} of {name} in {url}; these are stored: {known}"
+                    "there are no columns {format} of {name} in {url}; stored columns: {known}"
                 ))
             })?;
             Some(diagonals::of(base, &manifest, found, observer)?)

@@ -15,7 +15,7 @@ pub struct Selection {
     pub keep: Option<u16>,
     /// Factor by which the values are divided. Defaults to the stored one.
     pub quant: Option<u16>,
-    /// Images, by their numbers in the dataset. Defaults to all in the object.
+    /// Range of image indices in the dataset. Defaults to all images in the object.
     pub images: Option<Range<u32>>,
     /// Whether to arrange the values in planes, as a net sees them, instead of in storage order.
     pub planes: bool,
@@ -27,7 +27,7 @@ pub struct Values {
     pub layout: Layout,
     pub keep: u16,
     pub planes: bool,
-    /// Number in the dataset of the first of these images.
+    /// Index of the first image within the dataset.
     pub first: u32,
     pub values: Vec<i16>,
 }
@@ -42,7 +42,7 @@ impl Values {
         Values::decode(&name, &footer, &object, selection)
     }
 
-    /// Reads values from a column object in a base. Apart from its end, only the prefix for the keep is read.
+    /// Reads values from a column object in a base. Only its tail and the prefix needed for the keep are read.
     pub fn of_key(base: &Base, key: &str, selection: &Selection) -> anyhow::Result<Values> {
         let (footer, tail, tail_start) = columns::read_footer(base, key, base.size(key)?, TAIL_BYTES)?;
         let name = format!("{key} in {}", base.url());
@@ -79,7 +79,7 @@ impl Values {
         let wanted = selection.images.clone().unwrap_or(stored.clone());
         ensure!(
             !wanted.is_empty() && stored.start <= wanted.start && wanted.end <= stored.end,
-            "{name} holds the images {}..{}; choose among them",
+            "{name} holds the images {}..{}; choose a range within these",
             stored.start,
             stored.end
         );

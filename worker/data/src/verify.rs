@@ -33,7 +33,7 @@ pub struct ColumnsChecked {
 
 /// Reads and checks every object of a dataset and of its columns.
 pub fn verify(base: &Base, name: &str, observer: &dyn Observer) -> Result<Verified, Failure> {
-    // Loading the manifest checks its checksum and its digest.
+    // Loading the manifest verifies its checksum and its digest.
     let manifest = dataset::load_by_name(base, name)?;
     let (stored, unknown) = columns::stored(base, &manifest)?;
     let mut all = check::named(&manifest);

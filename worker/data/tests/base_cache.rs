@@ -56,7 +56,7 @@ impl World {
         open(&self.url).with_cache(Arc::new(Cache::open(self.cache.path(), BYTES_MAX).unwrap()))
     }
 
-    /// Loads planes. The returned costs exclude the listing at the start of every training.
+    /// Loads planes. The returned costs exclude the listing that every training starts with.
     fn load(&self, base: &Base, text: &str) -> (Vec<i16>, Reads) {
         let format = format(text);
         let stored = columns::stored_for(base, &self.manifest, format, ALL).unwrap();

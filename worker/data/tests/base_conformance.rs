@@ -33,7 +33,7 @@ fn objects_are_read_as_written_and_traffic_is_counted() {
         );
         assert_eq!(base.head("a/b").unwrap(), Some(4));
         base.put_temporary("a/b", vec![9]).unwrap();
-        assert_eq!(base.get("a/b").unwrap()[..], [9], "a put replaces");
+        assert_eq!(base.get("a/b").unwrap()[..], [9], "a put replaces the object");
         base.put("a/b", vec![]).unwrap();
         assert_eq!(base.get("a/b").unwrap().len(), 0);
         assert_eq!(base.head("a/b").unwrap(), Some(0));
@@ -99,7 +99,7 @@ fn missing_and_altered_objects_are_bad_data_and_named() {
 #[test]
 fn listings_contain_exactly_the_keys_below_a_folder_in_order() {
     everywhere(|base| {
-        // Several pages of a listing.
+        // Enough keys for a listing of several pages.
         let keys: Vec<String> = (0..250).map(|number| format!("many/{number:05}/leaf")).collect();
         std::thread::scope(|scope| {
             for keys in keys.chunks(keys.len().div_ceil(WRITERS as usize)) {
@@ -270,7 +270,7 @@ fn only_objects_that_were_not_written_again_are_swept() {
         let listed = base.objects().unwrap();
         assert_eq!(listed.len(), 30);
         assert!(listed.iter().all(|object| object.bytes == 7));
-        // Stores give the time in whole seconds when they are asked for a single object.
+        // For a single object, stores report the modification time in whole seconds.
         std::thread::sleep(std::time::Duration::from_millis(1_000));
         base.put("old/07", vec![2]).unwrap();
         base.put("new", vec![3]).unwrap();
@@ -295,7 +295,7 @@ fn on_disk_unfinished_writes_are_listed_and_swept() {
     assert_eq!(keys, [("a/b", 1), ("a/b#1", 2)]);
     base.sweep(&[&listed[1]]).unwrap();
     assert_eq!(base.objects().unwrap(), listed[..1]);
-    // Empty folders go, too.
+    // Empty folders are removed too.
     base.sweep(&[&listed[0]]).unwrap();
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
 }

@@ -1,4 +1,4 @@
-//! A base behind a faulty network: transient errors are retried, permanent ones are returned at once, and no
+//! A base behind a faulty network: transient errors are retried, permanent ones are returned immediately, and no
 //! object is ever half written or half read.
 
 mod base_support;
@@ -56,7 +56,7 @@ fn patient() -> Limits {
 
 fn seed() -> u64 {
     match std::env::var(SEED_VARIABLE) {
-        Ok(text) => text.parse().expect("a seed is a number"),
+        Ok(text) => text.parse().expect("the seed must be a number"),
         Err(_) => {
             u64::from(std::process::id()) << 20
                 | u64::from(std::time::UNIX_EPOCH.elapsed().unwrap().subsec_micros())
@@ -126,7 +126,7 @@ fn reads_and_writes_survive_transient_faults_and_objects_stay_intact() {
 
 #[test]
 fn requests_to_a_store_that_hangs_for_a_while_are_retried() {
-    // A request without an answer after this time is cancelled and retried.
+    // A request that is still unanswered after this time is cancelled and retried.
     let world = World::new(Limits {
         request_max: Duration::from_secs(1),
         ..patient()
@@ -195,7 +195,7 @@ fn a_failed_upload_leaves_the_old_object_and_is_aborted() {
     assert!(aborted, "{seen:?}");
     assert_eq!(world.direct.get("x/a").unwrap()[..], *b"old");
 
-    // Only the answer to the completion is lost: the object exists, and uploading it again does no harm.
+    // Only the response to the completion request is lost: the object exists, and uploading it again does no harm.
     let world = World::new(patient());
     world.proxy.set(Plan::Matching("a?uploadId=", Fault::LoseAnswer));
     let base = world.base.clone();
@@ -213,8 +213,8 @@ fn a_failed_upload_leaves_the_old_object_and_is_aborted() {
 fn a_store_that_never_recovers_causes_a_storage_failure() {
     for (fault, says) in [
         (Fault::Hang, "retried"),
-        (Fault::Status(500), "it answers 500"),
-        (Fault::Overloaded, "it answers 503"),
+        (Fault::Status(500), "it responded with 500"),
+        (Fault::Overloaded, "it responded with 503"),
         (Fault::Close, "check that the store and the network are up"),
         (Fault::LoseAnswer, "AWS_ENDPOINT"),
     ] {
@@ -251,7 +251,7 @@ fn a_store_that_never_recovers_causes_a_storage_failure() {
             "every operation must be retried: {lines} requests with {fault:?}"
         );
     }
-    // No server listens on this port.
+    // No server is listening on this port.
     let env = base_support::server::env("127.0.0.1:1");
     let base = Base::open_with("s3://place/x", &env, impatient()).unwrap();
     expect_failure(base.get("a"), &["cannot read a in s3://place/x", "retried"]);
@@ -280,13 +280,13 @@ fn permanent_errors_are_returned_after_one_request() {
     once(&proxy);
     expect_failure(base.delete("x/a"), &parts);
     once(&proxy);
-    // An answer to HEAD has no body with the error code, so a second request checks the S3 bucket.
+    // A response to HEAD has no body to carry the error code, so a second request checks the S3 bucket.
     expect_failure(base.exists("x/a"), &parts);
     assert_eq!(proxy.take_seen().len(), 2);
     expect_failure(base.put("x/a", content(1, LARGE_BYTES)), &parts);
     once(&proxy);
 
-    // Access denied: requests are unsigned, or the proxy answers with such a status.
+    // Access denied: requests are unsigned, or the proxy returns a client error.
     let url = fresh_url();
     Base::open_with(&url, &server().env(), limits())
         .unwrap()
@@ -308,7 +308,7 @@ fn permanent_errors_are_returned_after_one_request() {
             world.base.exists("x/a"),
             &["cannot read x/a", &status.to_string()],
         );
-        // Only the answer to a second request, with GET, says why.
+        // It takes a second request, a GET, to find out the reason.
         assert_eq!(world.proxy.take_seen().len(), 2);
     }
 }

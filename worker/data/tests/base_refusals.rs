@@ -1,4 +1,4 @@
-//! Stores that refuse to work: errors come at once and say what to change.
+//! Stores that refuse requests: errors are reported immediately and explain what to change.
 
 mod base_support;
 
@@ -91,7 +91,7 @@ fn refusals_are_explained_at_once() {
             "507 Insufficient Storage",
             "XMinioStorageFull",
             "",
-            "make room in the store",
+            "free some space in the store",
         ),
         (
             "407 Proxy Authentication Required",
@@ -165,7 +165,7 @@ fn a_store_that_never_worked_is_soon_given_up_on() {
     let base = open(&store.address, &[], limits.clone());
     refused(
         base.get("a"),
-        &["it answers 503", "gave up after", "check that the store"],
+        &["it responded with 503", "gave up after", "check that the store"],
     );
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = silent.local_addr().unwrap().to_string();
@@ -239,7 +239,7 @@ fn start_with_tls(name: &str) -> (String, String) {
         for client in listener.incoming().flatten() {
             let connection = ServerConnection::new(config.clone()).unwrap();
             let mut client = StreamOwned::new(connection, client);
-            // Fails if the client refuses the certificate.
+            // Fails if the client rejects the certificate.
             if client.read(&mut [0; 8192]).is_ok() {
                 let _ =
                     client.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi");

@@ -55,8 +55,8 @@ fn images_are_decoded_as_pillow_decodes_them() {
                     );
                 }
                 (Err(why), None) => assert!(!why.is_empty()),
-                (Err(why), Some(_)) => faults.push(format!("{name} is refused: {why}")),
-                (Ok(_), None) => faults.push(format!("{name} is decoded, but must be refused")),
+                (Err(why), Some(_)) => faults.push(format!("{name} was refused: {why}")),
+                (Ok(_), None) => faults.push(format!("{name} was decoded, but should have been refused")),
             }
         }
     }
@@ -74,7 +74,7 @@ fn difference(picture: &Picture, expected: &[u8], name: &str) -> Option<String> 
     let differences: Vec<u32> = differences.map(|(a, b)| a.abs_diff(*b).into()).collect();
     let most = differences.iter().max()?;
     let mean = f64::from(differences.iter().sum::<u32>()) / differences.len() as f64;
-    // Decoders of lossy files may round differently.
+    // Decoders for lossy formats may round differently.
     let lossy = [
         ".jpg",
         ".mpo",
@@ -91,8 +91,8 @@ fn difference(picture: &Picture, expected: &[u8], name: &str) -> Option<String> 
         .then(|| format!("its levels differ by up to {most}, {mean:.2} on average"))
 }
 
-/// Datasets keep files, so all machines and versions of this program must agree on their pixels. If a new
-/// release of a decoder rounds differently, raise the version of pixel objects.
+/// Datasets store image files, so all machines and versions of this program must agree on their pixels. If a new
+/// release of a decoder rounds differently, increment the pixel object version.
 #[test]
 fn files_give_the_same_pixels_everywhere() {
     let photo = include_bytes!("data_support/photo.jpg");
@@ -117,7 +117,7 @@ fn unusable_files_are_skipped_with_a_reason_and_unusual_ones_are_imported() {
             Luma([(x / 120) as u8])
         }))
     };
-    // The first and the last grey of the first row, or why the file is skipped.
+    // The first and last grey levels in the first row, or why the file is skipped.
     type Expected<'a> = Result<[u8; 2], &'a str>;
     let cases: [(&str, Vec<u8>, Expected); 16] = [
         ("empty.jpg", vec![], Err("it is empty")),
@@ -207,7 +207,7 @@ fn encoded(image: &RgbaImage) -> Vec<u8> {
     bytes.into_inner()
 }
 
-/// The same PNG file with another size in its header.
+/// The same PNG file with a different size in its header.
 fn claiming(png: &[u8], width: u32, height: u32) -> Vec<u8> {
     let rest = &png[24..29];
     let header = [b"IHDR", &width.to_be_bytes()[..], &height.to_be_bytes(), rest].concat();

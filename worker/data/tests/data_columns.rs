@@ -19,7 +19,7 @@ const ALL: Splits = Splits {
     test: u32::MAX,
 };
 
-/// 30 images of 64 × 32 in row groups of 8. Imports make larger groups, so the objects are written here.
+/// 30 images of 64 × 32 in row groups of 8. An import would make larger groups, so this writes the objects itself.
 fn small_groups(base: &Base) -> Manifest {
     let folder = tempfile::tempdir().unwrap();
     good_folder(folder.path(), 30);
@@ -62,7 +62,7 @@ fn make(base: &Base, manifest: &Manifest, format: Format, images: Splits) -> Res
     columns::make(base, manifest, &[format], images, || false)
 }
 
-/// Loads planes from undivided columns with the keep `stored`.
+/// Loads planes from undivided columns whose keep is `stored`.
 fn load(
     base: &Base,
     manifest: &Manifest,
@@ -233,7 +233,8 @@ fn columns_hold_only_the_images_that_are_needed() {
     assert_eq!(lengths(subset(10, 3)), [8, 2, 3]);
     assert_eq!(lengths(subset(9, 1)), [8, 2, 3]);
     columns::stored_for(&base, &manifest, format, subset(11, 3)).unwrap_err();
-    // More images of a row group need another object. Existing objects are still used. `stored_or_made` makes the missing ones.
+    // Using more images from a row group requires a new object. `stored_or_made` reuses existing objects and creates
+    // the missing ones.
     columns::stored_or_made(&base, &manifest, format, subset(24, 3)).unwrap();
     assert_eq!(lengths(subset(24, 3)), [8, 8, 8, 3]);
     assert_eq!(lengths(subset(10, 3)), [8, 2, 3]);
@@ -306,7 +307,7 @@ fn the_first_read_of_a_row_group_takes_two_requests_and_later_ones_take_one() {
             base.reads() - before
         };
         let first = read("1x1-b8-k8-q20", 0..4);
-        assert_eq!(first.requests, 2, "the end and the prefix");
+        assert_eq!(first.requests, 2, "the tail and the prefix");
         let tail_bytes = Header::of(&manifest, stored, &(0..4)).tail_bytes();
         assert_eq!(first.bytes_read, first.bytes_needed + tail_bytes);
         let again = read("1x1-b8-k8-q50", 1..2);
@@ -340,7 +341,7 @@ fn the_first_read_of_a_row_group_takes_two_requests_and_later_ones_take_one() {
     }
 }
 
-/// Replaces the columns of the first row group with columns of the second one's images.
+/// Replaces the columns of the first row group with columns made from the images of the second.
 fn make_other(base: &Base, manifest: &Manifest, stored: Format) {
     let mut swapped = manifest.clone();
     swapped.images.swap(0, 1);

@@ -1,4 +1,4 @@
-//! Imports of folders as found in practice: splits, classes and tables are recognised, and the summary says what was
+//! Importing real-world folder layouts: splits, classes and tables are recognised, and the summary reports what was
 //! assumed.
 
 mod data_support;
@@ -13,7 +13,7 @@ fn base() -> Base {
     Base::open("memory://").unwrap()
 }
 
-/// Writes as many different images into each folder as a string like `3 cat, 5 dog` says. Folders of the same
+/// Fills folders with distinct images, as specified by a string like `3 cat, 5 dog`. Folders with the same
 /// name get different images, because the seed depends on the whole path.
 fn write_folders(root: &Path, folders: &str) {
     for folder in folders.split(", ") {
@@ -31,7 +31,7 @@ fn write_folders(root: &Path, folders: &str) {
     }
 }
 
-/// The result of an import in short: its classes, its splits, and the text of each note.
+/// A summary of an import: its classes, its splits, and the text of each note.
 fn summary(source: &Path) -> (String, [u32; 3], Vec<String>) {
     let manifest = import(&base(), source, |options| options.size = size(8, 8)).unwrap();
     let Splits {
@@ -248,15 +248,15 @@ fn unusable_sources_are_refused_with_a_reason() {
     refused("labels.csv has 3 columns; give the one with the classes the heading `class`");
     write(&path("a/2.png"), b"x");
     std::fs::remove_file(path("labels.csv")).unwrap();
-    refused("all its images are of one class, \"a\"");
+    refused("all its images are in one class, \"a\"");
     write(&path("b/3.png"), b"x");
     std::fs::remove_file(path("1.png")).unwrap();
     refused("there is no usable image (2 left out)");
     write(&path("a/4.png"), &png(&rgb(1, 9, 9)));
     write(&path("a/5.png"), &png(&rgb(2, 9, 9)));
-    refused("all usable images are of one class, \"a\"");
+    refused("all usable images are in one class, \"a\"");
     assert!(
-        refusal(folder.path(), |options| options.name = ".a".into()).contains("the first a letter or digit")
+        refusal(folder.path(), |options| options.name = ".a".into()).contains("`-`, starting with a letter")
     );
     assert!(refusal(folder.path(), |options| options.limit = Some(0)).contains("leaves no image"));
     for split in ["val/a", "test/b"] {

@@ -1,4 +1,4 @@
-//! Imports of IDX files, the file format of the MNIST family.
+//! Importing IDX files, the file format of the MNIST family.
 
 mod data_support;
 
@@ -184,7 +184,7 @@ fn damaged_files_are_refused_by_name_with_the_reason() {
     expect(&images, &flipped, &good_images, "damaged");
 
     std::fs::remove_file(&labels).unwrap();
-    assert!(refusal(folder.path(), |_| {}).contains("no labels beside"));
+    assert!(refusal(folder.path(), |_| {}).contains("no labels for"));
     write(&labels, &good_labels);
     expect(&images, b"<!DOCTYPE html>", &good_images, "it is a web page");
     expect(&images, &gz(b"\n<html>"), &good_images, "it is a web page");
@@ -195,7 +195,7 @@ fn damaged_files_are_refused_by_name_with_the_reason() {
     assert!(refusal(folder.path(), |_| {}).contains("keep only one of them"));
 }
 
-/// Puts an EMNIST dataset of this many letters into a folder, compressed and uncompressed. Labels begin at 1.
+/// Puts an EMNIST dataset with this many letters into a folder, compressed and uncompressed. Labels begin at 1.
 fn emnist(folder: &Path, name: &str, letters: u8) {
     let count = u32::from(letters) * 5;
     let pixels: Vec<u8> = (0..count * 64).map(|i| (i / 64 * 3 + i % 61) as u8).collect();

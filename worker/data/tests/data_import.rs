@@ -1,4 +1,4 @@
-//! Imports of folders with image files.
+//! Importing folders of image files.
 
 mod data_support;
 
@@ -20,7 +20,7 @@ fn pictures(base: &Base, manifest: &Manifest) -> Vec<Vec<u8>> {
     all.into_iter().map(|picture| picture.samples).collect()
 }
 
-/// Adds files that cannot be imported, and returns their number.
+/// Adds files that cannot be imported, and returns how many there are.
 fn add_bad(folder: &Path) -> usize {
     let good = jpeg(&rgb(900, 64, 64));
     let good_png = png(&rgb(901, 64, 64));
@@ -263,7 +263,7 @@ fn the_limit_counts_good_images_and_applies_before_the_split() {
     );
 }
 
-/// An 8 × 8 JPEG file with four inks, as Adobe's programs write it.
+/// An 8 × 8 CMYK JPEG file, as written by Adobe software.
 const CMYK: &[u8] = include_bytes!("data_support/cmyk.jpg");
 
 #[test]

@@ -1,11 +1,11 @@
 //! Augments training images on their coefficients, on the device, a whole batch at a time.
 //!
 //! Order: brightness, contrast and chroma; flips and quarter turns; translation; crop and resize; cutout.
-//! Colours come first so that areas shifted in or cut out stay mid-grey. Every step except the crop's resize
-//! gives exactly what the same operation on pixels gives; the resize is band-limited (`resize.rs`). Values
-//! are neither rounded nor clamped afterwards, as pixels would be: the net takes floats.
+//! Colour changes come first so that areas shifted in or cut out stay mid-grey. Every step except the crop's resize
+//! gives exactly the same result as on pixels; the resize is band-limited (`resize.rs`). Unlike pixels, the
+//! values are neither rounded nor clamped afterwards, because the net takes floats.
 //!
-//! An image here is the sampled one: for a format that skips every other row, a flip reorders the remaining
+//! "Image" here means the sampled image: for a format that skips every other row, a flip reorders the remaining
 //! rows.
 
 mod colour;
@@ -111,8 +111,8 @@ impl Augmenter {
     }
 
     /// Augments images × channels × rows × columns of stored values as floats, before standardisation. Every
-    /// image takes the same number of random numbers, whatever it shows and whichever augmentations are
-    /// enabled. `before` is the number of images of the same batch that come before these.
+    /// image consumes the same number of random values, regardless of its content and of which augmentations are
+    /// enabled. `before` is the number of images that precede these in the same batch.
     pub(crate) fn apply(
         &self,
         values: Tensor,
@@ -132,7 +132,7 @@ impl Augmenter {
                 Some(colour) => colour.apply(&values, draws)?,
                 None => values,
             };
-            // Factors still to multiply by: signs, and zeros where the image becomes mid-grey.
+            // Factors still to be applied: signs, and zeros where the image becomes mid-grey.
             let mut factor = None;
             if self.moves {
                 values = place::gather(&values, draws, &self.layout)?;
@@ -179,7 +179,7 @@ impl Layout {
     }
 }
 
-/// Wall times of gathering all images from device memory as one batch of floats and augmenting them. If
+/// Wall-clock times for gathering all images from device memory as one batch of floats and augmenting them. If
 /// `augment` changes nothing, the times cover the gathering alone.
 pub fn augment_times(
     planes: &Planes,

@@ -1,9 +1,9 @@
 //! The state of a training between two steps, as bytes. The learning rate and all random choices
-//! follow from (seed, epoch, step). So the weights, running statistics, momenta,
-//! the curve so far and the sums of the current epoch are the complete state.
+//! are determined by (seed, epoch, step), so the weights, running statistics, momenta,
+//! the curve so far and the sums for the current epoch make up the complete state.
 //!
-//! Another training can continue from the bytes written at the end of a leg: the next leg, or a training with
-//! other hyper-parameters from there on.
+//! Another training can continue from the bytes written at the end of a leg: the next leg, or a training that
+//! uses different hyper-parameters from that point on.
 
 use crate::data::{Blocks, Feeds};
 use crate::net::Values;
@@ -24,7 +24,7 @@ struct Body {
     /// All completed epochs of the whole training, across its legs.
     curve: Vec<EpochPoint>,
     present: PartialEpoch,
-    /// Steps since the optimiser's state was zero.
+    /// Steps since the optimiser's state was last reset.
     optimizer_steps: u64,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Identity {
     shape: InputShape,
     blocks: Blocks,
     classes: u16,
-    /// Digest of the training images' labels, in order. Differences in the images themselves show in their
+    /// Digest of the training images' labels, in order. Differences in the images themselves show up in their
     /// standardisation.
     labels: Digest,
     /// Epochs that this leg covers; `None` for a whole training.
@@ -62,7 +62,7 @@ impl Identity {
         }
     }
 
-    /// For a training whose weights these nets share.
+    /// The identity of a training whose weights are shared by these nets.
     pub(crate) fn sharing(shares: &Shares, course: Course, feeds: &Feeds) -> Self {
         Identity {
             sharing: Some(Digest::of_value(&shares.nets())),
@@ -87,7 +87,7 @@ impl Identity {
             (self.sharing == own.sharing, "choice of nets"),
             (
                 (self.shape, self.blocks) == (own.shape, own.blocks),
-                "shape of images",
+                "image shape",
             ),
             (self.classes == own.classes, "number of classes"),
             (self.labels == own.labels, "training images"),
@@ -141,7 +141,7 @@ pub(crate) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
     put(body, &values, run)
 }
 
-/// Gives all processes of a team the state of the first one.
+/// Copies the state of a team's first process to all the others.
 pub(crate) fn spread(run: &mut Run, team: &Team) -> Result<(), EngineError> {
     let own = if team.leads() { write(run)? } else { Vec::new() };
     let bytes = team.bytes_of_first(own)?;
@@ -164,7 +164,7 @@ pub(crate) fn continue_from(bytes: &[u8], run: &mut Run) -> Result<(), EngineErr
         match body.present == PartialEpoch::default() && epoch == after as usize {
             true => Ok(()),
             false => Err(format!(
-                "it is the state after epoch {epoch} and {} more steps, not that after epoch {after}",
+                "it is the state after epoch {epoch} and {} more steps, not the state after epoch {after}",
                 body.present.step
             )),
         }
@@ -194,7 +194,7 @@ fn read(
 
 fn put(body: Body, values: &Values, run: &mut Run) -> Result<(), EngineError> {
     run.network.fill(values)?;
-    // The state of another kind of optimiser is of no use here, so this one starts from zero.
+    // State from a different kind of optimiser is of no use, so in that case the optimiser starts from zero.
     if body.identity.hyper.optimizer == run.identity.hyper.optimizer {
         run.optimizer.fill(&run.network, values)?;
         run.optimizer_steps = body.optimizer_steps;

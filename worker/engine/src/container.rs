@@ -4,13 +4,13 @@
 //!
 //! ```text
 //!     8 bytes    length of the header
-//!     header     JSON: name → dtype F32, shape, range; and under `__metadata__` the one key `imgcalc`:
+//!     header     JSON: name → dtype F32, shape, range; and under `__metadata__` the single key `imgcalc`:
 //!                  {"magic": …, "version": 1, "checksum": BLAKE3 in hexadecimal, "body": JSON of everything except the arrays}
 //!     the rest   the arrays in the order of their names, little-endian
 //! ```
 //!
 //! The checksum covers magic, version, body and every name, shape and number, so any flipped bit is detected.
-//! Equal contents give equal bytes.
+//! Identical contents give identical bytes.
 
 use crate::net::Values;
 use safetensors::{Dtype, SafeTensors, tensor::TensorView};
@@ -99,7 +99,7 @@ pub(crate) fn read<B: DeserializeOwned>(magic: &str, bytes: &[u8]) -> Result<(B,
     Ok((body, views.into_iter().map(array).collect()))
 }
 
-/// Whether the bytes have the header of a file from [`write`], of any kind.
+/// Whether the bytes have the header of any kind of file produced by [`write`].
 pub(crate) fn is_sealed(bytes: &[u8]) -> bool {
     SafeTensors::read_metadata(bytes).is_ok_and(|(_, header)| {
         header
@@ -125,7 +125,7 @@ fn packed(numbers: &[f32]) -> Vec<u8> {
     bytes
 }
 
-/// Reports an array that is missing, unexpected, of another shape or not finite.
+/// Reports an array that is missing, unexpected, wrongly shaped or not finite.
 pub(crate) fn check<'a>(
     values: &Values,
     expected: impl Iterator<Item = (String, &'a [i64])>,
@@ -143,7 +143,7 @@ pub(crate) fn check<'a>(
         }
         known += 1;
     }
-    // Every expected name was found, so further names are unexpected. The caller has already taken out the
+    // Every expected name was found, so any other names are unexpected. The caller has already removed the
     // arrays that it checks separately.
     if values.len() > known {
         return Err(format!("{} arrays, but {known} are expected", values.len()));

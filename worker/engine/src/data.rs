@@ -2,7 +2,7 @@
 //!
 //! - [`planes`]: images on the device; one copy serves every smaller keep.
 //! - [`feed`]: the source of batches, resident or streamed window by window, in an order set by the seed.
-//! - [`standard`]: mean and deviation of each frequency.
+//! - [`standard`]: mean and standard deviation of each frequency.
 //! - [`input`]: turns the integers into the net's input.
 
 mod feed;
@@ -26,7 +26,8 @@ pub(crate) use standard::Standardisation;
 pub struct Blocks {
     /// Pixels along one side of a block.
     pub block: u16,
-    /// Coefficient (i, j) is kept if i + j is below this. Dropped ones within the square of [`Blocks::side`] are stored as 0.
+    /// Coefficient (i, j) is kept if i + j is less than this. Dropped coefficients within the square of
+    /// [`Blocks::side`] are stored as 0.
     pub keep: u16,
     pub quant: u16,
 }
@@ -39,7 +40,7 @@ impl Blocks {
         quant: 1,
     };
 
-    /// Side of the square that a block fills. Coefficient (i, j) lies at row % side = i, column % side = j.
+    /// Side of the square that a block fills. Coefficient (i, j) is at row % side = i, column % side = j.
     pub fn side(self) -> u16 {
         self.keep.min(self.block)
     }

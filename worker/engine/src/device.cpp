@@ -1,4 +1,4 @@
-// Functions of libtorch that tch does not expose.
+// libtorch functions that tch does not expose.
 
 #include <ATen/Context.h>
 #include <ATen/autocast_mode.h>
@@ -42,7 +42,7 @@ extern "C" void imgcalc_set_deterministic(int on) {
     at::globalContext().setBenchmarkCuDNN(on == 0);
 }
 
-// Free and total bytes of the current GPU; returns 0 if there is none. CUDA is looked up at run time, so
+// Free and total memory of the current GPU, in bytes; returns 0 if there is none. CUDA is looked up at run time, so
 // nothing links to it.
 extern "C" int imgcalc_device_memory(size_t *free_bytes, size_t *all_bytes) {
     using MemGetInfo = int (*)(size_t *, size_t *);
@@ -57,7 +57,7 @@ extern "C" int imgcalc_device_bus(char *text, int length) {
     return get != nullptr && get(text, length, 0) == 0;
 }
 
-// Returns cached GPU memory of freed tensors to the driver; returns 0 on failure.
+// Releases GPU memory cached from freed tensors back to the driver; returns 0 on failure.
 extern "C" int imgcalc_free_unused() {
     try {
         c10::getDeviceAllocator(c10::kCUDA)->emptyCache();

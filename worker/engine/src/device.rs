@@ -1,9 +1,9 @@
-//! The device the engine computes on, and a fingerprint of what bit-identical results depend on.
+//! The device the engine computes on, and a fingerprint of everything that bit-identical results depend on.
 
 use std::ffi::{CStr, c_char, c_int};
 use tch::{Cuda, Device};
 
-#[allow(unsafe_code)] // C functions of device.cpp: they take numbers or local buffers, and return numbers or static text
+#[allow(unsafe_code)] // C functions in device.cpp: they take numbers or local buffers, and return numbers or static text
 mod native {
     use super::{CStr, DeviceMemory, c_char, c_int};
 
@@ -20,17 +20,17 @@ mod native {
     }
 
     pub(super) fn autocast_enter(cuda: bool) {
-        // SAFETY: sets variables of this thread only.
+        // SAFETY: sets only thread-local variables.
         unsafe { imgcalc_autocast_enter(cuda.into()) }
     }
 
     pub(super) fn autocast_leave(cuda: bool) {
-        // SAFETY: sets variables of this thread only, and frees copies that only autocast uses.
+        // SAFETY: sets only thread-local variables, and frees copies that only autocast uses.
         unsafe { imgcalc_autocast_leave(cuda.into()) }
     }
 
     pub(super) fn set_deterministic(on: bool) {
-        // SAFETY: sets global variables of libtorch.
+        // SAFETY: sets global variables in libtorch.
         unsafe { imgcalc_set_deterministic(on.into()) }
     }
 
@@ -95,8 +95,8 @@ pub fn gpus() -> u16 {
     u16::try_from(Cuda::device_count()).unwrap_or(0)
 }
 
-/// Library version, device, instruction set and number of threads. CPU results are bit-identical where this text
-/// is equal.
+/// Library version, device, instruction set and number of threads. CPU results are bit-identical whenever this
+/// text is the same.
 pub fn fingerprint() -> String {
     format!(
         "libtorch {} {} {} threads {}",
@@ -127,8 +127,8 @@ pub(crate) fn set_deterministic(on: bool) {
     native::set_deterministic(on);
 }
 
-/// Returns GPU memory to the driver when dropped. Otherwise libtorch would keep the memory of a training, out
-/// of reach of other programs on this machine. Declare it before anything that takes the
+/// Returns GPU memory to the driver when dropped. Otherwise libtorch would hold on to a training's memory, leaving
+/// it unavailable to other programs on this machine. Declare this before anything that allocates GPU
 /// memory, so that it is dropped last.
 pub(crate) struct FreesMemory;
 

@@ -1,14 +1,14 @@
 //! Embeds formats as vectors. One net is trained, without labels, to give an image similar codes in all
-//! formats. The vector of a format comes from the net's codes of a few fixed images, the probes.
+//! formats. The vector of a format comes from the net's codes for a few fixed images, the probes.
 //!
 //! ```text
 //!   a step    a batch of images ─┬─ in one format ───▶ net ─▶ codes ─┐  each image's two codes must be more alike than
 //!                                └─ in another one ──▶ net ─▶ codes ─┘  its code and that of any other image
 //!
-//!   finally   the probes in a format ─▶ net ─▶ codes, one after the other: a long vector ─▶ principal directions ─▶ its vector
+//!   finally   the probes in a format ─▶ net ─▶ codes, concatenated into a long vector ─▶ principal directions ─▶ its vector
 //! ```
 //!
-//! The two formats of a step are drawn from all formats used in training: the family first, so that large
+//! The two formats for a step are drawn from all formats used in training. The family is drawn first, so that large
 //! blocks with their many keeps are not drawn more often than small ones. The net is fully convolutional, its
 //! input is standardised by frequency, and its normalisation layers use the statistics of the batch, during training and
 //! afterwards. It can therefore read formats that it never saw in training, each on its own scale.
@@ -99,7 +99,7 @@ fn check(
         "the images differ in size or number of channels".into()
     } else if numbers > vectors::NUMBERS_MAX {
         format!(
-            "{} formats x {} probes x {} numbers are more than {}; use fewer probes or a shorter code",
+            "{} formats x {} probes x {} numbers exceed the limit of {}; use fewer probes or a shorter code",
             formats.len(),
             probes.len(),
             embedding.code,

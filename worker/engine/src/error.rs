@@ -1,4 +1,4 @@
-//! Errors of the engine, grouped by how a caller reacts to them.
+//! Engine errors, grouped by how a caller reacts to them.
 
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::net::NetError;
@@ -8,12 +8,12 @@ use tch::TchError;
 /// Why a training or measurement did not finish.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// The training does not converge: the hyper-parameters do not suit the net and the data.
+    /// The training diverged: the hyper-parameters do not suit the net and the data.
     #[error("the training failed numerically at epoch {epoch}, step {step}: {evidence}")]
     Numeric {
-        /// Counted from 1.
+        /// Numbered from 1.
         epoch: u32,
-        /// Within the epoch, counted from 1.
+        /// Within the epoch, numbered from 1.
         step: u64,
         /// What was observed, and what to do about it.
         evidence: String,
@@ -31,15 +31,15 @@ pub enum EngineError {
     Stopped,
     #[error("out of memory: {0}")]
     OutOfMemory(String),
-    /// The GPU or its driver does not work.
-    #[error("the GPU of this machine cannot be used: {0}; check its driver")]
+    /// The GPU or its driver is not working.
+    #[error("this machine's GPU cannot be used: {0}; check its driver")]
     Device(String),
     #[error("images cannot be read: {0}")]
     Images(String),
     #[error("a checkpoint could not be stored: {0}")]
     Checkpoint(String),
-    /// Another process of a training on several devices has probably ended.
-    #[error("the processes on the other devices do not answer: {0}")]
+    /// Another process in a multi-device training has probably exited.
+    #[error("the processes on the other devices are not responding: {0}")]
     Team(String),
     #[error("libtorch: {0}")]
     Torch(String),
@@ -63,7 +63,7 @@ impl From<TchError> for EngineError {
             TchError::Torch(text) => text,
             other => other.to_string(),
         };
-        // The first line is the reason. The stack trace of libtorch follows.
+        // The first line is the reason. The rest is libtorch's stack trace.
         let reason = text.lines().next().unwrap_or_default().to_string();
         if is_out_of_memory(&reason) {
             EngineError::OutOfMemory(reason)
@@ -75,7 +75,7 @@ impl From<TchError> for EngineError {
     }
 }
 
-/// Whether libtorch reports a lack of memory.
+/// Whether libtorch reports that it has run out of memory.
 pub(crate) fn is_out_of_memory(text: &str) -> bool {
     let lower = text.to_lowercase();
     let phrases = [

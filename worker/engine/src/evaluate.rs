@@ -7,7 +7,7 @@ use std::ops::Range;
 use tch::{Kind, Tensor};
 
 const BATCH_IMAGES: usize = 512;
-/// The turns of a process that works alone.
+/// First batch and stride for a process that works alone.
 const ALL: (usize, usize) = (0, 1);
 
 /// Returns the class that the net predicts for each image.
@@ -58,7 +58,7 @@ pub fn classify(
     Ok(found)
 }
 
-/// Share of images that the net classifies correctly. The processes of a team take turns with the batches.
+/// Share of images that the net classifies correctly. The processes in a team take turns evaluating the batches.
 pub(crate) fn accuracy(
     network: &Network,
     input: &Input,

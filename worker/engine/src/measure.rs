@@ -1,4 +1,4 @@
-//! Measures the two parts of an inference: copying images to the device, and running the net on them.
+//! Measures the two stages of inference: copying images to the device, and running the net on them.
 
 use crate::data::{Blocks, Input, Standardisation, upload};
 use crate::net::{Definition, Network, Pass};
@@ -8,10 +8,10 @@ use imgcalc_shared::training::{InputShape, Representation};
 use std::time::{Duration, Instant};
 use tch::Tensor;
 
-/// Limit for the values of a batch: 4 GiB of floats.
+/// Limit on the number of values in a batch: 4 GiB of floats.
 const BATCH_VALUES_MAX: u64 = 1 << 30;
 
-/// Wall times of the net's forward pass over one batch that is already on the device, in evaluation mode.
+/// Wall-clock times for the net's forward pass over one batch that is already on the device, in evaluation mode.
 pub fn execute_times(
     net: impl Into<Definition>,
     shape: InputShape,
@@ -47,7 +47,7 @@ pub fn execute_times(
     })
 }
 
-/// Wall times of bringing one batch from main memory to the device as the net's input: copying it,
+/// Wall-clock times for transferring one batch from main memory to the device as the net's input: copying it,
 /// converting it and computing its representation.
 pub fn transfer_times(
     values: &[i16],
@@ -61,7 +61,7 @@ pub fn transfer_times(
     let expected = check_batch(shape, batch)?;
     if values.len() as u64 != expected {
         return Err(EngineError::BadData(format!(
-            "{} values are not {batch} images of {shape}",
+            "{} values do not make up {batch} images of {shape}",
             values.len()
         )));
     }
@@ -86,14 +86,14 @@ fn check_batch(shape: InputShape, batch: u32) -> Result<u64, EngineError> {
     let values = shape.values() as u128 * u128::from(batch);
     if values == 0 || values > u128::from(BATCH_VALUES_MAX) {
         return Err(EngineError::BadData(format!(
-            "a batch of {batch} images of {shape} has {values} values; 1 to {BATCH_VALUES_MAX} can be measured"
+            "a batch of {batch} images of {shape} has {values} values, but must have 1 to {BATCH_VALUES_MAX} to be measured"
         )));
     }
     Ok(values as u64)
 }
 
-/// Wall times of `work` on the device. After `warmup` runs that do not count, it measures until there are
-/// `repeats` times or `budget` is spent, but at least once.
+/// Wall-clock times for `work` on the device. After `warmup` untimed runs, it measures until it has
+/// `repeats` samples or `budget` is spent, but always at least once.
 pub(crate) fn times(
     warmup: usize,
     repeats: usize,

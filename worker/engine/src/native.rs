@@ -1,6 +1,6 @@
-//! What the C++ functions of this crate have in common.
+//! Error handling shared by this crate's C++ functions.
 
-#![allow(unsafe_code)] // reads the error messages of C functions
+#![allow(unsafe_code)] // reads the error messages from C functions
 
 use crate::EngineError;
 use std::ffi::{CStr, c_char};

@@ -26,7 +26,7 @@ pub use trial::ScriptCheck;
 /// Variables start at multiples of a cache line.
 const ALIGNMENT_FLOATS: i64 = 16;
 
-/// Shape and numbers of each variable, by name.
+/// Shape and values of each variable, by name.
 pub(crate) type Values = BTreeMap<String, (Vec<i64>, Vec<f32>)>;
 
 /// Number of fitted parameters of a net for this input and number of classes.
@@ -38,7 +38,7 @@ pub fn parameters(net: impl Into<Definition>, shape: &InputShape, classes: u16) 
     }
 }
 
-/// A net on a device. All fitted variables are views of one flat tensor, and all running statistics of another.
+/// A net on a device. All fitted variables are views of one flat tensor, and all running statistics are views of another.
 /// An operation on all of them is therefore a single call.
 pub(crate) struct Network {
     variables: Vec<Variable>,
@@ -58,7 +58,7 @@ enum Body {
 }
 
 impl Network {
-    /// A net for images of this shape. Its variables are all 0, or those of its script; fill them before use.
+    /// A net for images of this shape. Its variables are all 0 or come from its script; fill them before use.
     pub(crate) fn new(
         definition: &Definition,
         shape: InputShape,
@@ -84,14 +84,14 @@ impl Network {
 
     /// A script for images of any shape it accepts, with its initial weights.
     pub(crate) fn of_script(definition: &Definition, device: Device) -> Result<Self, EngineError> {
-        let missing = || script::bad(format!("the bytes of {:?} are not given", definition.net()));
+        let missing = || script::bad(format!("the bytes of {:?} were not provided", definition.net()));
         let bytes = definition.script().ok_or_else(missing)?;
         let (script, variables) = Script::load(bytes, device)?;
         let (variables, tensors): (_, Vec<Tensor>) = variables.into_iter().unzip();
         let mut network = Network::flat(variables, Body::Script(script), device)?;
         // From here on, the module's own tensors share the flat tensor's storage.
         for (variable, mut tensor) in network.variables.iter().zip(tensors) {
-            let view = network.views.get_mut(&variable.name).expect("each has a view");
+            let view = network.views.get_mut(&variable.name).expect("the view exists");
             tch::no_grad(|| view.f_copy_(&tensor))?;
             tensor.f_set_data(view)?;
             *view = tensor;
@@ -245,7 +245,7 @@ pub(crate) fn seeded(variable: &Variable, seed: u64) -> Vec<f32> {
 }
 
 fn view(flat: &Tensor, variable: &Variable, offset: i64) -> Result<Tensor, EngineError> {
-    // Detached, so that it is a leaf of its own that shares the flat tensor's storage.
+    // Detached, so that it is a separate leaf that shares the flat tensor's storage.
     Ok(flat
         .f_narrow(0, offset, len(variable))?
         .f_view(variable.shape.as_slice())?

@@ -1,5 +1,5 @@
-//! Optimisers whose state can be saved: tch's own hide it, so a restart would lose it. The steps are libtorch's
-//! fused ones, each a single pass over all weights.
+//! Optimisers whose state can be saved: tch's optimisers hide their state, so a restart would lose it. Each step is
+//! one of libtorch's fused operations, which make a single pass over all weights.
 
 mod fused;
 #[cfg(test)]
@@ -11,7 +11,7 @@ use fused::Factors;
 use imgcalc_shared::training::{self, Hyper};
 use tch::{Kind, Tensor};
 
-/// AdamW's decay rate of the second moment, β₂.
+/// AdamW's decay rate for the second moment, β₂.
 const SECOND_DECAY: f64 = 0.999;
 /// Added to the square root of AdamW's second moment, ε.
 const EPSILON: f64 = 1e-8;
@@ -23,7 +23,7 @@ pub(crate) struct Optimizer {
     states: Vec<State>,
 }
 
-/// One number per weight that is kept from step to step.
+/// State that is kept between steps: one number per weight.
 struct State {
     name: &'static str,
     /// Has the layout of the network's fitted variables.
@@ -41,7 +41,7 @@ fn state_names(rule: training::Optimizer) -> &'static [&'static str] {
 }
 
 impl Optimizer {
-    /// An optimiser of all fitted variables of a network. Enables their gradients.
+    /// An optimiser for all fitted variables of a network. Enables their gradients.
     pub(crate) fn new(network: &mut Network, hyper: &Hyper) -> Result<Self, EngineError> {
         let leaves = network.leaves()?;
         let state = |&name: &&'static str| {
@@ -69,7 +69,7 @@ impl Optimizer {
         fused::forget_gradients(&self.leaves)
     }
 
-    /// Takes one step. `number` counts the steps since the state was zero, from 1.
+    /// Takes one step. `number` counts the steps since the state was initialised, starting at 1.
     pub(crate) fn step(&mut self, learning_rate: f64, number: u64) -> Result<(), EngineError> {
         let factors = Factors {
             learning_rate,
@@ -143,7 +143,7 @@ impl Optimizer {
     }
 }
 
-/// Checks that these are exactly the numbers of a training of this network with this optimiser.
+/// Checks that these are exactly the values for training this network with this optimiser.
 pub(crate) fn check_values(
     rule: training::Optimizer,
     network: &Network,

@@ -7,7 +7,7 @@ use imgcalc_shared::package::{InputMap, Package};
 use imgcalc_shared::training::Net;
 use tch::Tensor;
 
-/// Writes a package with the weights of a training of `net`.
+/// Writes a package with the trained weights of `net`.
 pub fn package(package: &Package, net: &Net, bytes: &[u8]) -> Result<Vec<u8>, EngineError> {
     if let Net::Torchscript { script } = net {
         return Err(EngineError::BadWeights(format!(
@@ -37,7 +37,7 @@ fn map(input: &Input) -> Result<InputMap, EngineError> {
         )?)
     };
     Ok(match input {
-        // Weights of a net with one channel per frequency have other shapes, so they were refused above.
+        // Weights for a net with one channel per frequency have different shapes, so they were refused above.
         Input::Scaled { mean, scale, .. } => InputMap::Scaled {
             mean: numbers(mean)?,
             scale: numbers(scale)?,
@@ -86,7 +86,7 @@ for name in sys.argv[1:]:
     print(abs(logits.ravel() - expected).max() / abs(expected).max())
 ";
 
-    /// Writes a package of an untrained net, random integers as images, and the logits that the engine gives for them.
+    /// Writes a package for an untrained net, images of random integers, and the engine's logits for those images.
     fn write(net: &Net, representation: &Representation, format: &str, path: &Path) {
         let format = format.parse().unwrap();
         let package = Package {
@@ -107,7 +107,7 @@ for name in sys.argv[1:]:
         let (shape, blocks, mut random) = (package.shape(), Blocks::from(format), Random::new(1, net.name()));
         let mut network = Network::new(&net.into(), shape, CLASSES, Device::Cpu).unwrap();
         network.fill_from_seed(1).unwrap();
-        // New statistics are 0 and 1 everywhere, which would hide a norm that uses the wrong ones.
+        // Initial statistics are all 0 or 1, which would hide a normalisation layer that uses the wrong ones.
         let count = network.statistics.size()[0];
         let varied: Vec<f32> = (0..count)
             .map(|_| 1.0 + 0.3 * random.symmetric(1.0) as f32)

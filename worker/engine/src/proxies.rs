@@ -2,15 +2,15 @@
 //!
 //! | proxy | what it is | from |
 //! |---|---|---|
-//! | synflow | ln Σ θ · ∂R/∂θ over the weights of convolutions and linear layers. R is the sum of the net's outputs for an image of ones, with every number of the net made positive and without norms | Tanaka et al., "Pruning neural networks without any data by iteratively conserving synaptic flow" (2020), equation 2; summed over a net by Abdelfattah et al., "Zero-Cost Proxies for Lightweight NAS" (2021), section 3.2 |
-//! | grad_norm | the sum of the Euclidean norms of the loss's gradients with respect to these weights | Abdelfattah et al., section 3.1 |
-//! | jacobian_covariance | −Σ (ln(σ + k) + 1 ÷ (σ + k)), k = 10⁻⁵, over the eigenvalues σ of the matrix that correlates, between images, the gradients of the summed logits with respect to the input | Mellor et al., "Neural Architecture Search without Training", first version (2020), section 3 |
-//! | naswot | ln of the determinant of the matrix that counts, for each pair of images, the activations in which both or neither are above 0 | Mellor et al., the published version (2021), section 3, equations 1 and 2 |
+//! | synflow | ln Σ θ · ∂R/∂θ over the weights of convolutions and linear layers. R is the sum of the net's outputs for an image of ones, with all the net's values made positive and its normalisation layers removed | Tanaka et al., "Pruning neural networks without any data by iteratively conserving synaptic flow" (2020), equation 2; summed over a net by Abdelfattah et al., "Zero-Cost Proxies for Lightweight NAS" (2021), section 3.2 |
+//! | grad_norm | the sum of the Euclidean norms of the gradients of the loss with respect to these weights | Abdelfattah et al., section 3.1 |
+//! | jacobian_covariance | −Σ (ln(σ + k) + 1 ÷ (σ + k)), k = 10⁻⁵, over the eigenvalues σ of the matrix of correlations between the images' Jacobians (gradients of the summed logits with respect to the input) | Mellor et al., "Neural Architecture Search without Training", first version (2020), section 3 |
+//! | naswot | ln of the determinant of the matrix that counts, for each pair of images, the activations that are above 0 for both images or for neither | Mellor et al., the published version (2021), section 3, equations 1 and 2 |
 //!
 //! Only rectifiers count as activations: ReLU, and hard swish and SiLU, which are above 0 for the same
-//! inputs. Gates such as sigmoids are nearly always above 0 and do not distinguish images. Norms use the statistics of
-//! the batch, as in the authors' programs; nothing is dropped. Synflow is given as a logarithm, which keeps
-//! the order, and keeps the numbers small for deep nets.
+//! inputs. Gates such as sigmoids are nearly always above 0 and do not distinguish images. Normalisation layers use
+//! the batch statistics, as in the authors' code; nothing is dropped. Synflow is given as a logarithm, which
+//! preserves the ranking and keeps the numbers small for deep nets.
 
 use crate::data::{Feeds, Input};
 use crate::net::{Definition, Graph, Network, Pass};
@@ -23,12 +23,12 @@ use tch::{Device, Kind, TchError, Tensor};
 
 /// Correlations need at least two images.
 const BATCH_MIN: u32 = 2;
-/// Bounds the batch × batch matrices that are decomposed.
+/// Limits the size of the batch × batch matrices that are decomposed.
 const BATCH_MAX: u32 = 4096;
 /// k: keeps the score of a singular matrix finite (Mellor et al., first version).
 const SPREAD_MIN: f64 = 1e-5;
 
-/// Scores a net with initial weights from this seed on `batch` training images, which the seed selects too.
+/// Scores a net on `batch` training images. The seed determines both the initial weights and the choice of images.
 pub fn proxies(
     net: impl Into<Definition>,
     feeds: &mut Feeds,
@@ -164,7 +164,7 @@ fn covariance(jacobian: &Tensor) -> Result<f64, TchError> {
     let lengths = squares
         .f_sum_dim_intlist([1].as_slice(), true, Kind::Double)?
         .f_sqrt()?;
-    // An image whose derivatives are all equal correlates with none.
+    // An image whose derivatives are all equal is not correlated with any image.
     let rows = rows.f_div(&lengths.f_clamp_min(f64::MIN_POSITIVE)?)?;
     let correlations = rows.f_matmul(&rows.f_tr()?)?;
     let score = |spread: f64| {
@@ -174,7 +174,7 @@ fn covariance(jacobian: &Tensor) -> Result<f64, TchError> {
     Ok(-eigenvalues(&correlations)?.into_iter().map(score).sum::<f64>())
 }
 
-/// Counts, for each pair of images, the activations in which they agree.
+/// Counts, for each pair of images, the activations on which they agree.
 #[derive(Default)]
 struct Codes {
     equal: Option<Tensor>,
@@ -189,7 +189,7 @@ impl Codes {
         let signs = made.f_detach()?.f_gt(0.0)?.f_to_kind(Kind::Float)?;
         let signs = signs.f_flatten(1, -1)?.f_mul_scalar(2.0)?.f_sub_scalar(1.0)?;
         let activations = signs.size()[1] as f64;
-        // Each agreement adds 1 to the product and each difference subtracts 1. Sums of integers are exact
+        // Each agreement adds 1 to the product and each disagreement subtracts 1. Sums of integers are exact
         // in any order.
         let product = signs.f_matmul(&signs.f_tr()?)?.f_to_kind(Kind::Double)?;
         let equal = product.f_add_scalar(activations)?.f_mul_scalar(0.5)?;
@@ -200,7 +200,7 @@ impl Codes {
         Ok(())
     }
 
-    /// Images with equal codes make the matrix singular, so every eigenvalue counts as at least `SPREAD_MIN`.
+    /// Images with equal codes make the matrix singular, so every eigenvalue is clamped to at least `SPREAD_MIN`.
     fn log_determinant(&self) -> Result<f64, TchError> {
         let Some(equal) = &self.equal else {
             return Ok(0.0);

@@ -14,7 +14,7 @@ pub(crate) struct Random {
 }
 
 impl Random {
-    /// The stream of a seed for one purpose, such as the weights of one layer or the order of one epoch.
+    /// The stream for a seed and a purpose, such as the weights of one layer or the order of one epoch.
     pub(crate) fn new(seed: u64, purpose: &str) -> Self {
         let mut hasher = Hasher::new_derive_key("imgcalc engine 1 random numbers");
         hasher.update(&seed.to_le_bytes());
@@ -65,14 +65,14 @@ impl Random {
         }
     }
 
-    /// Dropout factors of n values: 0 for a dropped value, else 1 ÷ (1 − `drop`), which preserves the mean.
+    /// Dropout factors for n values: 0 for a dropped value, otherwise 1 ÷ (1 − `drop`), which preserves the mean.
     pub(crate) fn dropout_factors(&mut self, n: usize, drop: f64) -> Vec<f32> {
         let kept = (1.0 / (1.0 - drop)) as f32;
         let draw = |_| if self.unit() < drop { 0.0 } else { kept };
         (0..n).map(draw).collect()
     }
 
-    /// Uniform in 0..n without bias: draws in the incomplete last run of n are rejected.
+    /// Uniform in 0..n without bias: draws in the final, incomplete block of n values are rejected.
     pub(crate) fn below(&mut self, n: u64) -> u64 {
         let whole = u64::MAX - u64::MAX % n;
         loop {
@@ -83,7 +83,7 @@ impl Random {
         }
     }
 
-    /// The numbers 0..n in random order (Fisher and Yates).
+    /// The numbers 0..n in random order (Fisher–Yates shuffle).
     pub(crate) fn permutation(&mut self, n: usize) -> Vec<i64> {
         let mut order: Vec<i64> = (0..n as i64).collect();
         for last in (1..n).rev() {
@@ -93,14 +93,14 @@ impl Random {
     }
 }
 
-/// Natural logarithm of a positive, normal number. Uses only basic arithmetic, because the last bits differ
-/// between libraries.
+/// Natural logarithm of a positive, normal number. Uses only basic arithmetic, because maths libraries differ in the
+/// last bits of the result.
 fn ln(x: f64) -> f64 {
     const TERMS: u32 = 12;
     let bits = x.to_bits();
     let mantissa = f64::from_bits(bits & ((1 << 52) - 1) | 1023 << 52);
     let exponent = (bits >> 52) as f64 - 1023.0;
-    // ln m = 2 artanh((m - 1) / (m + 1)), a series in a number of at most 0.172 once m is between √½ and √2.
+    // ln m = 2 artanh((m - 1) / (m + 1)), a power series whose argument is at most 0.172 once m is between √½ and √2.
     let (mantissa, exponent) = if mantissa > std::f64::consts::SQRT_2 {
         (mantissa / 2.0, exponent + 1.0)
     } else {

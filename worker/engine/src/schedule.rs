@@ -1,8 +1,8 @@
-//! The learning rate of each step.
+//! The learning rate for each step.
 
 use imgcalc_shared::training::{Hyper, Schedule};
 
-/// The rate of step `step`, counted from 0 over all epochs of `steps` steps each: a linear warm-up, then the
+/// The rate at `step`, which is counted from 0 across all epochs (`steps` per epoch): a linear warm-up, then the
 /// schedule over the remaining steps.
 pub(crate) fn rate(hyper: &Hyper, step: u64, steps: u64) -> f64 {
     let peak = hyper.learning_rate;

@@ -7,7 +7,7 @@ use crate::{Definition, EngineError, device};
 use imgcalc_shared::training::{Hyper, InputShape, Precision};
 use std::time::Duration;
 
-/// Wall times of whole training steps: conversion to the net's input, forward pass, backward pass and
+/// Wall-clock times of complete training steps: conversion to the net's input, forward pass, backward pass and
 /// optimiser.
 pub fn step_times(
     net: impl Into<Definition>,

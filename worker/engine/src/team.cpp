@@ -1,4 +1,4 @@
-// Sums over the processes of a training on several devices: by libtorch's Gloo on CPUs, by NCCL on GPUs.
+// Sums tensors across the processes of a multi-device training, using libtorch's Gloo on CPUs and NCCL on GPUs.
 
 #include "native.h"
 
@@ -40,8 +40,8 @@ namespace {
 
 using Store = c10::intrusive_ptr<c10d::Store>;
 
-// Processes wait for each other while the first one writes a checkpoint, which may take as long as the base
-// is out of reach. Gloo notices at once if a process has ended.
+// Processes wait for each other while the first one writes a checkpoint, which can block for as long as the base is
+// unreachable. Gloo notices immediately if a process has exited.
 constexpr std::chrono::hours PATIENCE(24);
 
 struct Team {
@@ -76,7 +76,7 @@ using AllReduce = int(const void *from, void *to, size_t count, int type, int op
 using CommAbort = int(NcclComm);
 using GetErrorString = const char *(int);
 
-// Looks up a function of NCCL at run time, so that nothing links to it. libtorch's CUDA library has loaded it.
+// Looks up an NCCL function at run time to avoid linking against NCCL, which libtorch's CUDA library has already loaded.
 template <typename F> F *nccl(const char *name) {
     void *const found = dlsym(RTLD_DEFAULT, name);
     TORCH_CHECK(found != nullptr, "NCCL is missing, or has no function ", name);
@@ -92,7 +92,7 @@ int nccl_type(const at::Tensor &tensor) {
     case at::kByte: return 1;
     case at::kLong: return 4;
     case at::kFloat: return 7;
-    default: TORCH_CHECK(false, "cannot add up tensors of ", tensor.scalar_type());
+    default: TORCH_CHECK(false, "cannot sum tensors of type ", tensor.scalar_type());
     }
 }
 
@@ -115,12 +115,12 @@ class OnGpus : public Team {
         check_nccl(nccl<CommInitRank>("ncclCommInitRank")(&comm, size, id, number));
     }
 
-    // `ncclCommDestroy` would wait for processes that may have ended.
+    // `ncclCommDestroy` would wait for processes that may have exited.
     ~OnGpus() override { abort(comm); }
 
     void sum(at::Tensor &tensor) override {
         constexpr int SUM = 0;
-        // All work of this crate is queued on the default stream, whose handle is null.
+        // All of this crate's work is queued on the default stream, whose handle is null.
         void *const stream = nullptr;
         void *const data = tensor.data_ptr();
         check_nccl(all_reduce(data, data, tensor.numel(), nccl_type(tensor), SUM, comm, stream));
@@ -141,7 +141,7 @@ extern "C" const char *imgcalc_team_join(const char *path, int number, int size,
     });
 }
 
-// Replaces a contiguous tensor with the sum of those that all processes pass.
+// Replaces a contiguous tensor with its sum across all processes.
 extern "C" const char *imgcalc_team_sum(Team *team, at::Tensor *tensor) {
     return guarded([&] { team->sum(*tensor); });
 }

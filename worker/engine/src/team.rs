@@ -1,6 +1,6 @@
-//! Trainings on several devices of one machine. Each device has a process of its own with the whole net, which
-//! computes the gradients of its share of every batch. The gradients are averaged before the optimiser's step,
-//! so the nets stay equal.
+//! Trainings on several devices of one machine. Each device has its own process, which holds the whole net and
+//! computes the gradients for its share of every batch. The gradients are averaged before the optimiser's step, so
+//! the nets stay identical.
 
 use crate::native::to_result;
 use crate::{EngineError, device};
@@ -19,7 +19,7 @@ pub struct Team {
     size: u16,
 }
 
-#[allow(unsafe_code)] // C functions of team.cpp, which get a pointer that is valid until `leave`
+#[allow(unsafe_code)] // C functions in team.cpp, which take a pointer that is valid until `leave`
 mod native {
     use super::{Tensor, c_char, c_int, c_void};
 
@@ -56,7 +56,7 @@ mod native {
     }
 
     pub(super) fn sum(team: *mut c_void, tensor: &Tensor) -> *const c_char {
-        // SAFETY: `team` comes from `join` and has not left; the tensor lives throughout the call.
+        // SAFETY: `team` comes from `join` and has not been passed to `leave`; the tensor outlives the call.
         unsafe { imgcalc_team_sum(team, tensor.as_ptr().cast()) }
     }
 
@@ -68,14 +68,14 @@ mod native {
 
 impl Team {
     /// Joins the team and waits until it is complete. Its processes run on one machine and use the same `file`,
-    /// which must not exist before and can be deleted afterwards. `number` is the index of this process, from 0.
+    /// which must not exist beforehand and can be deleted afterwards. `number` is the zero-based index of this process.
     pub fn join(file: &Path, number: u16, size: u16) -> Result<Team, EngineError> {
         let file = CString::new(file.as_os_str().as_bytes())
             .map_err(|_| EngineError::Team(format!("{} contains a zero byte", file.display())))?;
         let (native, reason) = native::join(&file, number, size, device::device().is_cuda());
         to_result(reason).map_err(lost)?;
         let team = Team { native, number, size };
-        // Once there is a sum, every process has read the file.
+        // Once a sum has completed, every process has read the file.
         team.sum(&Tensor::f_zeros([1], (Kind::Float, device::device()))?)?;
         Ok(team)
     }
@@ -94,13 +94,13 @@ impl Team {
         (self.number.into(), self.size.into())
     }
 
-    /// The part of a batch that this process computes. The parts differ by at most one image.
+    /// This process's share of a batch. The shares differ in size by at most one image.
     pub(crate) fn share(&self, images: i64) -> Range<i64> {
         let (number, size) = (i64::from(self.number), i64::from(self.size));
         images * number / size..images * (number + 1) / size
     }
 
-    /// Replaces a tensor with the sum of those that all processes pass.
+    /// Replaces a tensor with its sum across all processes.
     pub(crate) fn sum(&self, tensor: &Tensor) -> Result<(), EngineError> {
         to_result(native::sum(self.native, tensor)).map_err(lost)
     }
@@ -123,7 +123,7 @@ impl Team {
         })
     }
 
-    /// The bytes of the first process; those of the others are ignored.
+    /// Returns the bytes passed by the first process; those passed by the others are ignored.
     pub(crate) fn bytes_of_first(&self, own: Vec<u8>) -> Result<Vec<u8>, EngineError> {
         let device = device::device();
         let own = if self.leads() { own } else { Vec::new() };

@@ -18,17 +18,16 @@ pub use supernet::supernet;
 /// Where the initial weights come from.
 #[derive(Clone, Copy, Debug)]
 pub enum Init<'a> {
-    /// Drawn from the seed.
+    /// Generated from the seed.
     Scratch,
-    /// From a predecessor with the same net, channels and classes; its images may have another size and
-    /// format.
+    /// From a predecessor with the same net, channels and classes; its images may have a different size and format.
     Weights(&'a [u8]),
-    /// From a user's file: safetensors with the names of the net's variables, or weights of a training of the
-    /// same net. If the number of classes differs, the output layer of a built-in net is drawn from the seed.
+    /// From a user's file: safetensors with the names of the net's variables, or trained weights for the same net. If
+    /// the number of classes differs, the output layer of a built-in net is initialised from the seed.
     File(&'a [u8]),
     /// From the end of a leg of a training of the same net on the same images: weights, running statistics
-    /// and the optimiser's state, which starts from zero if the optimiser differs. Other hyper-parameters may
-    /// apply from here on.
+    /// and the optimiser's state, which starts from zero if the optimiser differs. The hyper-parameters may change at
+    /// this point.
     State(&'a [u8]),
 }
 
@@ -47,13 +46,13 @@ pub enum Wish {
     Continue,
     /// Write a checkpoint, then continue.
     Checkpoint,
-    /// Write a checkpoint, then end with [`EngineError::Stopped`].
+    /// Write a checkpoint, then stop with [`EngineError::Stopped`].
     CheckpointAndStop,
-    /// End at once with [`EngineError::Stopped`].
+    /// Stop immediately with [`EngineError::Stopped`].
     Stop,
 }
 
-/// Follows and controls a training.
+/// Monitors and controls a training.
 pub trait Observer {
     /// Called regularly, and at the end of each epoch.
     fn progress(&mut self, progress: &Progress);
@@ -66,7 +65,7 @@ pub trait Observer {
     fn checkpoint(&mut self, position: Position, bytes: Vec<u8>) -> Result<(), String>;
 }
 
-/// Carries out the observer's wish between two steps. `state` returns the bytes to store, or `None` if there
+/// Acts on the observer's wish between two steps. `state` returns the bytes to store, or `None` if there
 /// is nothing new.
 pub(crate) fn obey(
     observer: &mut dyn Observer,
@@ -100,15 +99,15 @@ pub struct Trained {
     pub accuracy: f64,
     /// Accuracy on the test images, if there are any and the training is complete.
     pub test_accuracy: Option<f64>,
-    /// All epochs of the training or leg, including those before a resumption.
+    /// All epochs of the training or leg, including those completed before it was resumed.
     pub curve: Vec<EpochPoint>,
     pub parameters: u64,
 }
 
 /// Trains a net, or runs one leg of a training. With `resume`, it continues from a checkpoint of the same
 /// training or leg. On a CPU with the same number of threads, the result is then bit-identical to an
-/// uninterrupted run. The same holds for a training that is cut into legs, each of which continues from the
-/// state of the one before.
+/// uninterrupted run. The same holds for a training that is split into legs, each of which continues from the
+/// previous leg's state.
 ///
 /// All processes of a team call this with the same definition, course and images. `init` and `resume` matter only
 /// for the first one, which sends its state to the others. The observers of the others must not request a stop, and

@@ -27,7 +27,7 @@ struct Body {
     representation: Representation,
 }
 
-/// Weights of a training, with all that is needed to prepare the input of its net.
+/// Trained weights, with everything needed to prepare the net's input.
 pub(crate) struct Read {
     pub(crate) values: Values,
     pub(crate) standard: Standardisation,
@@ -35,7 +35,7 @@ pub(crate) struct Read {
 }
 
 impl Read {
-    /// Refuses weights that were trained on a different form of images than this training uses.
+    /// Refuses weights that were trained on a different image representation from the one this training uses.
     pub(crate) fn check_representation(&self, wanted: &Representation) -> Result<(), EngineError> {
         if self.representation == *wanted {
             return Ok(());
@@ -44,7 +44,7 @@ impl Read {
             Representation::Coefficients => "coefficients".to_string(),
             Representation::Channels => "coefficients as channels".to_string(),
             Representation::Picture(Normalisation { mean, std }) => {
-                format!("pictures with the mean {mean:?} and the deviation {std:?}")
+                format!("pictures with mean {mean:?} and standard deviation {std:?}")
             }
         };
         Err(EngineError::BadWeights(format!(
@@ -75,7 +75,7 @@ pub(crate) fn write(
     container::write(MAGIC, &body, &values).map_err(EngineError::BadWeights)
 }
 
-/// Weights for the variables of `net`. Refuses those that belong to anything else.
+/// Weights for the variables of `net`. Refuses weights that do not match it.
 pub(crate) fn read(
     bytes: &[u8],
     net: &Net,

@@ -1,4 +1,4 @@
-//! Embeddings of formats: they are repeatable, can be resumed, and position similar formats close together.
+//! Embeddings of formats: they are repeatable, can be resumed, and place similar formats close together.
 
 mod support;
 
@@ -11,7 +11,7 @@ use support::*;
 
 const SIDE: usize = 32;
 
-/// Waves of random direction, length and strength with noise, so that all images differ.
+/// Waves of random direction, wavelength and amplitude, plus noise, so that all images differ.
 fn pictures(count: usize, seed: u64) -> Vec<Picture> {
     let mut state = seed;
     let mut unit = move || {
@@ -154,7 +154,7 @@ fn formats_not_used_in_training_are_close_to_their_neighbours() {
     let found = curve.last().unwrap().found;
     assert!(
         found > 3.0 / 16.0,
-        "finds {found} of the images, hardly better than guessing"
+        "matched only {found} of the images, hardly better than guessing"
     );
     let similarity = |a: usize, b: usize| cosine(&rows[a], &rows[b]);
     let mean = |values: &[f64]| values.iter().sum::<f64>() / values.len() as f64;
@@ -162,7 +162,7 @@ fn formats_not_used_in_training_are_close_to_their_neighbours() {
         if seen.iter().flatten().any(|other| other == format) {
             continue;
         }
-        // The formats of a family are in order of their keeps, and its first and last are used in training.
+        // The formats of a family are sorted by keep, and the first and last are used in training.
         let (beside, others): (Vec<usize>, Vec<usize>) = (0..formats.len())
             .filter(|other| *other != at)
             .partition(|other| other.abs_diff(at) == 1);

@@ -13,7 +13,7 @@ const GROUP: usize = 16;
 struct Memory {
     samples: Samples,
     requested: std::vec::IntoIter<Vec<u32>>,
-    /// Number of windows before reading fails.
+    /// Number of windows that can be read before reading fails.
     left: usize,
 }
 
@@ -134,7 +134,7 @@ fn a_training_resumes_in_the_middle_of_a_window() {
 #[test]
 fn images_that_cannot_be_read_end_the_training_with_the_reason() {
     setup();
-    // The last one fails in the last epoch: the standardisation takes a pass over all windows first.
+    // The last case fails in the final epoch, because standardisation first makes a pass over all windows.
     for left in [0, 4, 8] {
         let error = train(
             &Definition::from(&net()),

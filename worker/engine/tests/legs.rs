@@ -1,4 +1,4 @@
-//! Trainings that are cut into legs give the same result as whole ones, and a copy can continue from any leg.
+//! Trainings that are split into legs give the same result as unsplit ones, and a copy can continue from any leg.
 
 mod support;
 
@@ -36,7 +36,7 @@ fn leg(hyper: &Hyper, after: u32, until: u32) -> Course<'_> {
     }
 }
 
-/// Runs the legs between these epochs, each from the state of the one before.
+/// Runs the legs between these epochs, each starting from the previous leg's state.
 fn in_legs(hyper: &Hyper, data: &TrainData, first: Init, ends: &[u32]) -> Trained {
     let (mut state, mut curve) = (None::<Vec<u8>>, Vec::new());
     let mut last = None;
@@ -59,7 +59,7 @@ fn in_legs(hyper: &Hyper, data: &TrainData, first: Init, ends: &[u32]) -> Traine
     }
 }
 
-/// Results are compared without their states, because a whole training has none, and those of legs differ.
+/// Results are compared without their states, because an unsplit training has none and each leg has a different one.
 fn stateless(trained: Trained) -> Trained {
     Trained {
         state: None,
@@ -142,7 +142,7 @@ fn a_copy_continues_with_its_own_hyper_parameters_and_can_be_cut_too() {
         learning_rate: 0.001,
         ..origin.clone()
     };
-    // This changes the number of steps, so the optimiser's own count must be stored with its state.
+    // This changes the number of steps, so the optimiser's own step count must be stored with its state.
     let smaller_batches = Hyper {
         batch_size: 9,
         ..origin.clone()
@@ -151,7 +151,7 @@ fn a_copy_continues_with_its_own_hyper_parameters_and_can_be_cut_too() {
         seed: 8,
         ..origin.clone()
     };
-    // Another optimiser cannot use this state: it starts from zero, and so does its count of steps.
+    // A different optimiser cannot use this state, so its own state and step count start from zero.
     let other_optimizer = hyper_of(Optimizer::Sgd);
     for hyper in [slower, smaller_batches, other_order, other_optimizer] {
         let whole = continued(&hyper, &[2, 6]);
@@ -253,12 +253,7 @@ fn a_damaged_or_foreign_state_is_refused_with_the_reason() {
         blocks: vec![1, 1],
     };
     refused(&wider, &data, &state, "differ in the net");
-    refused(
-        &net(),
-        &support::data(6, 1),
-        &state,
-        "differ in the shape of images",
-    );
+    refused(&net(), &support::data(6, 1), &state, "differ in the image shape");
     let mut other = data.clone();
     other.classes += 1;
     refused(&net(), &other, &state, "differ in the number of classes");
@@ -269,10 +264,15 @@ fn a_damaged_or_foreign_state_is_refused_with_the_reason() {
     other.train.values[5] += 1;
     refused(&net(), &other, &state, "these training images");
     refused(&net(), &data, &first.weights, "not \"imgcalc-checkpoint\"");
-    // States of another epoch, and from the middle of an epoch.
-    refused(&net(), &data, &kept.checkpoints[0].1, "not that after epoch 2");
+    // States from a different epoch, and from the middle of an epoch.
+    refused(
+        &net(),
+        &data,
+        &kept.checkpoints[0].1,
+        "not the state after epoch 2",
+    );
     let middle = checkpoint_at(leg(&hyper, 0, 3), &data, Init::Scratch, position(2, 1));
-    refused(&net(), &data, &middle, "not that after epoch 2");
+    refused(&net(), &data, &middle, "not the state after epoch 2");
 
     let bad_data = |course: Course, init: Init| {
         let error = refusal(&net(), &data, course, init);
@@ -283,7 +283,7 @@ fn a_damaged_or_foreign_state_is_refused_with_the_reason() {
     for (after, until) in [(2, 2), (3, 2), (2, 7)] {
         bad_data(leg(&hyper, after, until), Init::State(&state));
     }
-    // A whole training cannot continue from a state.
+    // An unsplit training cannot continue from a state.
     let error = refusal(&net(), &data, (&hyper).into(), Init::State(&state));
     assert!(matches!(error, EngineError::BadWeights(_)), "{error}");
 }

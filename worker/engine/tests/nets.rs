@@ -1,4 +1,4 @@
-//! Trains the published nets and the nets of a search on the smallest images they accept and on larger ones.
+//! Trains the published nets and the nets used in searches on the smallest images they accept and on larger ones.
 
 mod support;
 
@@ -55,7 +55,7 @@ fn every_augmentation() -> Augment {
     }
 }
 
-/// An optimiser treats the weights of all nets alike, so one is enough for a large net.
+/// An optimiser treats the weights of all nets alike, so one optimiser is enough for a large net.
 fn trains_and_resumes_bit_for_bit(net: Net, optimizers: &[Optimizer]) {
     setup();
     let keeper = |at| Keeper {
@@ -82,7 +82,7 @@ fn trains_and_resumes_bit_for_bit(net: Net, optimizers: &[Optimizer]) {
         let resumed = trained(&mut keeper(quiet.clone()), Some(checkpoint));
         assert!(resumed == whole, "{optimizer:?}");
     }
-    // Images that are not square, and images of a single value.
+    // Images that are not square, and images with only one pixel.
     for (height, width, channels) in [(12, 20, 3), (1, 1, 1)] {
         let hyper = hyper_of(Optimizer::Sgd, Augment::default());
         let data = small(height, width, channels);

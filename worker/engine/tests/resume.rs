@@ -41,7 +41,7 @@ fn a_training_stopped_at_any_step_and_resumed_equals_an_uninterrupted_one_bit_fo
     };
     let (whole, kept) = run(&hyper, &data, Init::Scratch, None).unwrap();
     let steps = kept.reports[0].steps;
-    // Knuth's generator, so that every run tests the same places.
+    // Knuth's generator, so that every run tests the same positions.
     let mut state = 5_u64;
     let mut below = |n: u64| {
         state = state
@@ -118,7 +118,7 @@ fn a_training_stopped_before_its_first_step_stores_nothing() {
     assert!(keeper.checkpoints.is_empty());
 }
 
-/// To change a file format, raise its version and write these files again with `IMGCALC_REGENERATE=1`.
+/// To change a file format, increment its version and regenerate these files with `IMGCALC_REGENERATE=1`.
 #[test]
 fn the_golden_checkpoint_and_weights_are_read() {
     setup();

@@ -1,4 +1,4 @@
-//! Trains nets from TorchScript files, and nets that start from a file of weights.
+//! Trains nets from TorchScript files, and nets that start from a weights file.
 
 mod support;
 

@@ -101,7 +101,7 @@ fn a_checkpoint_of_other_nets_is_refused() {
     let nets = nets(NetName::ResnetLike);
     let (_, kept) = run(&nets, &hyper(1), &data, None, vec![]);
     let (_, bytes) = kept.checkpoints.last().unwrap();
-    // Another choice of nets with the same largest and smallest net.
+    // A different choice of nets with the same largest and smallest net.
     let repeated: Vec<Net> = nets.iter().chain(&nets[..1]).cloned().collect();
     let refused = run(&repeated, &hyper(1), &data, Some(bytes), vec![])
         .0

@@ -1,4 +1,4 @@
-//! Trainings on two devices. Each test starts its program again, as the process on the second device.
+//! Trainings on two devices. Each test launches another copy of the test program as the process for the second device.
 
 mod support;
 
@@ -11,7 +11,7 @@ use support::*;
 /// Environment variable with the path of the file through which the processes find each other; set in the second process.
 const MEETING: &str = "IMGCALC_TEST_MEETING";
 
-/// Runs `work` in two processes that form a team. Returns its result in the first one only.
+/// Runs `work` in two processes that form a team. Returns its result in the first process only.
 fn together<T>(test: &str, work: impl FnOnce(&Team) -> T) -> Option<T> {
     setup();
     if let Some(meeting) = std::env::var_os(MEETING) {

@@ -11,8 +11,8 @@ use support::*;
 /// Environment variable that is set in the process that trains.
 const INSIDE: &str = "IMGCALC_TEST_INSIDE";
 
-/// Runs `work` in another process, whose allocator checks every freed block for writes out of bounds.
-/// Otherwise, most of them would go unnoticed or crash a later test.
+/// Runs `work` in another process, whose allocator checks every freed block for out-of-bounds writes. Otherwise, most
+/// such writes would go unnoticed or crash a later test.
 fn watched(test: &str, work: impl FnOnce()) {
     if std::env::var_os(INSIDE).is_some() {
         return work();
@@ -28,7 +28,7 @@ fn watched(test: &str, work: impl FnOnce()) {
     let log = String::from_utf8_lossy(&inside.stderr);
     assert!(inside.status.success(), "{}: {printed}{log}", inside.status);
     assert!(printed.contains("1 passed"), "{printed}");
-    // The allocator is a library of glibc. The linker only warns if it is missing.
+    // The allocator is a glibc library. The dynamic linker only warns if it is missing.
     assert!(!log.contains("cannot be preloaded"), "{log}");
 }
 

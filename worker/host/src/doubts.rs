@@ -1,5 +1,5 @@
-//! Images about which the first net was unsure. Their values are kept for a short time, so that clients only send the
-//! components that are missing. If they are forgotten, clients send everything.
+//! Images about which the first net was unsure. Their values are kept for a short time, so that clients need to send
+//! only the missing components. If the values have been discarded, clients send everything.
 
 use imgcalc_proto::security::Token;
 use std::collections::VecDeque;
@@ -11,7 +11,7 @@ const LIFE: Duration = Duration::from_secs(30);
 const BATCHES_MAX: usize = 1024;
 const BYTES_MAX: usize = 64 << 20;
 
-/// The oldest are forgotten first.
+/// The oldest entries are evicted first.
 #[derive(Debug, Default)]
 pub struct Doubts(Mutex<VecDeque<Doubt>>);
 
@@ -24,7 +24,7 @@ struct Doubt {
 }
 
 impl Doubts {
-    /// Keeps the values of some images. Returns the id with which they can be taken once.
+    /// Keeps the values of some images. Returns an id that can be used once to retrieve them.
     pub fn keep(&self, values: Vec<i16>, now: Instant) -> String {
         let id = Token::random().expose().to_string();
         let mut doubts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -44,7 +44,7 @@ impl Doubts {
         id
     }
 
-    /// Returns the values with this id, unless they are forgotten.
+    /// Returns the values with this id, unless they have expired or been evicted.
     pub fn take(&self, id: &str, now: Instant) -> Option<Vec<i16>> {
         let mut doubts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let at = doubts.iter().position(|doubt| doubt.id == id)?;
@@ -88,7 +88,7 @@ mod tests {
         let [_, second, third] = [0; 3].map(|_| doubts.keep(vec![0; half], now));
         assert_eq!(doubts.take(&ids[2], now), None);
         assert!(doubts.take(&second, now).is_some() && doubts.take(&third, now).is_some());
-        // Memory is also freed when others arrive later.
+        // Expired entries are also freed when new ones arrive.
         doubts.keep(vec![0], now);
         doubts.keep(vec![0], now + LIFE);
         assert_eq!(doubts.0.lock().unwrap().len(), 1);

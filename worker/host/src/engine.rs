@@ -1,8 +1,9 @@
 //! Runs nets with ONNX Runtime.
 //!
-//! Each package has a thread that runs its net. It takes the images that are waiting, up to the largest batch, and
-//! never waits for more: the next batch forms while this one runs. If nothing else is waiting, the thread that has received a
-//! request runs a fast net itself, because handing the images over would take about as long.
+//! Each package has a thread that runs its net. It takes the images that are waiting, up to the maximum batch size, and
+//! never waits for more: the next batch forms while the current one is running. If nothing else is waiting and the
+//! net is fast, the thread that received the request runs the net itself, because handing the images over would take
+//! about as long.
 
 use crate::doubts::Doubts;
 use anyhow::{Context, ensure};
@@ -21,15 +22,15 @@ use tokio::task::yield_now;
 
 /// Larger batches gain nothing on a CPU.
 const BATCH_MAX: usize = 32;
-/// Number of images that may wait for a net, or be prepared for it. Further requests are refused at once, because they would
-/// wait too long.
+/// Maximum number of images that are waiting for a net or being prepared for it. Further requests are refused
+/// immediately, because they would wait too long.
 const WAITING_MAX: usize = 1024;
 /// Memory for the values of the waiting images, in bytes. If images are very large, fewer may wait.
 const WAITING_BYTES_MAX: usize = 1 << 30;
-/// Time for which a net may keep a thread from serving other connections.
+/// How long a net may keep a thread from serving other connections.
 const AT_ONCE_MAX: Duration = Duration::from_micros(500);
 
-/// A net that is served.
+/// A net that is being served.
 #[derive(Debug)]
 pub struct Served {
     pub package: Package,
@@ -37,9 +38,9 @@ pub struct Served {
     queue: UnboundedSender<Job>,
     /// Time that the net takes for one image.
     time_alone: Duration,
-    /// Number of images that may wait.
+    /// Maximum number of waiting images.
     waiting_max: usize,
-    /// One permit per waiting image, from the arrival of its request to its answer.
+    /// One permit per waiting image, held from when its request arrives until it is answered.
     places: Arc<Semaphore>,
     pub counts: Arc<Counts>,
     pub doubts: Doubts,
@@ -71,22 +72,22 @@ struct Job {
 /// Why an image has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ServingError {
-    /// The request has more than this number of images, which is the most that may wait.
+    /// The request has more images than the queue can hold; the value is the queue's capacity.
     TooMany(usize),
-    /// Too many images are waiting already.
+    /// Too many images are already waiting.
     Busy,
-    /// No answer was possible in time.
+    /// The image could not be answered in time.
     Late,
     /// The net failed.
     Failed(String),
 }
 
-/// Loads ONNX Runtime from this file, or from where the system finds libraries.
+/// Loads ONNX Runtime from this file, or from the system's library search path.
 pub fn load(library: Option<&Path>) -> anyhow::Result<Environment> {
     let library = library.unwrap_or(Path::new("libonnxruntime.so"));
     let loaded = ort::init_from(library).with_context(|| {
         format!(
-            "cannot load ONNX Runtime from {}; install it with `pip install onnxruntime`, and give the file \
+            "cannot load ONNX Runtime from {}; install it with `pip install onnxruntime`, and pass the file \
              onnxruntime/capi/libonnxruntime.so.… with --onnxruntime",
             library.display()
         )
@@ -95,7 +96,7 @@ pub fn load(library: Option<&Path>) -> anyhow::Result<Environment> {
 }
 
 impl Served {
-    /// Opens a package and runs its net, so that the first request is not slower than others.
+    /// Opens a package and runs its net, so that the first request is no slower than later ones.
     pub fn open(runtime: &Environment, path: &Path, threads: usize) -> anyhow::Result<Served> {
         let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
         let package = Package::open(&bytes).map_err(|why| anyhow::anyhow!("{}: {why}", path.display()))?;
@@ -136,8 +137,9 @@ impl Served {
         })
     }
 
-    /// Reserves places for images until the result is dropped. Refuses them at once if there are too few places, or if the
-    /// answer would probably be late. The estimate is based on the mean time per image so far.
+    /// Reserves queue capacity for images until the result is dropped. Refuses them immediately if there is not
+    /// enough capacity, or if the answer would probably be late. The estimate is based on the mean time per image so
+    /// far.
     pub fn admit(&self, images: usize, due: Option<Instant>) -> Result<OwnedSemaphorePermit, ServingError> {
         if images > self.waiting_max {
             return Err(ServingError::TooMany(self.waiting_max));
@@ -150,13 +152,14 @@ impl Served {
         places.map_err(|_| ServingError::Busy)
     }
 
-    /// The probability of each class for each image. Images are given as planes, and their places must be reserved.
+    /// The probability of each class for each image. Images are given as planes, and capacity must have been reserved
+    /// for them.
     pub async fn probabilities(
         &self,
         images: Vec<Vec<i16>>,
         due: Option<Instant>,
     ) -> Result<Vec<Vec<f32>>, ServingError> {
-        // Lets other requests that have arrived get this far, so that all of them form a batch.
+        // Lets other pending requests reach this point, so that they all form one batch.
         yield_now().await;
         let is_alone = self.waiting() == images.len();
         if is_alone
@@ -167,7 +170,7 @@ impl Served {
         }
         let queued = images.into_iter().map(|planes| {
             let (reply, answer) = oneshot::channel();
-            // If the net has stopped, there will be no answer, which is an error below.
+            // If the net has stopped, there will be no answer, which is reported as an error below.
             let _ = self.queue.send(Job { planes, due, reply });
             answer
         });
@@ -181,7 +184,7 @@ impl Served {
         Ok(all)
     }
 
-    /// Number of images that have arrived and have no answer yet.
+    /// Number of images that have arrived but have not been answered yet.
     pub fn waiting(&self) -> usize {
         self.waiting_max - self.places.available_permits()
     }
@@ -242,7 +245,7 @@ fn work(net: &Mutex<Net>, mut jobs: UnboundedReceiver<Job>) {
 }
 
 impl Net {
-    /// Runs a batch, and counts it. Returns the probability of each class for each image.
+    /// Runs a batch and updates the counters. Returns the probability of each class for each image.
     fn run(&mut self, planes: &[i16]) -> Result<Vec<Vec<f32>>, ServingError> {
         let begin = Instant::now();
         let all = self.infer(planes);

@@ -1,7 +1,7 @@
 //! Serves packages: trained nets with their formats, over the Open Inference Protocol.
 //!
 //! - [`planes`]: images → integers like those that the net was trained on.
-//! - [`engine`]: runs nets on batches of images. A batch is whatever is waiting when the previous one has ended.
+//! - [`engine`]: runs nets on batches of images. A batch is whatever is waiting when the previous one finishes.
 //! - [`doubts`]: values of images about which a first net was unsure, kept until clients send the rest.
 //! - [`limits`]: limits on what a client can use.
 //! - [`nets`]: the packages, reloaded when they change on disk.

@@ -15,23 +15,23 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-/// Largest request, in bytes.
+/// Maximum request size, in bytes.
 pub const REQUEST_BYTES_MAX: usize = 256 << 20;
 /// Time limit for a request, from the end of its headers to the answer.
 const REQUEST_LIMIT: Duration = Duration::from_secs(60);
-/// Time limit for the headers of a request. Connections without requests are closed after this time too.
+/// Time limit for the headers of a request. Idle connections are also closed after this time.
 const HEADERS_LIMIT: Duration = Duration::from_secs(10);
 /// A client that sends or accepts nothing for this long has probably vanished.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
-/// Number of open files, most of which are connections. Further connections wait until one is closed.
+/// Maximum number of open files, most of which are connections. Further connections wait until one is closed.
 const FILES_MAX: u64 = 8192;
 /// Memory for the headers of a connection, in bytes.
 const HEADERS_BYTES_MAX: usize = 64 << 10;
 
-/// Maximum total size of all requests that have no answer yet, in bytes.
+/// Maximum total size of all requests that have not been answered yet, in bytes.
 const ROOM_BYTES: usize = 1 << 30;
 static ROOM: Semaphore = Semaphore::const_new(ROOM_BYTES);
-/// Only requests up to this size may use the last quarter of the room.
+/// Only requests up to this size may use the last quarter of `ROOM_BYTES`.
 const SMALL_BYTES: usize = 1 << 20;
 
 /// Limits the number of connections, and how long a client may stop reading its answer.
@@ -45,7 +45,7 @@ pub fn prepare(listener: &TcpListener) -> anyhow::Result<()> {
             ..files
         },
     )?;
-    // The sockets of connections inherit both.
+    // Accepted sockets inherit both settings.
     let listener = SockRef::from(listener);
     listener.set_tcp_user_timeout(Some(SILENCE_LIMIT))?;
     listener.set_tcp_keepalive(&TcpKeepalive::new().with_time(SILENCE_LIMIT))?;
@@ -66,7 +66,7 @@ pub fn apply<A>(mut server: Server<SocketAddr, A>) -> Server<SocketAddr, A> {
     server.first_request_timeout(HEADERS_LIMIT)
 }
 
-/// Receives each request completely before it is answered.
+/// Receives each request in full before it is answered.
 pub(crate) async fn receive(request: Request, next: Next) -> Response {
     let answer = async {
         let (head, body) = request.into_parts();
@@ -85,7 +85,7 @@ pub(crate) async fn receive(request: Request, next: Next) -> Response {
     answer.flatten().unwrap_or_else(HttpError::into_response)
 }
 
-/// Reads a body of this length. The length may be wrong, so memory is only taken for what arrives.
+/// Reads a body of this length. The length may be wrong, so memory is allocated only as data arrives.
 async fn read(body: Body, length: u64) -> Result<(Bytes, Option<SemaphorePermit<'static>>), HttpError> {
     let too_large = || {
         let why = format!(
@@ -108,7 +108,7 @@ async fn read(body: Body, length: u64) -> Result<(Bytes, Option<SemaphorePermit<
         let Some(chunk) = timeout(SILENCE_LIMIT, chunks.next()).await.map_err(silent)? else {
             return Ok((bytes.into(), room));
         };
-        let chunk = chunk.map_err(|error| bad(format!("the request ended too early: {error}")))?;
+        let chunk = chunk.map_err(|error| bad(format!("the request ended prematurely: {error}")))?;
         if bytes.len() + chunk.len() > REQUEST_BYTES_MAX {
             return Err(too_large());
         }
@@ -118,7 +118,7 @@ async fn read(body: Body, length: u64) -> Result<(Bytes, Option<SemaphorePermit<
             .ok()
             .filter(|_| is_small || ROOM.available_permits() > ROOM_BYTES / 4);
         let taken = taken.ok_or_else(|| {
-            let why = "too many bytes of other requests are waiting already; try again later";
+            let why = "too much data from other requests is already waiting; try again later";
             HttpError(StatusCode::SERVICE_UNAVAILABLE, why.into())
         })?;
         match &mut room {

@@ -1,4 +1,4 @@
-//! `imgcalc-host`: serves packages that `imgcalc deploy` wrote.
+//! `imgcalc-host`: serves packages written by `imgcalc deploy`.
 
 use anyhow::{Context, ensure};
 use axum::Router;
@@ -17,20 +17,20 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-/// After a signal to shut down, requests that have already arrived get this much time.
+/// Time allowed for in-flight requests to finish after a shutdown signal.
 const LAST_REQUESTS: Duration = Duration::from_secs(30);
 
-/// Serves trained nets over the Open Inference Protocol, which Triton and KServe speak too.
+/// Serves trained nets over the Open Inference Protocol, which Triton and KServe also use.
 ///
 /// For a quick test: curl --data-binary @photo.jpg http://127.0.0.1:8000/v2/models/NAME/classify
 #[derive(Debug, Parser)]
 #[command(name = "imgcalc-host", version)]
 struct Cli {
-    /// Packages that `imgcalc deploy` wrote. Each is served under the name of its build. A package that is replaced is
+    /// Packages written by `imgcalc deploy`. Each is served under the name of its build. A package that is replaced is
     /// reloaded without interruption.
     #[arg(required = true, value_name = "PACKAGE")]
     packages: Vec<PathBuf>,
-    /// Address to listen on. One that other machines can reach needs --certificate, --key and --token-file.
+    /// Address to listen on. An address that other machines can reach requires --certificate, --key and --token-file.
     #[arg(long, default_value = "127.0.0.1:8000", value_name = "IP:PORT")]
     listen: SocketAddr,
     /// Certificate chain for TLS, in PEM format.
@@ -39,7 +39,7 @@ struct Cli {
     /// Private key of the certificate, in PEM format.
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
-    /// File with the tokens that callers need, one per line, each 32 characters or more.
+    /// File with the accepted tokens, one per line, each at least 32 characters long.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// Website whose pages may send requests to this host, such as https://example.org. Can be given several times.
@@ -48,7 +48,7 @@ struct Cli {
     /// Number of threads for each net.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     threads: u16,
-    /// The ONNX Runtime library [default: libonnxruntime.so, where the system finds it].
+    /// The ONNX Runtime library [default: libonnxruntime.so on the library search path].
     #[arg(long, value_name = "FILE", env = "ORT_DYLIB_PATH")]
     onnxruntime: Option<PathBuf>,
 }
@@ -123,7 +123,7 @@ async fn serve(
     Ok(())
 }
 
-/// Waits for a signal. Then only requests that have arrived are still answered.
+/// Waits for a shutdown signal. After that, only in-flight requests are answered.
 async fn end(handle: Handle<SocketAddr>) -> std::io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {

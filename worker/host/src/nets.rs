@@ -1,4 +1,4 @@
-//! The nets that are served. A package that is replaced on disk is loaded and tried before it takes over.
+//! The nets being served. A package that is replaced on disk is loaded and tested before it takes over.
 
 use crate::engine::Served;
 use anyhow::ensure;
@@ -9,10 +9,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 use tokio::task::block_in_place;
 
-/// Time between two checks of the files.
+/// Interval between checks of the files.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Nets by the names of their packages.
+/// Nets, keyed by package name.
 #[derive(Debug)]
 pub struct Nets {
     runtime: Environment,
@@ -27,7 +27,7 @@ pub struct File {
     /// Name of its net.
     name: String,
     version: Option<Version>,
-    /// Whether this version could not be used.
+    /// Whether this version failed to load.
     is_refused: bool,
 }
 
@@ -66,7 +66,7 @@ impl Nets {
             if let Some(first) = &served.package.first {
                 ensure!(
                     nets.get(&first.model).is_some(),
-                    "{} needs {}, whose net answers first; serve both packages, which `imgcalc deploy` wrote side by side",
+                    "{} needs {}, whose net answers first; serve both packages (`imgcalc deploy` wrote them to the same folder)",
                     served.package.name,
                     first.model
                 );
@@ -80,7 +80,7 @@ impl Nets {
         served.get(name).cloned()
     }
 
-    /// All nets, in the order of their names.
+    /// All nets, sorted by name.
     pub fn all(&self) -> Vec<Arc<Served>> {
         let served = self.served.read().unwrap_or_else(PoisonError::into_inner);
         served.values().cloned().collect()
@@ -97,7 +97,7 @@ impl Nets {
         names.filter(|name| !is_first(name)).collect()
     }
 
-    /// Loads packages again when their files change. If one cannot be used, the old net stays. Does not return.
+    /// Reloads packages when their files change. If a package cannot be used, the old net stays in service. Does not return.
     pub async fn follow(&self, mut files: Vec<File>) {
         loop {
             tokio::time::sleep(PAUSE).await;
@@ -111,12 +111,12 @@ impl Nets {
                 file.is_refused = loaded.is_err();
                 match loaded {
                     Ok(()) => {
-                        tracing::info!("{} was replaced; its new net is served", file.path.display());
+                        tracing::info!("{} was replaced; now serving its new net", file.path.display());
                         is_any_new = true;
                     }
-                    // If it was still being written, it will change again.
+                    // If the file was still being written, it will change again.
                     Err(why) => {
-                        tracing::warn!("the previous package is still served: {why:#}");
+                        tracing::warn!("still serving the previous package: {why:#}");
                         file.version = now;
                     }
                 }
@@ -137,14 +137,14 @@ impl Nets {
         let mut served = self.served.write().unwrap_or_else(PoisonError::into_inner);
         ensure!(
             name == file.name || !served.contains_key(&name),
-            "{}: another package has the name {name} too; deploy one of them from a build with another name",
+            "{}: another package is also named {name}; deploy one of them from a build with a different name",
             file.path.display()
         );
         // At startup, the first net may still be missing; `open` checks for it at the end.
         if let Some(first) = new.package.first.as_ref().filter(|_| !file.name.is_empty()) {
             ensure!(
                 served.contains_key(&first.model),
-                "{}: the net needs {}, which is not served; start the host again with both packages",
+                "{}: the net needs {}, which is not being served; restart the host with both packages",
                 file.path.display(),
                 first.model
             );

@@ -1,14 +1,16 @@
 //! HTTP and gRPC in front of the nets. They speak the Open Inference Protocol, as Triton, KServe and others do. `classify`
 //! is a simpler call for a single image, for web pages and manual tests.
 //!
-//! Images travel as files in a tensor `image` of `BYTES`: as base64 in JSON, or unencoded after it, as clients of Triton
-//! send them (its extension for binary data). The answer has `class`, `confidence` and `probabilities`. The parameter
-//! `timeout` is the time in µs after which the answer is no longer needed, as for Triton.
+//! Images are sent as files in a `BYTES` tensor named `image`: either as base64 in the JSON, or as raw bytes after
+//! the JSON, as Triton clients send them (Triton's binary data extension). The answer has `class`, `confidence` and
+//! `probabilities`. The parameter `timeout` is the time in µs after which the answer is no longer needed, as in
+//! Triton.
 //!
-//! Instead of files, the tensor may contain one batch of encoded images (the codec's module `batch`). A batch in the format of
-//! the model's first net is answered by that net. The answer then also has `sure`, and the parameter `doubts` if the host
-//! keeps the values of the unsure images for a short time. A request with the same parameter completes them: it has a batch of
-//! only the missing components of these images. If the host has forgotten the values (status 410), the client sends everything.
+//! Instead of files, the tensor may contain one batch of encoded images (see the codec's `batch` module). A batch in
+//! the format of the model's first net is answered by that net. The answer then also has `sure`, and the parameter
+//! `doubts` if the host keeps the values of the unsure images for a short time. A request with the same parameter
+//! completes those images: its batch contains only their missing components. If the host has discarded the values
+//! (status 410), the client sends everything.
 
 mod answer;
 mod grpc;
@@ -47,7 +49,7 @@ const PROBES: [&str; 4] = [
     "/inference.GRPCInferenceService/ServerReady",
 ];
 
-/// Why a request has no answer.
+/// Why a request failed.
 pub(crate) struct HttpError(pub(crate) StatusCode, pub(crate) String);
 
 impl IntoResponse for HttpError {
@@ -60,22 +62,22 @@ impl From<ServingError> for HttpError {
     fn from(error: ServingError) -> HttpError {
         match error {
             ServingError::TooMany(most) => bad(format!(
-                "the images of this net are so large that a request can have at most {most}; send them in several requests"
+                "this net's images are so large that a request can contain at most {most}; send them in several requests"
             )),
             ServingError::Busy => HttpError(
                 StatusCode::SERVICE_UNAVAILABLE,
-                "too many images are waiting already; try again later".into(),
+                "too many images are already waiting; try again later".into(),
             ),
             ServingError::Late => HttpError(
                 StatusCode::GATEWAY_TIMEOUT,
-                "no answer was possible within `timeout`".into(),
+                "the request could not be answered within `timeout`".into(),
             ),
             ServingError::Failed(why) => HttpError(StatusCode::INTERNAL_SERVER_ERROR, why),
         }
     }
 }
 
-/// The reason may quote what the client has sent, so it is shortened.
+/// The reason may quote what the client has sent, so it is truncated.
 pub(crate) fn bad(why: impl Into<String>) -> HttpError {
     let why = why.into().chars().take(REASON_CHARACTERS_MAX).collect();
     HttpError(StatusCode::BAD_REQUEST, why)
@@ -89,10 +91,10 @@ pub fn parse_origin(text: &str) -> Result<HeaderValue, String> {
     let origin = host
         .filter(|host| !host.is_empty() && !host.contains('/'))
         .and_then(|_| text.to_ascii_lowercase().parse().ok());
-    origin.ok_or_else(|| "must be like https://example.org, without anything after the host and port".into())
+    origin.ok_or_else(|| "must look like https://example.org, with nothing after the host and port".into())
 }
 
-/// With tokens, every request needs one of them, except those that only ask whether the host is alive. Pages of these origins may
+/// If `tokens` is given, every request except health probes needs a token. Web pages from these origins may
 /// use the host.
 pub fn router(nets: Arc<Nets>, tokens: Option<AcceptedTokens>, origins: Vec<HeaderValue>) -> Router {
     let calls = Routes::new(grpc::service(Arc::clone(&nets), limits::REQUEST_BYTES_MAX));
@@ -128,14 +130,14 @@ pub fn router(nets: Arc<Nets>, tokens: Option<AcceptedTokens>, origins: Vec<Head
         Some(tokens) => all.layer(from_fn_with_state(Arc::new(tokens), check_token)),
         None => all,
     };
-    // Browsers ask without a token whether they may send one.
+    // Browsers send their preflight requests without a token.
     match origins.is_empty() {
         true => all,
         false => all.layer(from_fn_with_state(Arc::new(origins), allow_pages)),
     }
 }
 
-/// Lets pages of these origins read the answers, as the Fetch Standard describes (section "CORS protocol").
+/// Lets web pages from these origins read the answers, as described in the Fetch Standard (section "CORS protocol").
 async fn allow_pages(State(origins): State<Arc<Vec<HeaderValue>>>, request: Request, next: Next) -> Response {
     let origin = request.headers().get(header::ORIGIN);
     let Some(origin) = origin.filter(|origin| origins.contains(origin)).cloned() else {
@@ -159,7 +161,7 @@ async fn check_message(request: Request, next: Next) -> Response {
     let checked = async {
         let body = to_bytes(body, limits::REQUEST_BYTES_MAX).await;
         let body = body.map_err(|error| bad(error.to_string()))?;
-        // The message follows a flag and its length.
+        // The message is preceded by a flag and its length.
         message::check(body.get(5..).unwrap_or_default()).map_err(bad)?;
         Ok::<_, HttpError>(body)
     };
@@ -179,7 +181,7 @@ async fn check_token(State(tokens): State<Arc<AcceptedTokens>>, request: Request
     HttpError(StatusCode::UNAUTHORIZED, why.into()).into_response()
 }
 
-/// An answer of the Open Inference Protocol.
+/// An Open Inference Protocol response.
 #[derive(Serialize)]
 struct Message<'a> {
     model_name: &'a str,

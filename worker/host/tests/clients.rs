@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use support::{Host, answer, image, infer, output, package, post};
 
-/// Connections of each kind.
+/// Number of connections of each kind.
 const EACH: usize = 40;
-/// Others may be delayed by this much at most, even on a busy machine.
+/// Maximum delay for other clients, even on a busy machine.
 const DELAY_MAX: Duration = Duration::from_secs(5);
-/// Memory that all of them together may take, in KiB.
+/// Maximum memory that all these connections may use in total, in KiB.
 const MEMORY_MAX: u64 = 200 << 10;
 
 #[test]
@@ -61,7 +61,7 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
             );
             [head.as_bytes(), begin.as_bytes()].concat()
         };
-        // They send nothing, a part of their headers, a part of their body, or the beginning of HTTP/2.
+        // These clients send nothing, part of their headers, part of their body, or the HTTP/2 preface.
         let stalling: Vec<Vec<u8>> = vec![
             vec![],
             good[..40].to_vec(),
@@ -73,7 +73,7 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
             .iter()
             .flat_map(|bytes| (0..EACH).map(|_| open(bytes)))
             .collect();
-        // They vanish while their body is arriving, or while their answer is being computed.
+        // These clients vanish while their request body is arriving, or while their answer is being computed.
         for _ in 0..EACH {
             drop(open(&declared(1000, "{")));
             drop(open(&good));

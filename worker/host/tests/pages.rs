@@ -1,4 +1,4 @@
-//! Browsers may show answers only to pages of sites that the host allows.
+//! Browsers may show answers only to pages from sites that the host allows.
 
 #[allow(dead_code, reason = "other tests use the rest")]
 mod support;

@@ -1,4 +1,4 @@
-//! What the program refuses, and how it says so.
+//! Arguments that the program refuses, and its error messages.
 
 use std::process::Command;
 

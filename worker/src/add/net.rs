@@ -52,7 +52,7 @@ fn check(args: &Args, bytes: &[u8]) -> anyhow::Result<ScriptFacts> {
     if tried < args.side_max {
         let _ = writeln!(
             std::io::stderr(),
-            "warning: time ran out after images with sides of {tried} pixels; larger ones will be refused unless \
+            "warning: time ran out after trying sides of up to {tried} pixels; larger images will be refused unless \
              you add the net again with a larger --seconds-max"
         );
     }

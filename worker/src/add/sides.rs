@@ -1,4 +1,4 @@
-//! Finds out by trial which images a script accepts.
+//! Finds out by trial and error which images a script accepts.
 
 use anyhow::bail;
 use imgcalc_engine::{EngineError, ScriptCheck};
@@ -7,9 +7,9 @@ use imgcalc_shared::training::InputShape;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-/// Numbers of channels to try, in this order.
+/// Channel counts to try, in this order.
 const CHANNELS: [u16; 2] = [3, 1];
-/// Time between two progress messages.
+/// Interval between progress messages.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 
 /// The images that a script accepts, and its number of classes.
@@ -21,7 +21,7 @@ pub(super) struct Found {
     pub(super) tried: u16,
 }
 
-/// Tries square images of every side up to `side_max`, smallest first, until the time budget is used up. The
+/// Tries square images of every side length up to `side_max`, smallest first, until the time budget is used up. The
 /// first accepted image determines the channels and classes.
 pub(super) fn find(
     script: &ScriptCheck,

@@ -1,4 +1,4 @@
-//! Checks a file of weights and adds it to a base, for trainings to start from.
+//! Checks a weights file and adds it to a base, for trainings to start from.
 
 use anyhow::{Context, bail, ensure};
 use imgcalc_data::{Base, hub, local_files, nets};
@@ -8,7 +8,7 @@ use imgcalc_shared::net::{WEIGHTS_BYTES_MAX, WeightsFacts};
 use imgcalc_shared::training::{Net, Normalisation, Representation};
 use std::path::PathBuf;
 
-/// The file with the weights of a model on the Hub.
+/// Name of a model's weights file on the Hub.
 const WEIGHTS_FILE: &str = "model.safetensors";
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
@@ -49,7 +49,7 @@ pub fn add(args: &Args) -> anyhow::Result<WeightsFacts> {
 }
 
 impl Args {
-    /// The weights, from a file or from the Hugging Face Hub, which may also know their normalisation.
+    /// The weights, from a file or from the Hugging Face Hub, which may also provide their normalisation.
     fn load(&self) -> anyhow::Result<(Vec<u8>, Option<Normalisation>)> {
         let name = self.file.to_string_lossy();
         if self.file.exists() || !hub::is_model(&name) {
@@ -57,7 +57,7 @@ impl Args {
         }
         let missing = || {
             format!(
-                "{name} is not a file here, and the Hugging Face Hub has no {WEIGHTS_FILE} in a model of that name"
+                "{name} is not a local file, and the Hugging Face Hub has no {WEIGHTS_FILE} in a model of that name"
             )
         };
         let bytes = hub::download(&name, WEIGHTS_FILE, WEIGHTS_BYTES_MAX)?.with_context(missing)?;
@@ -65,8 +65,8 @@ impl Args {
         Ok((bytes, normalisation_of(&config)))
     }
 
-    /// What the weights were trained on. The normalisation of pictures is the given one, or else the `expected`
-    /// one.
+    /// What the weights were trained on. For pictures, a normalisation given on the command line overrides the
+    /// `expected` one.
     fn representation(
         &self,
         bytes: &[u8],
@@ -76,7 +76,7 @@ impl Args {
         let Representation::Picture(default) = representation else {
             ensure!(
                 self.mean.is_empty() && self.std.is_empty(),
-                "these weights were trained on coefficients, so --mean and --std have no meaning for them"
+                "these weights were trained on coefficients, so --mean and --std do not apply to them"
             );
             return Ok(representation);
         };
@@ -127,7 +127,7 @@ fn net(base: &Base, text: &str) -> anyhow::Result<(Definition, Option<(u16, u16)
     );
     ensure!(
         !matches!(script.as_str(), "resnet_like" | "mobile_like"),
-        "a {script} has a stem and stages: pass the net of the spec to --net as JSON, {{\"name\": \"{script}\", …}}"
+        "a {script} has a stem and stages: pass the spec's net to --net as JSON, {{\"name\": \"{script}\", …}}"
     );
     let facts = nets::script_by_name(base, script)?;
     let bytes = nets::load_script(base, &facts.digest)?;

@@ -1,8 +1,8 @@
 //! One attempt: passes the job to the runner, its events to the coordinator, and the coordinator's directives
 //! back.
 //!
-//! An attempt ends only when the job or its runner ends, on a directive, when the worker shuts down, or when
-//! the coordinators have been silent for longer than a worker may continue alone.
+//! An attempt ends only when the job finishes or its runner exits, on a directive, when the worker shuts down, or when
+//! the coordinators have been silent for longer than a worker may continue without them.
 
 use super::child::{Runner, RunnerOutput};
 use super::reporter::{News, Reporter};
@@ -13,14 +13,14 @@ use imgcalc_shared::task::{Failure, FailureClass, Outcome};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// Time for an unwanted job to stop before its runner is killed.
+/// Time allowed for an unwanted job to stop before its runner is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
-/// Time for the last log lines of a job to arrive after its last event: they come through another pipe.
+/// How long to wait for a job's remaining log lines after its last event: they come through a separate pipe.
 const LAST_LINES_LIMIT: Duration = Duration::from_millis(50);
 /// A signal to all processes of the worker may reach the agent this much later than the runner.
 const SIGNAL_LAG: Duration = Duration::from_millis(200);
 
-/// Runs `job` to its end. Returns the runner if it can take another job.
+/// Runs `job` to completion. Returns the runner if it can take another job.
 pub(super) async fn run(
     mut runner: Runner,
     job: Job,
@@ -98,7 +98,7 @@ struct Stopping {
 
 impl Stopping {
     async fn begin(runner: &mut Runner, request: Request, reason: String, kill_at: Instant) -> Self {
-        // A runner that hangs may not read its stdin either.
+        // A hung runner may not be reading its stdin either.
         let _ = tokio::time::timeout_at(kill_at, runner.send(&request)).await;
         Stopping { reason, kill_at }
     }

@@ -12,11 +12,11 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufRead
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
 
-/// Time for a runner to end after its stdin is closed.
+/// Time allowed for a runner to exit after its stdin is closed.
 const END_LIMIT: Duration = Duration::from_secs(2);
-/// Longer lines of the runner's stderr are split into pieces of this length.
+/// Longer lines on the runner's stderr are split into pieces of this length.
 const LOG_LINE_BYTES_MAX: u64 = 8 << 10;
-/// The runner has to wait when this many of its messages are unread.
+/// The runner blocks when this many of its messages are unread.
 const OUTPUT_MAX: usize = 1024;
 /// How many of the last stderr lines are searched for the cause of a crash.
 const LAST_LINES: usize = 20;
@@ -56,14 +56,14 @@ pub(super) enum RunnerOutput {
     Nonsense(String),
 }
 
-/// How a runner ended.
+/// How a runner exited.
 #[derive(Debug)]
 pub(super) struct Death {
     /// For example `exit status: 1` or `signal: 9 (SIGKILL)`.
     pub(super) how: String,
     /// Whether the last lines report a failed allocation.
     pub(super) out_of_memory: bool,
-    /// The last line, if the runner ended by itself. That happens only when it cannot start.
+    /// The last line, if the runner exited on its own. That happens only when it cannot start.
     pub(super) reason: Option<String>,
 }
 
@@ -90,7 +90,7 @@ impl Runner {
             // Without this, cuBLAS has no deterministic algorithms, which a training may request.
             .env("CUBLAS_WORKSPACE_CONFIG", ":4096:8")
             .env("OMP_NUM_THREADS", &threads)
-            // A training allocates the same few megabytes again and again. By default, glibc returns them to
+            // A training allocates the same few megabytes repeatedly. By default, glibc returns them to
             // the kernel and faults them in again each time, which costs a tenth to a fifth of a training's
             // time on a CPU. 32 MiB is the largest threshold that glibc accepts (mallopt(3),
             // M_MMAP_THRESHOLD).
@@ -145,7 +145,7 @@ impl Runner {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Ends the runner, by force if necessary, and waits until it is gone: its memory must be free before
+    /// Shuts down the runner, by force if necessary, and waits until it is gone: its memory must be free before
     /// another runner starts.
     pub(super) async fn end(self) {
         let Runner {
@@ -164,7 +164,7 @@ impl Runner {
         kill(&mut self.child).await;
     }
 
-    /// Finds out how a runner that closed its stdout has ended.
+    /// Finds out how a runner that closed its stdout exited.
     pub(super) async fn autopsy(mut self) -> Death {
         let status = match tokio::time::timeout(END_LIMIT, self.child.wait()).await {
             Ok(status) => status,
@@ -206,7 +206,7 @@ async fn read_events(stdout: impl AsyncRead + Unpin, sender: mpsc::Sender<Runner
             Ok(event) => RunnerOutput::Event(event),
             Err(error) => RunnerOutput::Nonsense(error.to_string()),
         };
-        // A line without a line break is too long, or the last output of a dying runner.
+        // A line without a line break is either too long or the last output of a dying runner.
         if !ends || sender.send(output).await.is_err() {
             return;
         }

@@ -23,7 +23,7 @@ pub(super) async fn run(
 ) -> Result<bool, CallError> {
     let failure = match result {
         Ok(outcome) => match complete(link, task, token, &outcome, reads).await {
-            // The coordinator answers, but refuses this request. The attempt must not stay open.
+            // The coordinator responded, but refused this request. The attempt must not stay open.
             Err(CallError::Refused(status)) => {
                 let why = status.message();
                 Failure::application(format!("the coordinator refused the outcome: {why}"))
@@ -36,7 +36,7 @@ pub(super) async fn run(
     Ok(false)
 }
 
-/// Reports an attempt that failed or is handed back.
+/// Reports an attempt that failed or is being handed back.
 pub(super) async fn fail(
     link: &Link,
     task: &str,
@@ -59,10 +59,7 @@ pub(super) async fn fail(
     });
     match call.await {
         Err(CallError::Refused(status)) => {
-            tracing::warn!(
-                "the coordinator refused the report of the failure: {}",
-                status.message()
-            );
+            tracing::warn!("the coordinator refused the failure report: {}", status.message());
             Ok(())
         }
         done => done.map(|_| ()),

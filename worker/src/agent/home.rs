@@ -28,11 +28,11 @@ impl Home {
         &self.url
     }
 
-    /// The failure of a task whose data lies in another base.
+    /// The failure to report for a task whose data is in another base.
     pub(super) fn refuses(&self, base: &str) -> Option<Failure> {
         (base != self.url).then(|| {
             Failure::storage(format!(
-                "this worker uses only the base {}, but the data of the task is in {base}",
+                "this worker uses only the base {}, but the task's data is in {base}",
                 self.url
             ))
         })

@@ -6,7 +6,7 @@ use imgcalc_shared::task::{Failure, TaskId};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// Time limit for the last deletions when the agent ends. Leftover checkpoints only cost space.
+/// Time limit for the last deletions when the agent shuts down. Leftover checkpoints only cost space.
 const LAST_LIMIT: Duration = Duration::from_secs(2);
 
 /// Deletions in progress.
@@ -16,7 +16,7 @@ pub(super) struct Leftovers {
 }
 
 impl Leftovers {
-    /// Starts to delete the checkpoints of `task`, one of whose attempts has this token. A failure is only logged.
+    /// Starts deleting the checkpoints of `task`, given the token of one of its attempts. A failure is only logged.
     pub(super) fn delete(&mut self, base: String, task: TaskId, token: u64) {
         while self.running.try_join_next().is_some() {}
         self.running.spawn_blocking(move || {

@@ -1,8 +1,8 @@
-//! The link to the coordinators. The worker keeps its id when another coordinator takes over, and while none
-//! answers, for at most [`Terms::orphan`].
+//! The link to the coordinators. The worker keeps its id when another coordinator takes over, and for up to
+//! [`Terms::orphan`] while none is responding.
 //!
-//! Running workers must have different names. If a worker's name is taken, it chooses another one, unless it is new
-//! and was given the name: then it waits for the other worker to end.
+//! Running workers must have different names. If a worker's name is taken, it chooses another one, unless it has just
+//! started and was named explicitly: in that case it waits for the other worker to exit.
 
 use imgcalc_proto::client::{Backoff, CallError, LeaderClient, MissedCall, Service};
 use imgcalc_proto::security::{Credentials, LineError};
@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tonic::{Code, Response, Status};
 
-/// Time limit of a call that does not wait for work.
+/// Time limit for a call that does not wait for work.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for signing off.
 const LEAVE_LIMIT: Duration = Duration::from_secs(2);
@@ -23,18 +23,18 @@ const SILENCE_LOGGED: Duration = Duration::from_secs(5);
 /// How long a worker waits before it gives up.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Patience {
-    /// For the first answer of a coordinator.
+    /// For the first response from a coordinator.
     pub(super) connect: Duration,
-    /// For an answer after that. Overrides what the coordinator sets.
+    /// For any later response. Overrides the coordinator's setting.
     pub(super) orphan: Option<Duration>,
-    /// For another worker with its name to end. `None` if it was not given a name, so any will do.
+    /// For another worker with the same name to exit. `None` if this worker was not given a name, so any name will do.
     pub(super) name: Option<Duration>,
 }
 
-/// What a coordinator sets at registration.
+/// Settings that a coordinator sends at registration.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Terms {
-    /// Longest time between two updates of an attempt.
+    /// Maximum interval between updates on an attempt.
     pub(super) heartbeat: Duration,
     /// How long a worker continues without a coordinator.
     pub(super) orphan: Duration,
@@ -52,9 +52,9 @@ pub(super) struct Link {
 struct State {
     worker: Option<String>,
     name: String,
-    /// Since when another worker has had the name.
+    /// When the name was first found to be taken.
     name_taken_since: Option<Instant>,
-    /// Whether the log says that no coordinator answers.
+    /// Whether the coordinators' silence has been logged.
     silence_logged: bool,
     /// Whether a coordinator has ever accepted this worker. Its credentials are then known to be valid.
     served: bool,
@@ -129,12 +129,12 @@ impl Link {
         match tokio::time::timeout(LEAVE_LIMIT, signing_off).await {
             Ok(Ok(_)) => tracing::info!("signed off"),
             Ok(Err(error)) => tracing::info!("cannot sign off: {error}"),
-            Err(_) => tracing::info!("cannot sign off: no coordinator answers"),
+            Err(_) => tracing::info!("cannot sign off: no coordinator responded"),
         }
     }
 
     /// Handles the error of a failed call: waits until another try makes sense. Fails if a coordinator
-    /// refuses, or if all of them have been silent for longer than a worker may continue alone.
+    /// refuses, or if all of them have been silent for longer than a worker may continue without them.
     pub(super) async fn missed(&self, status: Status, backoff: &mut Backoff) -> Result<(), CallError> {
         if status.code() == Code::NotFound {
             self.forget_worker();
@@ -147,7 +147,7 @@ impl Link {
         }
         let missed = self.client.missed(status)?;
         let (served, orphan) = self.with(|state| (state.served, state.terms.orphan));
-        // Wrong credentials are not an outage: they are reported at once, not only when the worker gives up.
+        // Wrong credentials are not an outage: they are reported immediately, not just when the worker gives up.
         if let (Some(why), true, false) = (&missed.explained, missed.silent.is_zero(), served) {
             tracing::warn!("{why}");
         }
@@ -160,7 +160,7 @@ impl Link {
         Ok(())
     }
 
-    /// Says once in the log that no coordinator answers. It is a warning if none has ever accepted this worker.
+    /// Logs once that no coordinator is responding, as a warning if none has ever accepted this worker.
     fn log_silence(&self, missed: &MissedCall, served: bool, orphan: Duration) {
         let is_long = missed.silent >= SILENCE_LOGGED;
         let was_logged = self.with(|state| std::mem::replace(&mut state.silence_logged, is_long));
@@ -170,13 +170,13 @@ impl Link {
         let silence = missed.clone().give_up(missed.silent);
         let limit = orphan.as_secs();
         if served {
-            tracing::info!("{silence}; this worker continues for up to {limit} s");
+            tracing::info!("{silence}; this worker will continue for up to {limit} s");
         } else {
-            tracing::warn!("{silence}; this worker gives up after {limit} s");
+            tracing::warn!("{silence}; this worker will give up after {limit} s");
         }
     }
 
-    /// Whether it makes sense to register again although another worker has the name.
+    /// Whether it makes sense to register again even though another worker has the name.
     fn waits_for_name(&self, status: &Status) -> bool {
         self.with(|state| {
             let patience = self.patience.name.filter(|_| !state.served);
@@ -188,7 +188,7 @@ impl Link {
                     let name = &state.name;
                     tracing::info!(
                         name,
-                        "another running worker is called {before}; this one gets a new name"
+                        "another running worker is called {before}; renaming this one"
                     );
                 }
                 return true;
@@ -197,7 +197,7 @@ impl Link {
             let since = state.name_taken_since.get_or_insert_with(Instant::now);
             if first {
                 let (reason, seconds) = (status.message(), patience.as_secs());
-                tracing::warn!("{reason}; this one waits up to {seconds} s for the other to end");
+                tracing::warn!("{reason}; waiting up to {seconds} s for that worker to exit");
             }
             since.elapsed() < patience
         })
@@ -225,7 +225,7 @@ impl Link {
             .client
             .call_once(CALL_LIMIT, WorkersClient::register, identity);
         let reply = reply.await?;
-        // A heartbeat of 0 would be a busy loop.
+        // A heartbeat interval of 0 would cause a busy loop.
         let terms = Terms {
             heartbeat: Duration::from_millis(reply.heartbeat_ms.max(10)),
             orphan: self

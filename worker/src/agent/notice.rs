@@ -1,7 +1,7 @@
-//! Notices from clouds that a machine will soon be reclaimed. They are in the metadata that each machine can read.
+//! Notices from clouds that a machine will soon be reclaimed. They appear in each machine's instance metadata.
 //!
-//! EC2 gives two minutes' notice, Google Cloud and Azure 30 s, all on a best-effort basis. The sources are the clouds'
-//! pages on spot instances. Kubernetes sends SIGTERM instead.
+//! EC2 gives two minutes' notice, Google Cloud and Azure 30 s, all on a best-effort basis. Source: each cloud's
+//! documentation on spot instances. Kubernetes sends SIGTERM instead.
 
 use super::shutdown::Shutdown;
 use reqwest::{Client, RequestBuilder, StatusCode};
@@ -12,7 +12,7 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_secs(5);
 /// The metadata server answers within milliseconds.
 const LIMIT: Duration = Duration::from_secs(2);
-/// Azure enables events at the first request for them, which can take two minutes.
+/// Azure enables events when they are first requested, which can take two minutes.
 const AZURE_EVENTS_LIMIT: Duration = Duration::from_secs(150);
 
 /// A cloud whose notices a worker can read.
@@ -33,7 +33,7 @@ struct AzureEvents {
 #[serde(rename_all = "PascalCase")]
 struct AzureEvent {
     event_type: String,
-    /// Names of the machines that it concerns.
+    /// Names of the affected machines.
     #[serde(default)]
     resources: Vec<String>,
 }
@@ -79,7 +79,7 @@ impl Cloud {
                 let events = get("/metadata/scheduledevents?api-version=2020-07-01");
                 let events = events.header("Metadata", "true").timeout(AZURE_EVENTS_LIMIT);
                 let text = read(events).await?;
-                // The list also has the events of other machines in the same scale set.
+                // The list also includes events for other machines in the same scale set.
                 let events: AzureEvents = serde_json::from_str(&text)?;
                 Ok(events.events.iter().any(|event| event.takes_away(name.trim())))
             }
@@ -111,7 +111,7 @@ pub(super) async fn watch(cloud: Cloud, shutdown: Shutdown) -> reqwest::Result<(
             Ok(false) => is_silent = false,
             Err(error) if !is_silent => {
                 tracing::warn!(
-                    "cannot read notices from {cloud:?}: {error}; is this machine running there, and may it read its metadata?"
+                    "cannot read notices from {cloud:?}: {error}; is this machine running there, with access to its metadata?"
                 );
                 is_silent = true;
             }

@@ -13,13 +13,13 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-/// Log bytes that are kept while no coordinator accepts them.
+/// Maximum number of log bytes to buffer while no coordinator is accepting them.
 const LOG_BYTES_MAX: usize = 64 << 10;
 /// Time limit for the last update.
 const LAST_LIMIT: Duration = Duration::from_secs(1);
 /// Epochs that end within this time are reported together.
 const GAP: Duration = Duration::from_millis(50);
-/// A stream that lasted longer than this resets the back-off.
+/// A stream that lasted longer than this resets the backoff.
 const STREAM_GOOD: Duration = Duration::from_secs(5);
 
 /// Reports on one attempt until [`Reporter::finish`] is called or the reporter is dropped.
@@ -30,12 +30,12 @@ pub(super) struct Reporter {
     task: JoinHandle<()>,
 }
 
-/// What the agent must react to at once.
+/// Events that the agent must react to immediately.
 #[derive(Debug)]
 pub(super) enum News {
     /// The attempt is no longer wanted.
     Stop(String),
-    /// The worker must end.
+    /// The worker must shut down.
     Drain(String),
     /// The coordinators have been silent for too long.
     Lost(CallError),
@@ -55,7 +55,7 @@ struct Pending {
     progress: Option<Progress>,
     reads: Reads,
     log: String,
-    /// Finished epochs in the last update.
+    /// Number of finished epochs reported in the previous update.
     epoch_sent: u32,
     log_cut: bool,
     closing: bool,
@@ -100,7 +100,7 @@ impl Reporter {
         self.desk.with(|pending| pending.add_log(line));
     }
 
-    /// Waits for the next message from the coordinator, forever if there is none. Safe to cancel.
+    /// Waits for the next message from the coordinator, possibly forever. Safe to cancel.
     pub(super) async fn news(&mut self) -> News {
         match self.news.recv().await {
             Some(news) => news,
@@ -108,7 +108,7 @@ impl Reporter {
         }
     }
 
-    /// Sends the last update if a coordinator accepts it now. Returns what the attempt has read.
+    /// Sends the last update if a coordinator can accept it right away. Returns what the attempt has read.
     pub(super) async fn finish(mut self) -> Reads {
         self.desk.with(|pending| pending.closing = true);
         self.desk.changed.notify_one();
@@ -128,7 +128,7 @@ impl Desk {
         action(&mut self.pending.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The next update. The log moves into it.
+    /// The next update. The pending log is moved into it.
     fn take(&self, worker: &str) -> ProgressUpdate {
         self.with(|pending| {
             pending.epoch_sent = pending.progress.map_or(0, |progress| progress.epoch);
@@ -198,7 +198,7 @@ async fn report(link: &Link, desk: &Desk, news: &mpsc::Sender<News>) -> Result<(
 }
 
 /// Sends updates over one stream and passes on directives until everything is reported. Fails if the stream
-/// ends earlier.
+/// ends before that.
 async fn converse(link: &Link, desk: &Desk, news: &mpsc::Sender<News>) -> Result<(), Status> {
     let mut worker = link.worker().await?;
     let (updates, receiver) = mpsc::channel(4);
@@ -249,7 +249,7 @@ async fn converse(link: &Link, desk: &Desk, news: &mpsc::Sender<News>) -> Result
             desk.put_back(&error.into_inner().log);
         }
         if closing {
-            // Closing the updates ends the stream once the coordinator has read them all.
+            // Closing the channel ends the stream once the coordinator has read all updates.
             drop(updates);
             while let Ok(Some(_)) = directives.message().await {}
             return Ok(());

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Increasing numbers, even across restarts: the clock in microseconds, or one more than the last number.
+/// Increasing numbers, even across restarts: the clock in microseconds, or one more than the previous number.
 #[derive(Debug, Default)]
 pub(super) struct Sequence {
     last: AtomicU64,

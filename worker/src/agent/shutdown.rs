@@ -24,12 +24,12 @@ pub(super) struct ShutdownRequest {
     pub(super) reason: String,
     /// Running work must have stopped by then.
     pub(super) stop_by: Instant,
-    /// The process must have ended by then.
+    /// The process must have exited by then.
     pub(super) end_by: Instant,
 }
 
 impl Shutdown {
-    /// Starts without a request. Once there is one, the worker has to end within `grace`.
+    /// Starts without a request. Once there is one, the worker has to exit within `grace`.
     pub(super) fn new(grace: Duration) -> Self {
         let (sender, receiver) = watch::channel(None);
         Shutdown {
@@ -56,14 +56,14 @@ impl Shutdown {
         Ok(())
     }
 
-    /// Requests a shutdown. Only the first request counts.
+    /// Requests a shutdown. Only the first request takes effect.
     pub(super) fn ask(&self, reason: &str) {
         let now = Instant::now();
         self.sender.send_if_modified(|request| {
             if request.is_some() {
                 return false;
             }
-            tracing::info!(reason, "shutting down: running work is stopped");
+            tracing::info!(reason, "shutting down: stopping any running work");
             *request = Some(ShutdownRequest {
                 reason: reason.to_string(),
                 stop_by: now + self.grace.mul_f64(STOP_SHARE),

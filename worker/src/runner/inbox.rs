@@ -1,4 +1,4 @@
-//! Reads stdin on a thread of its own, so that a stop and the end of stdin are noticed in the middle of a
+//! Reads stdin on a separate thread, so that a stop request and the end of stdin are noticed in the middle of a
 //! job.
 
 use super::protocol::{self, BadLine, Job, Request};
@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 
-/// Maximum number of waiting requests. An agent never gets near it, because it sends a job only after the
-/// answer to the last one.
+/// Maximum number of waiting requests. An agent never comes close to this, because it sends a job only after the
+/// previous one has been answered.
 const WAITING_MAX: usize = 64;
 
-/// Time for a job to stop after stdin was closed.
+/// Time allowed for a job to stop after stdin is closed.
 const LEAVE_LIMIT: Duration = Duration::from_millis(500);
 
 /// Whether a job must end early, and how.
@@ -35,7 +35,7 @@ impl Ending {
 
     fn raise(&self, keep: bool) {
         self.keep.store(keep, Ordering::Relaxed);
-        // A thread that sees `stop` also sees the value of `keep` that belongs to it.
+        // A thread that sees `stop` also sees the matching value of `keep`.
         self.stop.store(true, Ordering::Release);
     }
 }
@@ -53,14 +53,14 @@ pub(super) fn open() -> Receiver<Received> {
             tracing::error!("cannot read requests: {error}");
         }
         std::thread::sleep(LEAVE_LIMIT);
-        // Not `exit()`: it would tear down libtorch while another thread computes with it, and crash.
+        // Not `exit()`: it would tear down libtorch while another thread is using it, and crash.
         let _ = kill_process(getpid(), Signal::KILL);
     });
     receiver
 }
 
 fn watch(reader: &mut impl io::BufRead, sender: SyncSender<Received>) -> io::Result<()> {
-    // Lines arrive in order, so a stop is meant for the last job before it, even if that job has already
+    // Lines arrive in order, so a stop applies to the last job before it, even if that job has already
     // ended.
     let mut last = Arc::new(Ending::default());
     while let Some(line) = protocol::read_line(reader)? {

@@ -1,4 +1,4 @@
-//! Reports to the agent what a job reads, while it reads.
+//! Reports to the agent how much a job has read, while it is running.
 
 use super::protocol::{self, Event};
 use imgcalc_data::Base;
@@ -26,7 +26,7 @@ pub(super) fn run<T>(base: &Base, alone: bool, work: impl FnOnce() -> T) -> T {
                 };
                 let now = base.reads() - before;
                 if ended || now != reported {
-                    // If the agent is gone, stdin ends too, and that ends the process.
+                    // If the agent is gone, stdin is closed too, which makes this process exit.
                     let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Reads(now));
                     reported = now;
                 }

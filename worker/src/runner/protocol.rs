@@ -19,7 +19,7 @@ pub const LINE_BYTES_MAX: usize = 8 << 20;
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
     Job(Box<Job>),
-    /// Stops the last job at its next step.
+    /// Stops the most recent job at its next step.
     Stop,
     /// Like [`Request::Stop`], but a training first writes a checkpoint, so that it can continue elsewhere.
     Drain,
@@ -30,9 +30,9 @@ pub enum Request {
 #[serde(deny_unknown_fields)]
 pub struct Job {
     pub task: Task,
-    /// Fencing token. What the job writes is stored under it.
+    /// Fencing token. Everything the job writes is stored under it.
     pub token: u64,
-    /// If the task starts from another one: the weights of that task, or its state if the training continues.
+    /// If the task starts from another one: the weights of that task, or its state if this task continues its training.
     pub weights: Option<ObjectRef>,
 }
 
@@ -41,7 +41,7 @@ pub struct Job {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "the large one ends a job, so it is rare"
+    reason = "the large variant ends a job, so it is rare"
 )]
 pub enum Event {
     Progress(Progress),
@@ -81,7 +81,8 @@ pub fn write_line<T: Serialize>(writer: &mut impl Write, message: &T) -> io::Res
     writer.flush()
 }
 
-/// Reads one message; `None` at the end. A bad line is consumed completely, so that the next one can be read.
+/// Reads one message; `None` at the end of the input. A bad line is consumed completely, so that the next one can be
+/// read.
 pub fn read_line<T: DeserializeOwned>(reader: &mut impl BufRead) -> io::Result<Option<Result<T, BadLine>>> {
     let mut line = Vec::new();
     let mut too_long = false;

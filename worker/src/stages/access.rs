@@ -1,7 +1,7 @@
 //! Measures what it costs to get images from the base to the input of a net.
 //!
 //! For every format, a sample is actually encoded and written to the base. Reading and decoding use one
-//! thread; transfer uses the threads of the profile. Files of a base on disk come from the operating system's
+//! thread; transfer uses the profile's threads. Files in an on-disk base come from the operating system's
 //! cache once they have been read, and are measured that way.
 
 pub(super) mod measure;
@@ -79,7 +79,7 @@ pub(super) fn input_shape(channels: u16, height: u32, width: u32) -> Result<Inpu
     }
 }
 
-/// Pictures and their coefficients for one family, which all its formats share.
+/// Pictures and their coefficients for one family, shared by all formats in that family.
 struct Sample {
     pictures: Vec<Picture>,
     layout: Layout,

@@ -1,4 +1,4 @@
-//! Makes the columns of formats of one family.
+//! Creates the columns for formats in one family.
 
 use super::Observer;
 use imgcalc_data::{Base, columns, dataset};

@@ -1,4 +1,4 @@
-//! Embeds formats: one self-supervised training on pixels of the dataset gives a vector for each format.
+//! Embeds formats: one self-supervised training on the dataset's pixels gives a vector for each format.
 
 use super::train::checkpoints::Checkpoints;
 use super::{Attempt, Context, Observer, Progress};
@@ -12,8 +12,8 @@ use imgcalc_shared::training::Embedding;
 use std::ops::Range;
 use std::time::Instant;
 
-/// Maximum size in bytes of the images to learn from, and of the probes. If they need more, fewer are used. Changing
-/// this changes the results: raise the code version of embeddings.
+/// Maximum size in bytes of the images to learn from, and of the probes. If they exceed it, fewer are used. Changing
+/// this changes the results: bump the code version for embeddings.
 const PIXEL_BYTES_MAX: u64 = 1 << 30;
 
 pub(super) fn run(
@@ -104,11 +104,11 @@ fn embed(
     }
 }
 
-/// Connects the engine with the observer, and writes checkpoints.
+/// Connects the engine to the observer, and writes checkpoints.
 struct Watch<'a> {
     observer: &'a mut dyn Observer,
     checkpoints: Checkpoints,
-    /// Number of rounds of the training, known once the first one is done.
+    /// Number of training rounds, known once the first one is done.
     rounds: Option<u32>,
 }
 

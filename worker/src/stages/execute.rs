@@ -8,7 +8,7 @@ use imgcalc_shared::task::{ExecuteTask, Failure, Outcome};
 use std::time::Duration;
 
 const WARM_UP: usize = 3;
-/// A 95th percentile of fewer repeats means nothing.
+/// With fewer repeats, the 95th percentile is meaningless.
 const REPEATS_MIN: usize = 15;
 const REPEATS_MAX: usize = 400;
 /// Time limit if [`Steady::limit`] is not enough for [`REPEATS_MIN`].

@@ -1,4 +1,4 @@
-//! Measures a baseline: what it costs to get images from common files, such as JPEG, to the input of a net.
+//! Measures a baseline: what it costs to get images from common file formats, such as JPEG, to the input of a net.
 
 use super::access::measure::{self, Spent};
 use super::access::scratch::Scratch;
@@ -138,7 +138,7 @@ impl Sample {
 /// The contents of files.
 type Contents = Vec<Vec<u8>>;
 
-/// The files of exactly `batch` images, and some files with a single image. If there are fewer images, they are repeated.
+/// Files holding exactly `batch` images, and a few single-image files. If there are too few images, they are repeated.
 fn made(base: &Base, manifest: &Manifest, files: Files, batch: u32) -> Result<(Contents, Contents), Failure> {
     let encoding = match files {
         Files::Encoded(encoding) => encoding,
@@ -158,7 +158,7 @@ fn made(base: &Base, manifest: &Manifest, files: Files, batch: u32) -> Result<(C
 fn source(base: &Base, manifest: &Manifest, batch: u32) -> Result<Vec<Vec<u8>>, Failure> {
     let object = manifest.jpeg_files.as_ref().ok_or_else(|| {
         Failure::bad_data(format!(
-            "the dataset {} keeps no JPEG files of its source; measure other files instead",
+            "the dataset {} keeps no JPEG files from its source; measure other files instead",
             manifest.digest
         ))
     })?;

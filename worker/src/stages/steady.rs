@@ -1,5 +1,5 @@
-//! Notices when other work on the machine disturbs a measurement, and repeats it within limits. Also measures
-//! the power, where the machine counts its energy.
+//! Detects when other work on the machine interferes with a measurement, and repeats the measurement within limits.
+//! Also measures power on machines that have energy counters.
 
 mod counters;
 mod energy;
@@ -12,23 +12,23 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 const MEASUREMENTS_MAX: usize = 3;
-/// Time for repeated measurements: this much, and a share of the time of first measurements. So a machine that is
-/// always busy delays a profile only a little.
+/// Time budget for repeated measurements: this much, plus a fraction of the time spent on first measurements. This
+/// way, a machine that is always busy delays a profile only slightly.
 const AGAIN: Duration = Duration::from_secs(1);
 const AGAIN_SHARE: f64 = 0.2;
 
 /// Default time limit for each measurement of a profile. It is short because a design space has thousands of formats.
 pub const MEASURE_LIMIT: Duration = Duration::from_millis(250);
 
-/// Measures, and counts the time that this process has spent measuring.
+/// Takes measurements, and tracks the time that this process has spent on them.
 #[derive(Debug)]
 pub(super) struct Steady {
-    /// Time limit for the repeats of one measurement, unless it allows too few.
+    /// Time limit for the repeats of one measurement, unless too few would fit.
     pub(super) limit: Duration,
     counters: fn() -> Counters,
-    /// Time of first measurements.
+    /// Time spent on first measurements.
     first: Duration,
-    /// Time of repeated ones.
+    /// Time spent on repeated measurements.
     again: Duration,
     /// Opened for the first measurement; `None` if this machine has no energy counters that can be read.
     meter: OnceLock<Option<Meter>>,
@@ -56,7 +56,7 @@ impl Circumstances {
 
 fn open_meter() -> Option<Meter> {
     let meter = Meter::open(imgcalc_engine::gpu_bus());
-    let missing = |why: &String| tracing::info!("the energy of images is not measured: {why}");
+    let missing = |why: &String| tracing::info!("energy per image will not be measured: {why}");
     meter.inspect_err(missing).ok()
 }
 
@@ -74,8 +74,8 @@ impl Default for Steady {
 
 impl Steady {
     /// Measures until the fastest result so far is reliable or a limit is reached, and returns that result with the
-    /// circumstances of its measurement. `once` measures, and returns the timing of the whole measurement and its
-    /// result.
+    /// circumstances of its measurement. `once` takes one measurement, and returns the timing of the whole
+    /// measurement and its result.
     pub(super) fn measure<T>(
         &mut self,
         mut once: impl FnMut() -> Result<(Timing, T), Failure>,
@@ -116,7 +116,7 @@ impl Steady {
 
 #[cfg(test)]
 impl Steady {
-    /// On a machine where nothing else runs.
+    /// On a machine where nothing else is running.
     pub(super) fn alone() -> Steady {
         Steady {
             counters: Counters::default,
@@ -140,7 +140,7 @@ mod tests {
         }
     }
 
-    /// The index of the measurement that counts, and how many there were.
+    /// The index of the measurement that was kept, and how many there were.
     fn chosen(steady: &mut Steady, timings: &[Timing]) -> (usize, usize) {
         let mut taken = 0;
         let best = steady.measure(|| {

@@ -47,7 +47,7 @@ pub(super) fn run(
             Ok((timing, timing))
         });
         let (timing, circumstances) = match measured {
-            // Larger batch sizes would need even more.
+            // Larger batch sizes would need even more memory.
             Err(failure) if failure.class == FailureClass::OutOfMemory && !rows.is_empty() => {
                 tracing::info!(batch, "this batch does not fit into memory: {}", failure.message);
                 break;

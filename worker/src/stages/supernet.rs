@@ -1,4 +1,4 @@
-//! Trains several nets at once with shared weights, and scores each with its share of them.
+//! Trains several nets together with shared weights, and scores each net using its subset of them.
 
 use super::train::checkpoints::Checkpoints;
 use super::train::{Watch, with_fitting_batch};

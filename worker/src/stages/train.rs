@@ -24,7 +24,7 @@ pub use images::WINDOW_BYTES;
 pub use retention::tidy;
 pub(super) use stream::Shared;
 
-/// The batch size is not halved below this: fewer images are too few for normalisation.
+/// The batch size is not halved below this: normalisation layers need at least this many images.
 const BATCH_MIN: u32 = 4;
 
 pub(super) fn run(
@@ -94,8 +94,8 @@ pub(super) fn run(
     }))
 }
 
-/// Trains. If memory runs out, tries again without the images of earlier trainings, and then, if the batch size is automatic, with
-/// half of it. Also returns the batch size if it was reduced.
+/// Runs a training. If memory runs out, retries without the images cached from earlier trainings, and then with half
+/// the batch size if that size is automatic. Also returns the batch size if it was reduced.
 pub(super) fn with_fitting_batch<T>(
     hyper: &Hyper,
     images: &mut ImageCache,
@@ -106,10 +106,10 @@ pub(super) fn with_fitting_batch<T>(
     let mut hyper = hyper.clone();
     loop {
         match train(&hyper, watch) {
-            // Images of earlier trainings may take up to half of the memory.
+            // Images from earlier trainings may occupy up to half of the memory.
             Err(failure) if failure.class == FailureClass::OutOfMemory && images.clear() => {
                 tracing::info!(
-                    "trying again without the images of earlier trainings: {}",
+                    "trying again without the images from earlier trainings: {}",
                     failure.message
                 );
             }
@@ -157,7 +157,7 @@ fn train_at(
     Ok(imgcalc_engine::train(net, course, feeds, init, None, watch)?)
 }
 
-/// The start of a training, with the bytes it needs.
+/// The starting point of a training, with the bytes it needs.
 enum First {
     Scratch,
     Weights(Bytes),
@@ -180,7 +180,7 @@ fn first_weights(base: &Base, start: &Start, attempt: Attempt) -> Result<First, 
     }
 }
 
-/// Connects the engine with the observer, and writes checkpoints.
+/// Connects the engine to the observer, and writes checkpoints.
 pub(super) struct Watch<'a> {
     observer: &'a mut dyn Observer,
     pub(super) checkpoints: Checkpoints,

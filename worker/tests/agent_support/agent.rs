@@ -8,7 +8,7 @@ use imgcalc_shared::training::Hyper;
 use rustix::process::Signal;
 use std::process::{ChildStdin, ExitStatus, Stdio};
 
-/// Grace period of tests that set none: longer than the slowest machine needs.
+/// Grace period for tests that do not set one: longer than the slowest machine needs.
 const GRACE: [&str; 2] = ["--grace-seconds", "600"];
 
 pub struct Agent {
@@ -62,13 +62,13 @@ impl Agent {
         signal(self.pid(), name);
     }
 
-    /// Waits for the agent to end. Returns its exit status and its log.
+    /// Waits for the agent to exit. Returns its exit status and its log.
     pub fn end(mut self) -> (ExitStatus, String) {
         self.process.end()
     }
 }
 
-/// Number of epochs that no test waits for.
+/// So many epochs that the training never finishes during a test.
 pub const ENDLESS: u32 = Hyper::EPOCHS_MAX;
 
 pub fn wait_for_training(coordinator: &Coordinator) {

@@ -31,7 +31,7 @@ pub struct Book {
     pub failed: Vec<Failed>,
     /// While set, all attempts are told to stop for this reason.
     pub stop: Option<String>,
-    /// Whether workers are drained.
+    /// Whether to drain workers.
     pub drain: bool,
     /// Ids of workers that signed off.
     pub left: Vec<String>,
@@ -70,7 +70,7 @@ pub fn epoch(update: &ProgressUpdate) -> u32 {
     update.progress.as_ref().map_or(0, |progress| progress.epoch)
 }
 
-/// Makes one coordinator of a group the leader, or none. All of them know it immediately.
+/// Makes one coordinator of a group the leader, or none. All of them learn of it immediately.
 pub fn elect(group: &[Coordinator], leader: Option<usize>) {
     let address = leader.map(|leader| group[leader].address);
     for (index, coordinator) in group.iter().enumerate() {
@@ -93,7 +93,7 @@ impl Coordinator {
     pub fn start() -> Coordinator {
         let port = TcpSocket::new_v4().unwrap();
         port.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        // Not before the port is bound, so that no other test gets the same one.
+        // Set only after binding, so that no other test gets the same port.
         port.set_reuseaddr(true).unwrap();
         let address = port.local_addr().unwrap();
         let book = Arc::new(Mutex::new(Book::default()));
@@ -155,7 +155,7 @@ pub fn wait_until_missed(away: &[Coordinator], times: usize) {
     };
     let listeners: Vec<TcpListener> = away.iter().map(listen).collect();
     let mut tries = 0;
-    wait_until("the coordinators are missed", || {
+    wait_until("the agent has tried to connect", || {
         // Accepted connections are closed immediately.
         tries += listeners
             .iter()
@@ -191,7 +191,7 @@ struct Service {
 }
 
 impl Service {
-    /// The book, if this coordinator leads.
+    /// The book, if this coordinator is the leader.
     fn book(&self) -> Result<MutexGuard<'_, Book>, Status> {
         let mut book = self.book.lock().unwrap();
         let Role::Follows(leader) = book.role else {
@@ -206,7 +206,7 @@ impl Service {
         Err(status)
     }
 
-    /// The book, if this coordinator leads and knows the worker.
+    /// The book, if this coordinator is the leader and knows the worker.
     fn known(&self, worker: &str) -> Result<MutexGuard<'_, Book>, Status> {
         let book = self.book()?;
         if book.known.iter().any(|known| known == worker) {
@@ -227,7 +227,7 @@ impl Workers for Service {
         let protocol = book.protocol.unwrap_or(PROTOCOL);
         if request.protocol != protocol {
             return Err(Status::failed_precondition(format!(
-                "worker {:?} speaks protocol {}, this coordinator {protocol}; use the same release",
+                "worker {:?} speaks protocol {}, but this coordinator speaks {protocol}; use the same release",
                 request.name, request.protocol
             )));
         }

@@ -14,13 +14,13 @@ const TRIES: u64 = 8;
 /// A paused training. It continues after [`Held::let_go`], or when this is dropped.
 pub struct Held {
     pub task: Task,
-    /// Counts the trainings from 1. All before this one are completed.
+    /// Numbers the trainings from 1. All earlier ones have completed.
     pub token: u64,
     pub runner: u32,
 }
 
 impl Held {
-    /// Assigns trainings of build `one` until one is paused before it ends.
+    /// Assigns trainings for build `one` until one is paused before it ends.
     pub fn start(world: &World, coordinator: &Coordinator, agent: &Agent) -> Held {
         for token in 1..=TRIES {
             let task = world.training(EPOCHS << (token - 1));

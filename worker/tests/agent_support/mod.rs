@@ -1,4 +1,4 @@
-//! Shared by the tests of agent and runner: a base with a tiny dataset, trainings on it, and processes.
+//! Shared by the agent and runner tests: a base with a tiny dataset, trainings on it, and processes.
 #![allow(dead_code)]
 
 pub mod agent;
@@ -142,7 +142,7 @@ fn net() -> Net {
 pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !holds() {
-        assert!(begin.elapsed() < PATIENCE, "timed out before {what}");
+        assert!(begin.elapsed() < PATIENCE, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

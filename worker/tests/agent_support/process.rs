@@ -21,7 +21,7 @@ impl Process {
         let mut stderr = child.stderr.take().unwrap();
         let log = std::thread::spawn(move || {
             let mut bytes = Vec::new();
-            // After a read error, the log up to there is still useful.
+            // After a read error, the log so far is still useful.
             let _ = stderr.read_to_end(&mut bytes);
             String::from_utf8_lossy(&bytes).into_owned()
         });
@@ -31,10 +31,10 @@ impl Process {
         }
     }
 
-    /// Waits for the process to end. Returns its exit status and its log.
+    /// Waits for the process to exit. Returns its exit status and its log.
     pub fn end(&mut self) -> (ExitStatus, String) {
         let mut status = None;
-        wait_until("the process ends", || {
+        wait_until("the process exits", || {
             status = self.child.try_wait().unwrap();
             status.is_some()
         });

@@ -15,7 +15,7 @@ pub struct Runner {
     pub process: Process,
     stdin: Option<ChildStdin>,
     stdout: BufReader<ChildStdout>,
-    /// Last report of what the current job has read.
+    /// Latest report of what the current job has read.
     pub reads: Reads,
 }
 
@@ -24,12 +24,12 @@ impl Runner {
         Runner::with(base, "0")
     }
 
-    /// Starts a runner with this many seconds between two checkpoints.
+    /// Starts a runner with this many seconds between checkpoints.
     pub fn with(base: &str, checkpoint_seconds: &str) -> Runner {
         Runner::of(base, &["--checkpoint-seconds-min", checkpoint_seconds])
     }
 
-    /// Starts a runner with more options.
+    /// Starts a runner with additional options.
     pub fn of(base: &str, options: &[&str]) -> Runner {
         let mut process = Process::start(
             program()
@@ -105,10 +105,10 @@ impl Runner {
         }
     }
 
-    /// Closes stdin, waits for the runner to end, and returns its log.
+    /// Closes stdin, waits for the runner to exit, and returns its log.
     pub fn close(self) -> String {
         let (status, log) = self.end();
-        // The runner kills itself if it has not ended after half a second, which happens on slow machines.
+        // The runner kills itself if it has not exited after half a second, which happens on slow machines.
         let killed = status.signal() == Some(Signal::KILL.as_raw());
         assert!(status.success() || killed, "{status}: {log}");
         log

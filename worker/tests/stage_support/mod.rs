@@ -6,7 +6,7 @@ use imgcalc_worker::stages::{Cadence, Context, Observer, Progress};
 use std::cell::Cell;
 use std::time::Duration;
 
-/// Follows a task, and stops it once the task has asked often enough whether to stop. A training writes a
+/// Observes a task, and stops it once it has checked for a stop a given number of times. A training writes a
 /// checkpoint before it stops.
 pub struct Stopper {
     pub times_asked: Cell<u32>,
@@ -44,7 +44,7 @@ impl Observer for Stopper {
     }
 }
 
-/// For one thread. Trainings write a checkpoint only when they are stopped, and at the end.
+/// A context with one thread. Trainings write a checkpoint only when they are stopped, and at the end.
 pub fn context(base: &Base) -> Context {
     let never = Duration::from_secs(86_400);
     let cadence = Cadence {

@@ -213,7 +213,7 @@ proptest! {
         let mut available: BTreeSet<Format> = trained.iter().copied().collect();
         for link in &cut {
             match link.parent {
-                None => prop_assert!(available.is_empty(), "a parent is missing only while nothing is trained"),
+                None => prop_assert!(available.is_empty(), "a link may lack a parent only if nothing has been trained yet"),
                 Some(parent) => {
                     prop_assert!(available.contains(&parent), "a parent exists");
                     let denser = parent.density_order(link.format).is_lt();
@@ -248,7 +248,7 @@ proptest! {
             for round in [first, second] {
                 for link in links_by(strategy, &trained.clone(), round, segments, &failed) {
                     prop_assert!(!trained.contains(&link.format), "no format is trained twice");
-                    prop_assert!(round.contains(&link.format), "only formats of the round are trained");
+                    prop_assert!(round.contains(&link.format), "only formats from this round are trained");
                     given.insert(link.format);
                     match link.parent {
                         None => prop_assert!(strategy == Strategy::Scratch || trained.is_empty()),

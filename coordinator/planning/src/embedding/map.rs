@@ -1,12 +1,12 @@
-//! A map of formats: their vectors projected to two dimensions.
+//! A map of formats: their vectors projected onto two dimensions.
 
 use imgcalc_shared::task::FormatVector;
 use nalgebra::{DMatrix, SymmetricEigen};
 
 /// Returns the coordinates of each format on the map, in the order of `rows`. The axes are the first two
-/// principal components. The sign of each axis makes its largest component positive, so equal vectors give
-/// equal maps. If a vector is longer than the first one, the rest of it is ignored; if it is shorter, zeros
-/// are added.
+/// principal components. The sign of each axis is chosen so that its largest component is positive, so equal vectors give
+/// equal maps. If a vector is longer than the first one, the rest of it is ignored; if it is shorter, it is padded
+/// with zeros.
 pub fn coordinates(rows: &[FormatVector]) -> Vec<[f64; 2]> {
     let dimensions = rows.first().map_or(0, |row| row.vector.len());
     if dimensions == 0 {
@@ -75,7 +75,7 @@ mod tests {
         assert!(width(0) > width(1));
         assert!(
             map[1][0] > map[0][0],
-            "the largest part of a direction is positive"
+            "the largest component of a direction is positive"
         );
     }
 

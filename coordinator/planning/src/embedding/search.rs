@@ -5,7 +5,7 @@ use imgcalc_shared::format::Format;
 use imgcalc_shared::training::Embedding;
 use serde::{Deserialize, Serialize};
 
-/// Finds formats with a single training without labels.
+/// Finds formats using a single training that needs no labels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EmbeddingSearch {

@@ -24,8 +24,8 @@ pub(super) fn unit(row: &FormatVector) -> Vec<f64> {
     }
 }
 
-/// The mean of the means of all families, up to a factor. This way a large block, which has many keeps, counts no more than a
-/// small one.
+/// The mean of the per-family means, up to a constant factor. This way, a large block size, which allows many keeps,
+/// has no more weight than a small one.
 pub(super) fn common(vectors: &BTreeMap<Format, Vec<f64>>) -> Vec<f64> {
     let dimensions = vectors.values().next().map_or(0, Vec::len);
     let mut families: BTreeMap<Family, (Vec<f64>, f64)> = BTreeMap::new();

@@ -30,9 +30,9 @@ pub struct Step {
     /// Number of formats in that bucket that the walk could take: those faster than the densest format and,
     /// in the first step, the densest format itself.
     pub of: usize,
-    /// Its rank among them by agreement, from 1.
+    /// Its rank among them by agreement, starting at 1.
     pub rank: usize,
-    /// Cosine similarity to the mean vector of all formats. The walk chooses by this value.
+    /// Cosine similarity to the mean vector of all formats. The walk chooses formats based on this value.
     pub agreement: f64,
     /// Cosine similarity to the densest format.
     pub to_densest: f64,
@@ -61,7 +61,7 @@ pub enum TraceError {
     NoTime { format: Format },
 }
 
-/// Walks from the `densest` format through `count` buckets of inference time, from the slowest to the
+/// Walks from the `densest` format through `count` inference-time buckets, from the slowest to the
 /// fastest. In each bucket it takes the format with the highest agreement; on a tie the one more similar to
 /// the previous step, then the faster one. The last step is always the fastest format, so every budget that
 /// can be met has an answer.

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq)]
 pub struct TrainedLink {
     pub link: Link,
-    /// Round of the training, from 1.
+    /// The round that the training belongs to, starting at 1.
     pub round: usize,
     pub trained: Trained,
 }
@@ -32,13 +32,13 @@ pub struct Findings {
     pub access: BTreeMap<Format, AccessProfile>,
     /// Execution profiles by input shape.
     pub execute: BTreeMap<InputShape, ExecuteProfile>,
-    /// Access profiles of the baselines, in the order of the build.
+    /// Access profiles of the baselines, in the order in which the build lists them.
     pub files: Vec<(Files, AccessProfile)>,
-    /// The measured batch size for trainings. `None` until it is known, and if it is not measured at all.
+    /// The measured batch size for trainings. `None` until it is known, or if it is not measured at all.
     pub batch: Option<u32>,
     /// The buckets, once all profiles have finished.
     pub buckets: Option<Buckets>,
-    /// Buckets chosen for sampling, each with its round from 1. Includes buckets that were only refined.
+    /// Buckets chosen for sampling, each with its round (starting at 1). Includes buckets that were only refined.
     pub sampled: Vec<(usize, usize)>,
     /// Refined buckets, each with its round.
     pub refined: Vec<(usize, usize)>,
@@ -64,7 +64,7 @@ pub struct Findings {
     pub missing: Vec<String>,
 }
 
-/// A net that was trained completely on one format.
+/// A net that was trained in full on one format.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Deployed {
     pub format: Format,
@@ -99,7 +99,7 @@ impl Findings {
         References::among(formats, super::whole_times(&self.baselines(build)))
     }
 
-    /// The answer from these findings. `feasible` are the formats of the build's space, densest first.
+    /// The answer based on these findings. `feasible` are the formats of the build's space, densest first.
     pub fn answer(&self, build: &Build, feasible: &[Format]) -> Answer {
         let images = build.images.validation;
         let accuracies: Vec<(Format, f64)> = self
@@ -163,7 +163,7 @@ impl Findings {
         }
     }
 
-    /// The sensitivity analysis from these findings, if the build has one.
+    /// The sensitivity analysis based on these findings, if the build has one.
     pub fn sensitivity(&self, build: &Build) -> Option<SensitivityFacts> {
         let sensitivity = build.sensitivity.as_ref()?;
         let chain = self
@@ -203,7 +203,7 @@ impl Findings {
             .collect()
     }
 
-    /// The number of the next round, from 1.
+    /// The number of the next round, starting at 1.
     pub fn next_round(&self) -> usize {
         let rounds = self.sampled.iter().chain(&self.refined);
         1 + rounds.map(|(_, round)| *round).max().unwrap_or(0)

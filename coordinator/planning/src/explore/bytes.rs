@@ -17,13 +17,13 @@ pub struct TrainingBytes {
     pub format: Format,
     /// Bytes requested from the base. Data that the worker already had from other trainings does not count.
     pub read: u64,
-    /// Bytes of its images as files in this format only. `None` until the format's profile is known.
+    /// Size of its images in bytes, if stored as separate files in this format. `None` until the format's profile is known.
     pub own_files: Option<f64>,
-    /// Bytes of its images as JPEG files. `None` until the baseline's profile is known.
+    /// Size of its images in bytes, if stored as JPEG files. `None` until the baseline's profile is known.
     pub jpeg: Option<f64>,
 }
 
-/// The sums over all trainings on formats. Trainings for the baselines are not included.
+/// Totals for all trainings on formats. Trainings for the baselines are not included.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BytesRead {
@@ -32,14 +32,14 @@ pub struct BytesRead {
     pub read: u64,
     /// Bytes that separate files for each format would have taken.
     pub own_files: Option<f64>,
-    /// Bytes that JPEG files would have taken, read by every training.
+    /// Bytes that JPEG files would have taken if every training had read them.
     pub jpeg: Option<f64>,
     /// The JPEG files used for the comparison.
     pub reference: Option<Files>,
 }
 
 impl BytesRead {
-    /// Sums up finished trainings on formats.
+    /// Adds up the bytes for finished trainings on formats.
     pub fn of<'a>(
         build: &Build,
         findings: &Findings,

@@ -13,12 +13,12 @@ pub struct NetSearchFacts {
     /// The format on which nets are trained.
     pub format: Format,
     pub algorithm: NetAlgorithm,
-    /// Maximum inference time as the spec has it.
+    /// Maximum inference time as given in the spec.
     pub time: Option<TimeBudget>,
     /// The same in µs per image.
     pub time_us: Option<f64>,
     pub budget: Budget,
-    /// Seconds during which at least one training of the search ran.
+    /// Seconds during which at least one training in the search was running.
     pub wall_seconds: f64,
     /// Seconds of training, summed over all devices.
     pub device_seconds: f64,
@@ -48,7 +48,7 @@ pub struct NetCandidate {
     pub flops: u64,
     /// Inference time of format and net together in µs per image, once measured.
     pub time_us: Option<f64>,
-    /// Whether other work has probably disturbed the measurement, so that the time is too long.
+    /// Whether other work probably interfered with the measurement and inflated the time.
     pub doubtful: bool,
     /// Scores of the untrained net.
     pub proxies: Option<Proxies>,
@@ -104,7 +104,7 @@ impl NetSearchFacts {
         }
     }
 
-    /// Number of candidates in a state.
+    /// Number of candidates in the given state.
     pub fn count(&self, status: NetStatus) -> usize {
         let has_status = |candidate: &&NetCandidate| self.status(candidate) == status;
         self.candidates.iter().filter(has_status).count()
@@ -161,7 +161,7 @@ impl NetSearchFacts {
         ranked
     }
 
-    /// The Pareto front of time and accuracy, fastest first: the ranked candidates without those that are no
+    /// The Pareto front of time and accuracy, fastest first: the ranked candidates, excluding those that are no
     /// more accurate than a faster one.
     pub fn front(&self) -> Vec<(usize, &NetCandidate, f64)> {
         let mut front: Vec<(usize, &NetCandidate, f64)> = Vec::new();
@@ -307,7 +307,7 @@ mod tests {
         let ranked: Vec<usize> = facts.ranked().iter().map(|(at, ..)| *at).collect();
         assert_eq!(ranked, [0, 6, 2]);
         assert_eq!(Some(ranked[0]), facts.best);
-        // The second in the ranking is slower than the first and less accurate.
+        // The second-ranked net is both slower and less accurate than the first.
         let front: Vec<usize> = facts.front().iter().map(|(at, ..)| *at).collect();
         assert_eq!(front, [2, 0]);
         assert_eq!(facts.candidates[0].words(), "resnet_like w8-d1-k3 w16-d1-k3");

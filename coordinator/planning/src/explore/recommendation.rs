@@ -7,7 +7,7 @@ use crate::time_budget::{References, TimeBudget};
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Recommendation<'a> {
     pub query: Query,
-    /// The time budget as the spec has it, if the spec names any.
+    /// The time budget as given in the spec, if the spec has any.
     pub time: Option<TimeBudget>,
     /// The most accurate format within the budget, if there is one.
     pub best: Option<&'a Candidate>,

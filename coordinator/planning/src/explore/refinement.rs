@@ -1,4 +1,4 @@
-//! Finds the untrained format whose training can improve the answer most. Its bucket is worth refining.
+//! Finds the untrained format whose training could improve the answer the most. Its bucket is worth refining.
 
 use super::{Answer, Candidate};
 use imgcalc_shared::format::Format;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Promising<'a> {
     pub candidate: &'a Candidate,
-    /// Upper end of the interval of its predicted accuracy, 0 to 1.
+    /// Upper end of the interval for its predicted accuracy, 0 to 1.
     pub high: f64,
     /// Best accuracy measured on a format that is at least as fast, 0 to 1.
     pub measured: Option<f64>,

@@ -77,7 +77,7 @@ impl StrategyFacts {
     }
 
     /// How much more accurate this strategy is than another, averaged over the formats that both trained.
-    /// Also returns the number of these formats.
+    /// Also returns the number of those formats.
     pub fn difference(&self, other: &StrategyFacts) -> Option<(f64, usize)> {
         let others = other.trainings.iter();
         let others: BTreeMap<Format, f64> = others

@@ -1,4 +1,4 @@
-//! The state and results of a search over hyper-parameters, for users.
+//! The state and results of a search over hyper-parameters, as shown to users.
 
 use crate::performance::is_better_than_guessing;
 use crate::search::{
@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub struct SearchFacts {
     /// The format on which trials are trained.
     pub format: Format,
-    /// Maximum inference time of that format as the spec has it.
+    /// Maximum inference time of that format as given in the spec.
     pub time: Option<TimeBudget>,
     /// The same in µs per image.
     pub time_us: Option<f64>,
@@ -26,11 +26,11 @@ pub struct SearchFacts {
     pub budget: Budget,
     /// Number of trials that run at the same time.
     pub parallel: u16,
-    /// Epochs decided on so far, over all trials.
+    /// Epochs allocated so far, across all trials.
     pub epochs_spent: u64,
     /// Duration of all finished trainings in seconds, including those that ran for other builds.
     pub seconds: f64,
-    /// Seconds during which at least one training of the search ran.
+    /// Seconds during which at least one training in the search was running.
     pub wall_seconds: f64,
     /// Seconds of training, summed over all devices.
     pub device_seconds: f64,
@@ -84,7 +84,7 @@ pub struct Scored {
     pub epoch: u32,
     /// Its accuracy at that epoch, 0 to 1.
     pub accuracy: f64,
-    /// Epochs of all trainings that had finished by then.
+    /// Total epochs of all trainings that had finished by then.
     pub epochs_spent: u64,
 }
 
@@ -94,7 +94,7 @@ pub struct Scored {
 pub enum TrialStatus {
     /// A leg is waiting or running.
     Running,
-    /// It waits at a rung to be promoted or stopped.
+    /// It is waiting at a rung to be promoted or stopped.
     Paused,
     /// It was stopped early.
     Stopped,
@@ -141,8 +141,8 @@ pub struct SearchFound {
 }
 
 impl SearchFound {
-    /// Builds the summary. `tasks` holds the trainings of each trial by the epoch at which they pause, with
-    /// their results.
+    /// Builds the summary. `tasks` holds the trainings of each trial and their results, keyed by the epoch at which
+    /// they pause.
     pub fn of(
         search: &HyperSearch,
         context: TrialContext,
@@ -215,7 +215,7 @@ impl SearchFound {
         }
     }
 
-    /// The events of a trial in order, each with its number in the whole story, from 1.
+    /// The events of a trial in order, each with its position in the full history, starting at 1.
     pub fn story_of(&self, trial: TrialId) -> impl Iterator<Item = (usize, &Chapter)> {
         let story = (1..).zip(&self.unfolded.story);
         story.filter(move |(_, chapter)| chapter.is_about(trial))

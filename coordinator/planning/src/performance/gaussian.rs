@@ -16,12 +16,12 @@ const LENGTHS: [f64; 8] = [0.7, 1.0, 1.5, 2.5, 4.0, 6.5, 11.0, 20.0];
 const SIGNALS: [f64; 5] = [0.5, 1.0, 2.0, 4.0, 8.0];
 /// Candidates for the noise variance, relative to the counting noise.
 const NOISES: [f64; 5] = [1.0, 2.0, 4.0, 8.0, 16.0];
-/// Centres of the log-normal prior on the length scales, by feature. Accuracy changes when the number
-/// of kept values changes by a factor of a few, and depends far less on layout and quantisation. The prior encodes this
-/// because there are few observations: formats differ in several features at once, and without it the wrong
-/// feature could explain the difference.
+/// Centres of the log-normal prior on the length scales, by feature. Accuracy changes when the number of kept values
+/// changes severalfold, and depends far less on layout and quantisation. The prior encodes this because there are few
+/// observations: formats differ in several features at once, and without the prior, a difference could be attributed
+/// to the wrong feature.
 const LENGTH_CENTRES: [f64; FEATURES] = [2.5, 2.5, 6.5, 11.0, 6.5];
-/// Width of the prior, in natural logarithms.
+/// Width of the prior, on a natural-log scale.
 const LENGTH_WIDTH: f64 = 0.7;
 /// Maximum number of observations used to choose the parameters. Predictions use all of them.
 const CHOOSING_MAX: usize = 256;
@@ -48,8 +48,8 @@ pub(super) struct GaussianProcess {
 }
 
 impl GaussianProcess {
-    /// Fits the process to the values at some points. `counting` is the variance of their counting noise.
-    /// Returns `None` without points.
+    /// Fits the process to the values at the given points. `counting` is the variance of their counting noise.
+    /// Returns `None` if there are no points.
     pub(super) fn fit(points: Vec<Point>, values: &[f64], counting: f64) -> Option<GaussianProcess> {
         if points.is_empty() || points.len() != values.len() {
             return None;

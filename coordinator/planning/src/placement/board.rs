@@ -15,7 +15,7 @@ pub(super) struct Board<'a> {
     /// Workers that can still get a task.
     free: Vec<usize>,
     claims: Claims,
-    /// Workers that are about to ask for work, by build and the task they finished for it.
+    /// Workers that are about to ask for work, keyed by build and the task they have just finished.
     returning: BTreeMap<(usize, TaskId), usize>,
     pub(super) assignments: Vec<(usize, usize)>,
 }
@@ -99,11 +99,11 @@ impl<'a> Board<'a> {
         (self.shares[build].held, self.shares[build].served, build)
     }
 
-    /// Reserves one machine for the waiting profiles of each hardware class and base, unless a machine that fits is
+    /// Reserves one machine for the waiting profiles of each hardware class and base, unless a suitable machine is
     /// already profiling or reserved.
     ///
     /// No new work starts on the chosen machine, so it stays the one with the fewest running tasks. The next
-    /// round picks it again, or another machine with at most as many running tasks, so the profile does get its turn.
+    /// round picks it again, or another machine that is no busier, so the profile does get its turn.
     pub(super) fn reserve_machines(&mut self, tasks: &[usize]) {
         let mut seen: HashSet<(Option<&str>, &str)> = HashSet::new();
         for &task in tasks.iter().filter(|task| self.problem.tasks[**task].exclusive) {

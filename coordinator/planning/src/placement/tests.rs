@@ -1,4 +1,4 @@
-//! The rules of placement, one by one. `random` checks them on random problems.
+//! Tests the placement rules one by one. `random` checks them on random problems.
 
 mod random;
 
@@ -163,7 +163,7 @@ fn a_higher_priority_goes_first_and_a_lower_one_fills_what_is_left() {
     given.builds[1].priority = 5;
     given.builds[1].held = 10;
     assert_eq!(place(&given), [(2, 0), (0, 1)]);
-    // A waiting profile of a lower priority does not reserve a machine against work of a higher one.
+    // A waiting low-priority profile does not keep higher-priority work off a machine.
     given.tasks = vec![profile(0), training(1, 1.0), training(1, 1.0)];
     given.workers[0] = busy("a", Busy::Work);
     assert_eq!(place(&given), [(1, 1)]);
@@ -255,7 +255,7 @@ fn a_task_that_failed_on_a_machine_goes_to_another_if_there_is_one() {
     given.failed = BTreeSet::from([(0, 0)]);
     assert_eq!(place(&given), [], "the other machine is worth waiting for");
     given.failed.insert((0, 1));
-    assert_eq!(place(&given), [(0, 0)], "there is no better one");
+    assert_eq!(place(&given), [(0, 0)], "there is no better machine");
     given.failed = BTreeSet::from([(0, 0)]);
     given.workers[1].closed = true;
     assert_eq!(place(&given), [(0, 0)]);

@@ -44,7 +44,7 @@ struct Rounds<'d, 'a> {
 struct Track {
     strategy: Strategy,
     stage: Stage,
-    /// Formats in the order in which they are trained, without those that failed permanently.
+    /// Formats in the order in which they are trained, excluding those that failed permanently.
     formats: Vec<Format>,
     tasks: BTreeMap<Format, TaskId>,
 }
@@ -81,8 +81,7 @@ fn chosen(build: &Build, buckets: &Buckets, bucket: usize) -> Vec<Format> {
 /// that there are `wanted` in total. Formats that failed count as given, so the round does not depend on
 /// failures.
 fn refined(buckets: &Buckets, bucket: usize, wanted: Option<u16>, given: &BTreeSet<Format>) -> Vec<Format> {
-    // There can be fewer buckets than the build asks for, because there are no more buckets than formats with
-    // a profile.
+    // There can be fewer buckets than the build asks for, because there are never more buckets than profiled formats.
     if bucket >= buckets.len() {
         return Vec::new();
     }
@@ -179,8 +178,8 @@ impl Rounds<'_, '_> {
         }
     }
 
-    /// Plans a single round with the formats of a sensitivity analysis. Formats that occur again are trained
-    /// again, each time with the next seed.
+    /// Plans a single round with the formats of a sensitivity analysis. Formats that occur more than once are trained
+    /// repeatedly, each time with the next seed.
     fn of_design(&mut self, formats: &[Format], buckets: &Buckets) -> Chain {
         let mut complete = self.only_round(formats, buckets);
         let mut seeds: BTreeMap<Format, u64> = BTreeMap::new();
@@ -199,7 +198,7 @@ impl Rounds<'_, '_> {
         }
     }
 
-    /// Plans another training of a format, with its seed raised by `more`. Returns whether it has ended.
+    /// Plans another training of a format, with its seed increased by `more`. Returns whether it has finished.
     fn repeat(&mut self, format: Format, more: u64) -> bool {
         let draft = &mut *self.draft;
         if draft.columns(format.family()).status == Readiness::Quarantined {

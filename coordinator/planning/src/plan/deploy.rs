@@ -1,4 +1,4 @@
-//! Final trainings: complete ones, on the formats that are to be deployed.
+//! Final trainings: full-length trainings on the formats that are to be deployed.
 
 use super::draft::Draft;
 use super::{Readiness, Stage};
@@ -9,8 +9,8 @@ use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Start, Task, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
 
-/// Plans the final trainings that were requested, once everything else is known: `found` says whether the chain and all
-/// searches have ended. Returns whether all final trainings have ended.
+/// Plans the final trainings that were requested, once everything else is known: `found` says whether the chain and
+/// all searches have finished. Returns whether all final trainings have finished.
 ///
 /// A final training has as many epochs as one from scratch. Its test images have played no part in any choice.
 pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
@@ -20,7 +20,7 @@ pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
         let build = draft.build;
         let Recipe { net, hyper, start } = recipe(draft, format);
         let images = Splits { test, ..build.images };
-        // The columns of the build may have no test images.
+        // The build's columns might not include test images.
         let columns = Task::Columns(ColumnsTask {
             dataset: build.dataset,
             formats: vec![format],
@@ -69,8 +69,8 @@ struct Recipe {
     start: Start,
 }
 
-/// The net and the hyper-parameters that searches have found on this format, or else those of the spec, and the weights of
-/// that net from the search over nets, or from the chain as it was when this training was requested.
+/// Uses the net and hyper-parameters that searches have found for this format, or else those in the spec. The weights
+/// come from the search over nets, or from the chain as it was when this training was requested.
 fn recipe(draft: &Draft, format: Format) -> Recipe {
     let (build, findings) = (draft.build, &draft.findings);
     let link = draft.links_before.get(&format).copied().flatten();
@@ -95,7 +95,7 @@ fn recipe(draft: &Draft, format: Format) -> Recipe {
     }
     if let (Some(trials), Some(best)) = (trials, best) {
         let epochs = recipe.hyper.epochs;
-        // The point was checked with the epochs of the search: its warm-up may be longer than this training.
+        // The point was validated against the search's number of epochs, so its warm-up may be longer than this training.
         let longest = Hyper {
             epochs: epochs.max(trials.epochs.max),
             ..recipe.hyper.clone()

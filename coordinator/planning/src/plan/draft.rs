@@ -17,11 +17,11 @@ pub(super) struct Draft<'a> {
     planned: Vec<Planned>,
     index: BTreeMap<TaskId, usize>,
     columns: BTreeMap<Family, TaskId>,
-    /// For each format to deploy, its training in the chain when the final one was requested.
+    /// For each format to deploy, its training in the chain at the time the final training was requested.
     pub(super) links_before: BTreeMap<Format, Option<TaskId>>,
 }
 
-/// The state of a planned task, as far as the results show it.
+/// The state of a planned task, according to the results so far.
 #[derive(Clone, Copy)]
 pub(super) struct Wanted<'a> {
     pub(super) id: TaskId,
@@ -78,7 +78,7 @@ impl<'a> Draft<'a> {
         self.wanted(id, status, true)
     }
 
-    /// Adds a task to the plan, unless the plan contains it.
+    /// Adds a task to the plan, unless it is already there.
     pub(super) fn add(&mut self, planned: Planned) {
         match self.index.entry(planned.id) {
             Entry::Occupied(at) => self.planned[*at.get()].decides |= planned.decides,

@@ -1,5 +1,5 @@
-//! Plans a search over nets. All candidates are measured. If the algorithm needs it, they are also scored
-//! untrained or trained with shared weights. Then some of them are trained.
+//! Plans a search over nets. All candidates are measured. If the algorithm needs it, they are also scored, either
+//! untrained or after a training with shared weights. Then some of them are trained.
 
 use super::chain::Chain;
 use super::draft::Draft;
@@ -38,7 +38,8 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain) -> bool {
     let time_us = search
         .time
         .and_then(|time| time.us(&draft.findings.references(build)));
-    // Other nets can be faster than the build's own. If that one is too slow on every format, take the fastest format.
+    // Other nets can be faster than the build's own. If the build's net is too slow on every format, take the fastest
+    // format.
     let fastest_us = draft.findings.references(build).fastest_us;
     let format_us = time_us.map(|us| fastest_us.map_or(us, |fastest| us.max(fastest)));
     let format = match trial_format(draft, chain, "nets", search.format, format_us) {
@@ -236,7 +237,7 @@ impl Candidates<'_, '_> {
     /// Plans the trainings. Returns whether the search needs no more of them.
     fn train(&mut self, fit: &[usize]) -> bool {
         let chosen = self.search.choose(&self.seen(fit));
-        // Under a budget of hours, a planned training that has ended can allow for another one, so repeat
+        // With a budget in hours, a planned training that has finished may allow another one to start, so repeat
         // until nothing is added.
         let mut planned = 0;
         loop {
@@ -257,8 +258,8 @@ impl Candidates<'_, '_> {
             .all(|id| self.draft.results.ended(&id).is_some())
     }
 
-    /// How many of the chosen trainings may start under a budget of hours: first as many as run in parallel,
-    /// then one more for each that ends while hours are left. Without such a budget, all of them.
+    /// How many of the chosen trainings may start if the budget is in hours: initially as many as run in parallel, then
+    /// one more for each that finishes before the budget runs out. Without such a budget, all of them may start.
     fn allowed(&mut self, chosen: usize, fit: &[usize]) -> usize {
         let build = self.draft.build.id();
         let results = self.draft.results;

@@ -1,10 +1,11 @@
-//! How long tasks take, learned from those that have ended.
+//! How long tasks take, estimated from those that have finished.
 
 use super::{Planned, Stage};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The ended tasks of a build by stage, and by whether their estimated work is above 0. Tasks with 0 are short.
+/// A build's finished tasks, grouped by stage and by whether their estimated work is above 0. An estimate of 0 means
+/// that the task is short.
 #[derive(Clone, Debug, Default)]
 pub struct Pace(BTreeMap<(Stage, bool), Sum>);
 
@@ -17,7 +18,7 @@ struct Sum {
 }
 
 impl Pace {
-    /// Learns from a task that has ended.
+    /// Records the duration of a finished task.
     pub fn note(&mut self, planned: &Planned, took: Duration) {
         let sum = self.0.entry((planned.stage, planned.cost > 0.0)).or_default();
         sum.tasks += 1;
@@ -25,7 +26,7 @@ impl Pace {
         sum.cost += planned.cost;
     }
 
-    /// Expected duration of a task; `None` until a similar one has ended.
+    /// Expected duration of a task; `None` until a similar one has finished.
     pub fn expected(&self, planned: &Planned) -> Option<Duration> {
         let is_long = planned.cost > 0.0;
         let sum = self.0.get(&(planned.stage, is_long))?;
@@ -42,7 +43,7 @@ impl Pace {
         Some(sum.took / sum.tasks)
     }
 
-    /// Expected time until the end of a task that has been running for `so_far`.
+    /// Expected remaining time for a task that has been running for `so_far`.
     pub fn left(&self, planned: &Planned, so_far: Duration) -> Option<Duration> {
         // A task that is 10 minutes late is expected to take 10 more minutes.
         Some(self.expected(planned)?.abs_diff(so_far))

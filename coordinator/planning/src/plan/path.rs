@@ -1,4 +1,4 @@
-//! Estimates the longest path of dependent tasks, by which placement orders the tasks of a build.
+//! Estimates the longest path of dependent tasks, which placement uses to order the tasks of a build.
 //!
 //! All estimates are in epochs on pixels and derived from the plan alone. Each round waits for the whole
 //! round before it, so the work of later rounds is added to every known task of the chain.

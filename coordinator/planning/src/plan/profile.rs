@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 /// Batch sizes that are measured when the batch size is chosen automatically.
 const BATCHES: [u32; 7] = [16, 32, 64, 128, 256, 512, 1024];
 
-/// Number of failed profiles that a message names.
+/// Maximum number of failed profiles listed in a message.
 const MISSING_MAX: usize = 3;
 
 /// Plans the stage and records the measurements so far in the findings.
@@ -105,7 +105,7 @@ pub(super) fn refuse(build: &Build, feasible: &[Format], findings: &Findings) ->
         };
         return Some(format!(
             "no format has an inference time, because these tasks failed: {}{more}; `imgcalc status --tasks` shows why, \
-             and `imgcalc retry` tries them again",
+             and `imgcalc retry` runs them again",
             missing[..missing.len().min(MISSING_MAX)].join(", ")
         ));
     };

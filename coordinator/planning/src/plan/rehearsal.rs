@@ -8,12 +8,12 @@ use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Guess, Input, Outcome, Start, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Assumed number of trials in a search that is limited by hours, since the real number is not known in
+/// Assumed number of trials in a search whose budget is in hours, since the real number is not known in
 /// advance.
 pub const TRIALS_GUESSED: u32 = 81;
 
-/// The final plan of a build, if inference times are proportional to the size of the net's input and accuracy rises
-/// with it.
+/// The final plan of a build, assuming that inference time is proportional to the size of the net's input and that
+/// accuracy rises with that size.
 pub fn rehearse(build: &Build) -> Plan {
     // Budgets are in measured units, so they must not be compared with guessed times.
     let mut build = Build {
@@ -60,8 +60,8 @@ pub fn rehearse(build: &Build) -> Plan {
     }
 }
 
-/// Number of tasks that could run if those in `ending` had ended with made-up results. The build could then use that many
-/// workers. `tasks` are those of its plan.
+/// Number of tasks that could run if those in `ending` had finished with made-up results. The build could then use that many
+/// workers. `tasks` are the tasks in its plan.
 pub fn ready_after(
     build: &Build,
     results: &dyn Results,
@@ -86,7 +86,7 @@ pub fn ready_after(
     ready.filter(|planned| planned.status == Readiness::Ready).count()
 }
 
-/// The results so far, and made-up ones.
+/// The real results so far, plus made-up ones.
 struct Ahead<'a> {
     results: &'a dyn Results,
     ended: BTreeMap<TaskId, Ended>,

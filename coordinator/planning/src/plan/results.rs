@@ -1,4 +1,4 @@
-//! The input of a plan: how tasks ended.
+//! The input to a plan: how tasks ended.
 
 use crate::build::BuildId;
 use crate::search::MachineTime;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ended {
-    /// Rises with every task that ends. Searches read results in this order.
+    /// Increases with every task that ends. Searches read results in this order.
     pub order: u64,
     /// The build that the task ran for, and the time it took; `None` if the result was adopted from
     /// elsewhere.
@@ -43,7 +43,7 @@ impl Results for BTreeMap<TaskId, Ended> {
 }
 
 impl Ended {
-    /// The time it took, if it ran for this build. Results of other builds cost nothing.
+    /// The time it took, if it ran for this build. Results from other builds cost nothing.
     pub fn took_for(&self, build: &BuildId) -> Option<&MachineTime> {
         let (owner, took) = self.took.as_ref()?;
         (owner == build).then_some(took)

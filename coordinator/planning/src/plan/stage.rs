@@ -19,12 +19,12 @@ pub enum Stage {
     Compared,
     /// Trains on pixels and on the files of the baselines.
     Baseline,
-    /// Trains nets completely, to deploy them.
+    /// Trains nets in full, for deployment.
     Final,
 }
 
 impl Stage {
-    /// Whether every single result of the stage can change the plan. In the other stages, only the last
+    /// Whether any individual result in this stage can change the plan. In the other stages, only the last
     /// result of a round can.
     pub fn decides(self) -> bool {
         match self {

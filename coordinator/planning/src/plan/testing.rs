@@ -23,7 +23,7 @@ pub fn build() -> Build {
     Spec::parse(text).unwrap().resolve(&surroundings(32)).unwrap()
 }
 
-/// The same build with a search over hyper-parameters, on this format or on the best one of the chain.
+/// The same build with a search over hyper-parameters, on this format or on the best one from the chain.
 pub fn searching(algorithm: Algorithm, format: Option<&str>) -> Build {
     let parameters = [
         ("learning_rate".to_string(), Domain::Log([1e-3, 1.0])),
@@ -115,7 +115,7 @@ pub fn tasks(build: &Build) -> Vec<Task> {
     planned.map(|planned| planned.task).take(6).collect()
 }
 
-/// A task that ended as number `order` of a sequence. Each took one minute on one device. Without an outcome,
+/// The task at position `order` in a sequence of tasks that each took one minute on one device. Without an outcome,
 /// it failed permanently.
 pub fn after_a_minute(build: &BuildId, order: u64, outcome: Option<Outcome>) -> Ended {
     let took = MachineTime {
@@ -141,8 +141,8 @@ pub fn ended(results: &BTreeMap<TaskId, Outcome>) -> BTreeMap<TaskId, Ended> {
     ended.collect()
 }
 
-/// Runs a build to its end, one ready task at a time. `pick` chooses among the ready tasks, given their
-/// number. `fails` says which tasks fail permanently. Returns the last plan and the results.
+/// Runs a build to completion, one ready task at a time. `pick` chooses among the ready tasks, given their
+/// number. `fails` says which tasks fail permanently. Returns the final plan and the results.
 pub fn run(
     build: &Build,
     pick: impl FnMut(usize) -> usize,

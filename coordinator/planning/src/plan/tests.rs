@@ -29,7 +29,7 @@ fn ends_the_same(build: &Build, order: &[usize]) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// Whether a task fails. A digit of its id selects the bit of `doomed` that decides.
+/// Whether a task fails. A digit of its id selects which bit of `doomed` decides this.
 fn is_doomed(doomed: u64, task: &Task) -> bool {
     let digit = task.id().to_string().as_bytes()[5];
     (doomed >> (u64::from(digit) % 64)) & 1 == 1
@@ -78,7 +78,7 @@ fn a_build_runs_to_its_end_and_predicts_every_feasible_format() {
             .count(),
         5
     );
-    // Access of 4 families; 28 input shapes: 4k×4k, 2k×4k, 4k×2k, and 2k×2k for odd k; 2 baselines.
+    // Access profiles for 4 families; 28 input shapes: 4k×4k, 2k×4k, 4k×2k, and 2k×2k for odd k; 2 baselines.
     assert_eq!(done.progress(Stage::Profile), (4 + 28 + 2, 4 + 28 + 2));
     assert_eq!(
         done.tasks.iter().filter(|planned| is_root(&planned.task)).count(),
@@ -136,7 +136,7 @@ fn every_link_waits_for_its_parents_weights() {
         }
     }
     let (without_root, _) = run(&build, |_| 0, is_root);
-    assert!(without_root.complete, "a build whose root failed still ends");
+    assert!(without_root.complete, "a build whose root failed still finishes");
     assert!(!without_root.findings.missing.is_empty());
 }
 
@@ -193,7 +193,7 @@ fn segments_shorten_the_sequence_but_keep_the_number_of_trainings() {
             path.trainings <= most(segments),
             "{path:?} with {segments} segments"
         );
-        assert!(path.trainings >= 4, "four rounds wait for one another");
+        assert!(path.trainings >= 4, "the four rounds run one after another");
     }
     assert_eq!(most(1), 15);
     assert_eq!(found[2].trainings, most(3));
@@ -240,7 +240,7 @@ fn a_path_includes_everything_that_waits_for_the_task() {
         };
         assert!(
             planned.path > planned.cost,
-            "later rounds wait for all of this one"
+            "later rounds wait for this entire round"
         );
         if let Start::Weights(parent) = start {
             links += 1;

@@ -11,13 +11,13 @@ use imgcalc_shared::format::Format;
 pub(super) enum TrialFormat {
     /// Not known yet: the chain has to find it.
     Waits,
-    /// There is none. The findings list it as missing.
+    /// There is no usable format. The findings list the search as missing.
     Missing,
-    /// This format. Its columns exist or can be made.
+    /// The chosen format. Its columns exist or can be created.
     Known(Format),
 }
 
-/// The format of a search over `what`: the one named in the spec, or the best one found within `time_us`.
+/// The format for a search over `what`: the one named in the spec, or the best one found within `time_us`.
 pub(super) fn trial_format(
     draft: &mut Draft,
     chain: &Chain,
@@ -33,7 +33,7 @@ pub(super) fn trial_format(
         None => format!("the search over {what}: no format is fast enough"),
         Some(format) if draft.columns(format.family()).status == Readiness::Quarantined => {
             format!(
-                "the search over {what}: there are no columns of {}",
+                "the search over {what}: there are no columns for {}",
                 format.family()
             )
         }
@@ -47,11 +47,10 @@ pub(super) fn trial_format(
 /// embedding recommends; if there is no walk either, the one with the highest predicted accuracy.
 fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Findings) -> Option<Format> {
     let fits = |time: f64| time_us.is_none_or(|budget| time <= budget);
-    // Ignore refinements: one that is requested later must not change the format of a running search.
+    // Ignore refinements, because a later refinement must not change the format of a running search.
     let is_refinement = |round: usize| findings.refined.iter().any(|(_, refined)| *refined == round);
     let own = findings.chain.iter().filter(|link| !is_refinement(link.round));
-    // This is the order in which an answer ranks formats, but without fitting a model, because it runs for
-    // every result.
+    // Rank formats as an answer does, but without fitting a model, because this code runs for every result.
     let measured = own.filter_map(|link| {
         let format = link.link.format;
         let time = findings.time_us(build, format).filter(|time| fits(*time))?;

@@ -1,9 +1,8 @@
-//! Plans the trials of a search over hyper-parameters, with one training per leg: the epochs
-//! between two pauses.
+//! Plans the trials of a search over hyper-parameters, with one training per leg (the epochs between two pauses).
 //!
-//! The search is replayed from its results, in the order of the ledger. A new leader and a replayed log
-//! therefore plan the same trials. [`Trials`] continues the replay, so that a new result of a long search costs
-//! no more than the decisions that follow from it.
+//! The search is replayed from its results, in ledger order. A new leader and a replayed log
+//! therefore plan the same trials. [`Trials`] continues the replay, so that even in a long search, a new result costs
+//! only the decisions that follow from it.
 
 use super::chain::Chain;
 use super::draft::Draft;
@@ -19,7 +18,7 @@ use imgcalc_shared::task::{EpochRange, Input, Start, Task, TaskId, TrainTask, Tr
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A search over hyper-parameters up to its last known result.
+/// A search over hyper-parameters up to its latest known result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Trials {
     search: Search,
@@ -34,11 +33,11 @@ struct Legs {
     build: BuildId,
     /// Size of the images.
     size: Size,
-    /// The task that makes the columns of the format.
+    /// The task that creates the columns for the format.
     columns: TaskId,
-    /// What all trainings have in common. Its hyper-parameters are replaced by those of the trial.
+    /// The settings common to all trainings. Each trial substitutes its own hyper-parameters.
     template: TrainTask,
-    /// For each started trial, its hyper-parameters and the range of epochs planned last.
+    /// For each started trial, its hyper-parameters and its most recently planned range of epochs.
     points: BTreeMap<TrialId, (Point, EpochRange)>,
     /// The planned trainings, by trial and the epoch at which they pause.
     trainings: BTreeMap<(TrialId, u32), TaskId>,
@@ -72,7 +71,7 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
         input: Input::Format(format),
         net: best.map_or(build.net.clone(), |best| best.net.clone()),
         hyper,
-        // The weights that a build may start from belong to its own net.
+        // A build's initial weights, if any, fit only the build's own net.
         start: best.map_or(build.start, |_| Start::Scratch),
         threads: build.threads,
         range: None,
@@ -119,8 +118,8 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
 }
 
 impl Trials {
-    /// Continues the search with the results that have arrived since the last call. Returns the trainings that it decided on, in
-    /// order. Trials at the same point share one training, which is then listed for each of them.
+    /// Continues the search with the results that have arrived since the last call. Returns the newly planned
+    /// trainings, in order. Trials at the same point share one training, which is then listed for each of them.
     pub fn resume(&mut self, results: &dyn Results) -> Vec<Planned> {
         let Trials {
             search,
@@ -185,13 +184,13 @@ impl Legs {
         self.points.insert(trial, (point, range));
         self.trainings.insert((trial, until), id);
         let mut planned = Planned::of(id, task, Stage::Trials, Some(self.columns), results);
-        // No planned task waits for it, because the search plans the next ones only when it has ended.
+        // No planned task depends on this leg, because the search plans later legs only after it has ended.
         planned.cost = planned.task.cost(self.size);
         planned.path = if planned.has_ended() { 0.0 } else { planned.cost };
         Some(planned)
     }
 
-    /// How the latest leg of a trial ended; `None` if it has not.
+    /// How the latest leg of a trial ended; `None` if it has not ended yet.
     fn ended(&self, trial: TrialId, results: &dyn Results) -> Option<TrialEnded> {
         let (_, range) = self.points.get(&trial)?;
         let ended = results.ended(self.trainings.get(&(trial, range.until))?)?;

@@ -68,14 +68,13 @@ impl Search {
     fn check_budget(&self) -> Result<(), FieldError> {
         let max = self.epochs.max;
         if let Some(epochs) = self.budget.epochs {
-            let allowed =
-                format!("does not suffice for one trial; raise it to {max} or more, or lower epochs.max");
+            let allowed = format!("is too low for one trial; raise it to {max} or more, or lower epochs.max");
             ensure(epochs >= u64::from(max), "budget.epochs", epochs, allowed)?;
         }
         if let (Some(epochs), Algorithm::Pbt { population, interval }) = (self.budget.epochs, self.algorithm)
         {
             let least = u64::from(population) * u64::from(interval);
-            let allowed = format!("does not suffice to start the population; raise it to {least} or more");
+            let allowed = format!("is too low to start the population; raise it to {least} or more");
             ensure(epochs >= least, "budget.epochs", epochs, allowed)?;
         }
         let Some(trainings) = self.budget.trainings else {
@@ -85,10 +84,10 @@ impl Search {
             (Algorithm::Pbt { population, .. }, _) => {
                 (population, "all trials of a population start together")
             }
-            (_, Some((eta, Halving::Asha))) => (eta, "with so few trials, none continues"),
+            (_, Some((eta, Halving::Asha))) => (eta, "with so few trials, none can continue"),
             (_, Some((eta, Halving::Hyperband))) => (
                 brackets(self.epochs, eta)[0].trials[0],
-                "with so few trials, the first bracket is never full and none continues",
+                "with so few trials, the first bracket never fills up and no trial continues",
             ),
             _ => (1, "a search needs at least one trial"),
         };

@@ -3,7 +3,7 @@
 use super::{Point, TrialId};
 use serde::{Deserialize, Serialize};
 
-/// One decision of a search. Epochs count the trial's own training, not that of copied weights.
+/// One decision of a search. Epoch numbers refer to the trial's own training, not to that of any copied weights.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Decision {
@@ -28,7 +28,7 @@ pub enum Decision {
     Copy {
         /// The trial whose weights are copied.
         from: TrialId,
-        /// The epoch of that trial from which they are taken.
+        /// The epoch at which that trial saved them.
         at: u32,
         /// The trial that continues.
         to: TrialId,
@@ -61,11 +61,11 @@ pub enum Why {
     AmongBest(Ranking),
     /// The trial is not among the best of a complete rung.
     NotAmongBest(Ranking),
-    /// The trial keeps up with the population.
+    /// The trial is keeping up with the population.
     KeepsUp(Ranking),
-    /// The trial is among the worst of the population, but there are no better weights that it can copy yet.
+    /// The trial is among the worst in the population, but there are no better weights to copy yet.
     NothingToCopy(Ranking),
-    /// The trial is among the worst of the population, so it copies the weights of a better one.
+    /// The trial is among the worst in the population, so it copies the weights of a better trial.
     Outdone {
         /// Its ranking in the population.
         ranking: Ranking,
@@ -80,15 +80,15 @@ pub enum Why {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ranking {
-    /// The epoch at which they are compared.
+    /// The epoch at which the trials are compared.
     pub at: u32,
-    /// Its score at that epoch; `None` if it failed before.
+    /// Its score at that epoch; `None` if it failed earlier.
     pub score: Option<f64>,
     /// 1 is the best.
     pub rank: u32,
     /// Number of trials compared.
     pub of: u32,
-    /// Number of them that continue, counted from the best.
+    /// Number of top-ranked trials that continue.
     pub kept: u32,
 }
 
@@ -97,7 +97,7 @@ pub struct Ranking {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Origin {
     Drawn,
-    /// Drawn at random, because a fixed share of the points ignores the model.
+    /// Drawn at random, because a fixed share of the points is chosen without the model.
     DrawnBesideModel {
         /// That share, 0 to 1.
         share: f64,
@@ -122,7 +122,7 @@ pub enum Origin {
         at: u32,
         /// Number of trials in the model.
         results: u32,
-        /// Number of them that count as good.
+        /// Number of those trials that count as good.
         good: u32,
         /// Natural logarithm of the ratio between the point's density among the good points and among the
         /// others.
@@ -186,7 +186,7 @@ impl std::fmt::Display for Why {
             Why::KeepsUp(ranking) => write!(f, "{ranking}, so it continues"),
             Why::NothingToCopy(ranking) => write!(
                 f,
-                "{ranking}; there are no better weights that it can copy yet, so it continues too"
+                "{ranking}; there are no better weights to copy yet, so it continues anyway"
             ),
             Why::Outdone {
                 ranking,
@@ -219,7 +219,7 @@ impl std::fmt::Display for Origin {
             Origin::Drawn => f.pad("drawn at random"),
             Origin::DrawnBesideModel { share } => write!(
                 f,
-                "drawn at random: a share of {share:.2} of the points ignores the model"
+                "drawn at random: a fixed share of the points ({share:.2}) is chosen without the model"
             ),
             Origin::TooFewResults { results, needed } => write!(
                 f,
@@ -233,8 +233,8 @@ impl std::fmt::Display for Origin {
                 log_ratio,
             } => write!(
                 f,
-                "the model of {results} results at epoch {at} finds this point {:.3} times as likely among the best {good} as \
-                 among the others",
+                "a model fitted to {results} results at epoch {at} rates this point {:.3} times as likely among the best \
+                 {good} as among the others",
                 log_ratio.exp()
             ),
         }
@@ -317,8 +317,8 @@ mod tests {
         };
         assert_eq!(
             room(modelled),
-            "room for a trial in bracket 2: the model of 12 results at epoch 9 finds this point 1.000 times as likely among \
-             the best 5 as among the others"
+            "room for a trial in bracket 2: a model fitted to 12 results at epoch 9 rates this point 1.000 times as likely \
+             among the best 5 as among the others"
         );
         let few = Origin::TooFewResults {
             results: 4,
@@ -332,8 +332,8 @@ mod tests {
         );
         assert_eq!(
             Why::NothingToCopy(RANKING).to_string(),
-            "rank 4 of 9 at epoch 3 (score 0.7500); 3 can continue; there are no better weights that it can copy yet, so it \
-             continues too"
+            "rank 4 of 9 at epoch 3 (score 0.7500); 3 can continue; there are no better weights to copy yet, so it \
+             continues anyway"
         );
         let outdone = Why::Outdone {
             ranking: RANKING,

@@ -3,7 +3,7 @@
 use imgcalc_shared::field::{FieldError, ensure};
 use serde::{Deserialize, Serialize};
 
-/// Significant digits of a real value. There are fewer than in a float, so values are easy to read and do not
+/// Significant digits of a real value. This is fewer than a float holds, so values are easy to read and do not
 /// depend on the last bit of a machine's logarithm.
 const DIGITS: usize = 6;
 /// Integers up to this value are exact as floats.
@@ -45,7 +45,7 @@ impl Domain {
                 let value = format!("[{low}, {high}]");
                 let finite = low.is_finite() && high.is_finite() && (high - low).is_finite();
                 require(finite, &value, "both ends must be finite numbers")?;
-                let allowed = "a logarithmic range must lie above 0; raise its lower end, for example to 1e-5, or use \
+                let allowed = "a logarithmic range must be above 0; raise its lower end, for example to 1e-5, or use \
                                `linear`";
                 require(matches!(self, Domain::Linear(_)) || *low > 0.0, &value, allowed)?;
                 require(low < high, &value, empty)
@@ -53,9 +53,9 @@ impl Domain {
             Domain::Integer([low, high]) | Domain::LogInteger([low, high]) => {
                 let value = format!("[{low}, {high}]");
                 let exact = low.unsigned_abs().max(high.unsigned_abs()) < INTEGER_MAX as u64;
-                require(exact, &value, "both ends must lie within ±2^53")?;
+                require(exact, &value, "both ends must be within ±2^53")?;
                 let allowed =
-                    "a logarithmic range must lie above 0; raise its lower end to 1 or use `integer`";
+                    "a logarithmic range must be above 0; raise its lower end to 1 or use `integer`";
                 require(matches!(self, Domain::Integer(_)) || *low >= 1, &value, allowed)?;
                 require(low < high, &value, empty)
             }
@@ -71,11 +71,7 @@ impl Domain {
                     let finite = !matches!(value, Value::Real(real) if !real.is_finite());
                     require(finite, &value.to_string(), "must be a finite number")?;
                     let twice = values[..at].contains(value);
-                    require(
-                        !twice,
-                        &value.to_string(),
-                        "is named twice; name every value once",
-                    )?;
+                    require(!twice, &value.to_string(), "is named twice; list each value once")?;
                 }
                 Ok(())
             }
@@ -170,8 +166,8 @@ impl Domain {
     }
 }
 
-/// Logarithms of the ends of an integer range. The range is widened by one half on both sides, so the ends
-/// have whole cells, like the other values.
+/// Logarithms of the ends of an integer range. The range is widened by 0.5 on each side, so the end values get full
+/// cells, like the other values.
 fn cells(low: i64, high: i64) -> [f64; 2] {
     [(low as f64 - 0.5).ln(), (high as f64 + 0.5).ln()]
 }

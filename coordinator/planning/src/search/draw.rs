@@ -6,7 +6,7 @@
 
 use super::TrialId;
 
-/// Maximum number of attempts to draw a normal number inside the unit interval. After that, the clamped mean is used.
+/// Maximum number of attempts to draw a normal variate within the unit interval. After that, the clamped mean is used.
 const INSIDE_TRIES_MAX: usize = 64;
 
 /// A stream of random numbers.
@@ -41,7 +41,7 @@ impl Draws {
         self.unit() < probability
     }
 
-    /// Normal distribution, truncated to the unit interval by drawing again.
+    /// Normal distribution, truncated to the unit interval by rejection sampling.
     pub(super) fn normal_in_unit(&mut self, mean: f64, deviation: f64) -> f64 {
         for _ in 0..INSIDE_TRIES_MAX {
             // Box and Muller, "A Note on the Generation of Random Normal Deviates" (1958); 1 − u is never 0.
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(
             draws.normal_in_unit(2.0, 0.0),
             1.0,
-            "without a draw inside, the end nearest to the mean is used"
+            "if no draw falls within the interval, the end nearest to the mean is used"
         );
     }
 }

@@ -4,8 +4,8 @@
 //! for Massively Parallel Hyperparameter Tuning" (MLSys 2020), algorithm 2. When a worker is free, the rungs
 //! are searched from the second highest downwards. At a rung that n trials have reached, the best ⌊n ÷ η⌋ may
 //! continue, and the best of them that has not continued yet is promoted. If there is none at any rung, a new
-//! trial starts. The early-stopping rate s of the paper is 0, the most aggressive value. To stop trials
-//! later, raise the minimum epochs.
+//! trial starts. The paper's early-stopping rate s is set to 0, the most aggressive value. To stop trials
+//! later, raise the minimum number of epochs.
 //!
 //! In brackets: the inner loop of Hyperband (see [`super::rungs`]). A rung is complete when no trial is still on
 //! its way there. Then the best trials continue and the others are stopped, so the choice does
@@ -34,8 +34,8 @@ pub(super) fn next_asynchronous(levels: &[u32], eta: u32, history: &History) -> 
     None
 }
 
-/// The next promotion or stop in brackets. Stops come first, because they need no worker. If the space is used up, no further
-/// trial can start, so the last bracket stays smaller.
+/// The next promotion or stop in brackets. Stops come first, because they need no worker. If the space is exhausted,
+/// no further trial can start, so the last bracket may not fill up.
 pub(super) fn next_by_brackets(brackets: &[Bracket], history: &History, is_used_up: bool) -> Option<Decided> {
     let mut first = TrialId(0);
     while first.0 < history.started() {
@@ -66,7 +66,7 @@ fn next_of_bracket<'a>(
     }
     for rung in 0..bracket.levels.len() - 1 {
         let (level, next) = (bracket.levels[rung], bracket.levels[rung + 1]);
-        // A trial that ended without a score at this rung will never have one.
+        // If a trial has ended without a score at this rung, it will never get one.
         let entry_here = |&(id, trial): &(TrialId, &'a Trial)| {
             entry(level, id, trial).or_else(|| trial.end().map(|_| (id, trial, None)))
         };

@@ -22,7 +22,7 @@ pub enum Event {
     /// A trial reported a score.
     Reported {
         trial: TrialId,
-        /// The epoch after which it was measured.
+        /// The epoch after which the score was measured.
         at: u32,
         /// Higher is better.
         score: f64,
@@ -36,13 +36,13 @@ pub enum Event {
 }
 
 /// The state after all events so far. The decisions of [`super::Search::decide`] depend on what is known about each trial.
-/// The order in which results of different trials arrived matters only through decisions made in between.
+/// The order in which the results of different trials arrived matters only through decisions made in between.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {
     trials: Vec<Trial>,
     /// Number of trials that are running.
     running: usize,
-    /// The trials that were to pause at an epoch, by that epoch.
+    /// The trials that were due to pause at each epoch.
     pauses: BTreeMap<u32, Pauses>,
     /// The points with which trials started, as JSON.
     tried: BTreeSet<String>,
@@ -66,11 +66,11 @@ enum State {
 /// A leg of a trial between two decisions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Leg {
-    /// Its hyper-parameters. They are shared, because the history is cloned to look ahead.
+    /// Its hyper-parameters. They are reference-counted, because the history is cloned to look ahead.
     pub point: Arc<Point>,
-    /// The trial and the epoch whose weights it started from, if they were copied.
+    /// The trial and epoch from which its initial weights were copied, if any.
     pub copied: Option<(TrialId, u32)>,
-    /// The epoch after which it continues.
+    /// The epoch after which the leg starts.
     pub after: u32,
     /// The epoch at which it pauses.
     pub until: u32,
@@ -79,7 +79,7 @@ pub struct Leg {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Report {
-    /// The epoch after which it was measured.
+    /// The epoch after which the score was measured.
     pub at: u32,
     /// Higher is better.
     pub score: f64,
@@ -117,14 +117,14 @@ pub enum HistoryError {
         /// The number expected.
         next: TrialId,
     },
-    /// The trial was stopped or failed before. Late reports of such a trial can be ignored.
+    /// The trial has already been stopped or has failed. Late reports from such a trial can be ignored.
     #[error("{0} has ended")]
     Ended(TrialId),
     /// The trial has not reached its pause, or the epoch in the event cannot come next.
     #[error("{trial} is at epoch {reached} of {until}, which does not allow epoch {at}")]
     Epoch {
         trial: TrialId,
-        /// The epoch of its last report.
+        /// The epoch of its latest report.
         reached: u32,
         /// The epoch of its next pause.
         until: u32,
@@ -135,7 +135,7 @@ pub enum HistoryError {
     #[error("the score of {0} is not a finite number")]
     NotFinite(TrialId),
     /// The weights to copy do not exist.
-    #[error("{from} has no checkpoint of epoch {at} to copy")]
+    #[error("{from} has no checkpoint at epoch {at} to copy")]
     NoCheckpoint {
         /// The trial whose weights were requested.
         from: TrialId,
@@ -238,7 +238,7 @@ impl History {
         self.running
     }
 
-    /// The trials that were to pause at this epoch; `None` if none has arrived or ended on the way.
+    /// The trials that were due to pause at this epoch; `None` if no trial has reached it or ended on the way.
     pub fn pauses(&self, epoch: u32) -> Option<&Pauses> {
         self.pauses.get(&epoch)
     }
@@ -248,7 +248,7 @@ impl History {
         self.tried.contains(&json(point))
     }
 
-    /// Epochs decided on so far. A leg that is running or failed counts in full, so failed trials use up
+    /// Epochs decided on so far. A leg that is running or has failed counts in full, so failed trials use up
     /// the budget too. A stopped trial counts up to its last report.
     pub fn epochs(&self) -> u64 {
         let epochs = |trial: &Trial| match trial.end {
@@ -264,7 +264,7 @@ impl History {
     }
 
     /// The best weights among those saved when trials paused; only pauses leave a checkpoint. Failed trials do not count:
-    /// whatever broke them may have begun earlier. On a tie, the earlier trial wins, then the earlier epoch.
+    /// the problem may have begun before the pause. On a tie, the earlier trial wins, then the earlier epoch.
     pub fn best(&self) -> Option<Best> {
         let mut best: Option<Best> = None;
         let working = self.trials().filter(|(_, trial)| trial.end != Some(End::Failed));
@@ -397,7 +397,7 @@ impl Trial {
         self.legs.last().map_or(0, |leg| leg.until)
     }
 
-    /// The epoch of its last report; 0 before the first one.
+    /// The epoch of its latest report; 0 before the first one.
     pub fn reached(&self) -> u32 {
         self.reports.last().map_or(0, |report| report.at)
     }
@@ -410,7 +410,7 @@ impl Trial {
             .map(|report| report.score)
     }
 
-    /// Whether it has not reached its next pause yet.
+    /// Whether it has yet to reach its next pause.
     pub fn is_running(&self) -> bool {
         self.end.is_none() && self.reached() < self.until()
     }

@@ -7,8 +7,7 @@ use imgcalc_shared::format::Format;
 use imgcalc_shared::training::Hyper;
 use serde::{Deserialize, Serialize};
 
-/// The hyper-parameters that can be searched. Strengths of augmentations are also allowed, written as
-/// `augment.crop`.
+/// The hyper-parameters that can be searched. Augmentation strengths are also allowed, for example `augment.crop`.
 pub const SEARCHED: [&str; 8] = [
     "learning_rate",
     "momentum",
@@ -20,7 +19,7 @@ pub const SEARCHED: [&str; 8] = [
     "label_smoothing",
 ];
 
-/// The search over hyper-parameters of a build.
+/// A build's search over hyper-parameters.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HyperSearch {
@@ -35,7 +34,7 @@ pub struct HyperSearch {
     pub search: Search,
 }
 
-/// Replaces the hyper-parameters that a point names. All others stay as in `base`.
+/// Overrides the hyper-parameters that a point specifies. All others stay as in `base`.
 pub fn at_point(base: &Hyper, point: &Point) -> Result<Hyper, FieldError> {
     let mut value = serde_json::to_value(base).expect("hyper-parameters are JSON");
     for (name, chosen) in &point.0 {
@@ -86,8 +85,7 @@ impl HyperSearch {
         Ok(())
     }
 
-    /// The hyper-parameters of a trial before its point is applied: `base`, with the maximum epochs of the
-    /// search.
+    /// The hyper-parameters of a trial before its point is applied: `base`, with the search's maximum number of epochs.
     pub fn base(&self, base: &Hyper) -> Hyper {
         let epochs = self.search.epochs.max;
         Hyper {

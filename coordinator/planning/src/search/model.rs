@@ -13,11 +13,11 @@
 //! N_l = max(N_min, q N)        N_g = max(N_min, N − N_l)
 //! ```
 //!
-//! The kernel is Gaussian for ordered parameters, and that of Aitchison and Aitken ("Multivariate Binary
-//! Discrimination by the Kernel Method", 1976) for choices. Bandwidths follow the normal reference rule, 1.06
-//! σ n^(−1 ÷ (4 + d)), as in the authors' implementation (`normal_reference` of statsmodels). For a choice
-//! with shares p, σ is √((1 − Σ p²) ÷ 2). For two values this is their standard deviation, and it does not
-//! depend on how the values are numbered.
+//! The kernel is Gaussian for ordered parameters, and the Aitchison–Aitken kernel ("Multivariate Binary
+//! Discrimination by the Kernel Method", 1976) for choices. Bandwidths follow the normal reference rule,
+//! 1.06 σ n^(−1 ÷ (4 + d)), as in the authors' implementation (`normal_reference` in statsmodels). For a choice
+//! with relative frequencies p, σ is √((1 − Σ p²) ÷ 2). For two values this is their standard deviation, and it
+//! does not depend on how the values are numbered.
 
 use super::draw::Draws;
 
@@ -32,7 +32,7 @@ pub(super) const RANDOM_SHARE: f64 = 1.0 / 3.0;
 /// Minimum bandwidth, as in the authors' implementation. Without it, equal values would give a model that
 /// allows no other value.
 const WIDTH_MIN: f64 = 1e-3;
-/// Minimum density, so that the ratio is always defined (the authors' implementation).
+/// Minimum density, so that the ratio is always defined, as in the authors' implementation.
 const DENSITY_MIN: f64 = 1e-32;
 
 /// Two densities over the unit cube.
@@ -102,8 +102,7 @@ impl Density {
             let column = positions.iter().map(|position| position[parameter]);
             let width = (1.06 * spread(column, *kind) * shrink).max(WIDTH_MIN);
             match kind {
-                // With a larger width, values that were not seen would become more likely than those that
-                // were.
+                // With a larger width, unobserved values would become more likely than observed ones.
                 Some(count) => width.min((*count as f64 - 1.0) / *count as f64),
                 None => width,
             }
@@ -161,7 +160,7 @@ mod tests {
     use super::*;
     use crate::search::TrialId;
 
-    /// Twenty points on a line, best first from the left.
+    /// Twenty points on a line, from the best on the left to the worst on the right.
     fn line() -> Vec<Vec<f64>> {
         (0..20).map(|at| vec![at as f64 / 20.0, 0.5]).collect()
     }

@@ -25,7 +25,7 @@ const TRAININGS_MAX: u32 = 10_000;
 const CANDIDATES_MAX: u32 = SHARING_MAX as u32;
 const EPOCHS_MAX: u32 = 100_000;
 
-/// The search over nets of a build.
+/// A build's search over nets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NetSearch {
@@ -33,7 +33,7 @@ pub struct NetSearch {
     pub algorithm: NetAlgorithm,
     /// The format on which nets are trained. If absent, the best format found within `time`.
     pub format: Option<Format>,
-    /// Maximum inference time of format and net together.
+    /// Maximum inference time of the format and the net together.
     pub time: Option<TimeBudget>,
     /// Epochs per training.
     pub epochs: u32,
@@ -43,7 +43,7 @@ pub struct NetSearch {
     pub candidates: u32,
     /// Number of trainings that run at the same time.
     pub parallel: u16,
-    /// Seed of all random choices.
+    /// Seed for all random choices.
     pub seed: u64,
 }
 
@@ -117,10 +117,10 @@ pub struct Chosen {
 pub enum Reason {
     /// It is the next in the order in which candidates were drawn.
     Drawn,
-    /// It has one of the best scores of the untrained nets.
+    /// It has one of the best scores among the untrained nets.
     Promises {
         by: NetScore,
-        /// Its value; higher is better.
+        /// Its score; higher is better.
         score: f64,
         /// 1 is the best.
         rank: u32,
@@ -138,14 +138,14 @@ pub enum Reason {
     },
     /// A model fitted to the trained nets expects a high accuracy.
     Predicted {
-        /// Number of the round, from 1.
+        /// Round number, starting at 1.
         round: u32,
-        /// Number of results that the model was fitted to. 0 means that they do not allow a model yet, so the
-        /// net is the next that was drawn.
+        /// Number of results that the model was fitted to. 0 means that no model could be fitted yet, so the net is
+        /// simply the next one in the random order.
         results: u32,
         /// Expected accuracy, 0 to 1.
         accuracy: Option<f64>,
-        /// Standard deviation of this expectation over the networks of the model.
+        /// Standard deviation of this prediction across the model's networks.
         deviation: Option<f64>,
     },
 }
@@ -190,7 +190,7 @@ impl NetSearch {
                 epochs,
                 allowed,
             )?;
-            let allowed = "a single net has no other to share its weights with; name more widths, depths or kernels in \
+            let allowed = "a single net has no other net to share weights with; add more widths, depths or kernels to \
                            the space, or use `random`";
             ensure(self.space.count() != Some(1), "algorithm", "supernet", allowed)?;
         }
@@ -212,7 +212,7 @@ impl NetSearch {
         let beyond = more.trainings.filter(|trainings| *trainings > self.candidates);
         let too_many = beyond.map(|trainings| {
             format!(
-                "{trainings} trainings are more than the {} nets the search draws and measures",
+                "cannot run {trainings} trainings: that is more than the {} nets the search draws and measures",
                 self.candidates
             )
         });
@@ -255,7 +255,7 @@ impl NetSearch {
                 let order = best_first(&scores.collect::<Vec<f64>>());
                 let shares = |(rank, at): (u32, usize)| Chosen {
                     at,
-                    // Without a result from its supernet, nothing is known about the net.
+                    // Nothing is known about a net whose supernet has no result.
                     why: seen[at]
                         .supernet
                         .map_or(Reason::Drawn, |accuracy| Reason::Shares {
@@ -270,8 +270,7 @@ impl NetSearch {
         }
     }
 
-    /// Chooses in rounds of `parallel` nets. A round is chosen when all trainings of the previous one have
-    /// finished.
+    /// Chooses in rounds of `parallel` nets. A round is chosen once all trainings in the previous round have finished.
     fn rounds(&self, seen: &[CandidateFacts], most: usize) -> Vec<Chosen> {
         let mut chosen: Vec<Chosen> = Vec::new();
         let mut is_left = vec![true; seen.len()];

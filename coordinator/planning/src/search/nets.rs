@@ -1,7 +1,7 @@
 //! Search spaces of nets. A net consists of stages, and a search chooses their number, widths, depths,
 //! kernels and expansions.
 //!
-//! A point names exactly the values that its net has: with two stages there is no third width, and a
+//! A point contains only the values that its net uses: with two stages there is no third width, and a
 //! `resnet_like` has no expansion. Different points are therefore different nets, and no net is trained
 //! twice.
 
@@ -21,9 +21,9 @@ const WIDTH_MAX: u16 = 4096;
 const DEPTH_MAX: u16 = 32;
 const KERNEL_MAX: u16 = 15;
 const EXPANSION_MAX: u16 = 16;
-/// Maximum number of draws per candidate. If all fail, the space is assumed to be almost used up.
+/// Maximum number of draws per candidate. If all fail, the space is assumed to be almost exhausted.
 const DRAWS_MAX: u32 = 16;
-/// Maximum size of a space that is searched exhaustively for nets that are left.
+/// Maximum size of a space that is searched exhaustively for the remaining nets.
 const COUNTED_MAX: u64 = 4096;
 
 /// The nets from which a search chooses: `[search.nets.space]`.
@@ -43,7 +43,7 @@ pub struct NetSpace {
     pub depths: Vec<u16>,
     /// Allowed kernel sizes in a stage. They must be odd.
     pub kernels: Vec<u16>,
-    /// Allowed factors by which a block of a `mobile_like` increases the number of channels inside.
+    /// Allowed factors by which a `mobile_like` block expands its channels internally.
     #[serde(default)]
     pub expansions: Vec<u16>,
 }
@@ -69,7 +69,7 @@ impl NetSpace {
     pub fn check(&self) -> Result<(), FieldError> {
         let names: Vec<&str> = self.names.iter().map(|name| name.text()).collect();
         let once = matches!(names[..], [_]) || matches!(names[..], [one, other] if one != other);
-        let allowed = "name resnet_like, mobile_like or both, each once";
+        let allowed = "list resnet_like, mobile_like or both, each once";
         ensure(once, "names", format!("{names:?}"), allowed)?;
         let stem = std::slice::from_ref(&self.stem);
         all_within("stem", stem, 1..=WIDTH_MAX)?;
@@ -93,7 +93,7 @@ impl NetSpace {
         ensure(holds, "expansions", format!("{:?}", self.expansions), allowed)?;
         for &name in &self.names {
             if let Err(error) = net::parameters(&self.largest(name), 3, 1) {
-                let allowed = format!("the largest net of the space is not possible: {error}");
+                let allowed = format!("the largest net in the space is invalid: {error}");
                 return Err(FieldError::new("widths", format!("{:?}", self.widths), allowed));
             }
         }
@@ -128,8 +128,7 @@ impl NetSpace {
         None
     }
 
-    /// The net of a point; `None` if the point is not in this space or names values that its net does not
-    /// have.
+    /// The net of a point; `None` if the point is not in this space or contains values that its net does not use.
     pub fn net(&self, point: &Point) -> Option<Net> {
         let (name, count) = self.group(point)?;
         if *point != self.only(name, count, point)? {
@@ -166,8 +165,7 @@ impl NetSpace {
         })
     }
 
-    /// The net with the most stages and the largest value in each. Every other net of this kind is a part of
-    /// it.
+    /// The net with the most stages and the largest value in each. Every other net of this kind is a subnet of it.
     pub fn largest(&self, name: NetName) -> Net {
         let most = |values: &[u16]| values.iter().copied().max().unwrap_or(1);
         let (width, depth, kernel) = (most(&self.widths), most(&self.depths), most(&self.kernels));
@@ -196,8 +194,8 @@ impl NetSpace {
         }
     }
 
-    /// All values that can be chosen for some net, as parameters of a search. A point of these parameters
-    /// names more values than most nets have; [`NetSpace::trimmed`] removes the rest.
+    /// All values that can be chosen for some net, as parameters of a search. A point drawn from these parameters
+    /// contains more values than most nets use; [`NetSpace::trimmed`] removes the rest.
     pub fn parameters(&self) -> Parameters {
         let names = self.names.iter().map(|name| Value::Text(name.text().into()));
         let stages = self.stages.iter().map(|&count| whole(count));
@@ -215,7 +213,7 @@ impl NetSpace {
         Parameters(all)
     }
 
-    /// Removes the values that the net of a point does not have. Returns `None` if the point is not in this
+    /// Removes the values that a point's net does not use. Returns `None` if the point is not in this
     /// space.
     pub fn trimmed(&self, point: &Point) -> Option<Point> {
         let (name, stages) = self.group(point)?;
@@ -234,10 +232,10 @@ impl NetSpace {
             .expect("points drawn from the parameters are in the space")
     }
 
-    /// Draws `count` different nets, or all of a small space that has fewer.
+    /// Draws `count` different nets, or all nets if the space has fewer.
     pub(super) fn candidates(&self, count: u32, seed: u64) -> Vec<Point> {
         let parameters = self.parameters();
-        // The string of a point names all its values, so different nets have different strings.
+        // A point's string form contains all its values, so different nets have different strings.
         let mut known = HashSet::new();
         let mut found: Vec<Point> = Vec::new();
         for trial in (0..count).map(TrialId) {
@@ -252,7 +250,7 @@ impl NetSpace {
         found
     }
 
-    /// Describes a net by numbers in [0, 1], the same count for every net: its kind, its number of stages, and for each
+    /// Describes a net by a fixed-length vector of numbers in [0, 1]: its kind, its number of stages, and for each
     /// stage the relative position of each value in its list, or 0 if the net does not have it. Returns `None` if the point is not
     /// in this space.
     pub fn features(&self, point: &Point) -> Option<Vec<f64>> {
@@ -310,7 +308,7 @@ impl NetSpace {
         Some((*name, stages))
     }
 
-    /// Keeps the values of a point that a net of this kind and number of stages has. Returns `None` if one is
+    /// Keeps only the values that are used by a net of this kind with this many stages. Returns `None` if a value is
     /// missing or not allowed.
     fn only(&self, name: NetName, stages: u16, point: &Point) -> Option<Point> {
         let mut kept = head(name, stages);
@@ -369,7 +367,7 @@ fn all_within(field: &str, values: &[u16], range: RangeInclusive<u16>) -> Result
     for (at, value) in values.iter().enumerate() {
         within(field, *value, range.clone())?;
         let twice = values[..at].contains(value);
-        ensure(!twice, field, value, "is named twice; name every value once")?;
+        ensure(!twice, field, value, "is named twice; list each value once")?;
     }
     Ok(())
 }

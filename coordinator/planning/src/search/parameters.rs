@@ -30,7 +30,7 @@ impl Parameters {
             let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.');
             let holds = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(plain);
             let shown = format!("{:?}", name.chars().take(NAME_BYTES_MAX).collect::<String>());
-            let allowed = format!("a name has 1 to {NAME_BYTES_MAX} letters, digits, '_' or '.'");
+            let allowed = format!("a name must have 1 to {NAME_BYTES_MAX} letters, digits, '_' or '.'");
             ensure(holds, "parameters", shown, allowed)?;
             domain.check(&format!("parameters.{name}"))?;
         }
@@ -44,7 +44,7 @@ impl Parameters {
             .try_fold(1_u64, |product, domain| product.checked_mul(domain.count()?))
     }
 
-    /// Maps a position in the unit cube to a point. The axes are in the order of the names.
+    /// Maps a position in the unit cube to a point. The axes are sorted by parameter name.
     pub fn decode(&self, positions: &[f64]) -> Point {
         let values = self.0.iter().zip(positions);
         Point(
@@ -70,7 +70,7 @@ impl Parameters {
         sides.try_fold(1_u64, u64::checked_mul)
     }
 
-    /// Point `index` of that grid; `None` past the end. The last name changes fastest.
+    /// Point `index` of that grid; `None` past the end. The last parameter changes fastest.
     pub fn grid_point(&self, steps: u32, index: u64) -> Option<Point> {
         let mut rest = index;
         let mut values = BTreeMap::new();

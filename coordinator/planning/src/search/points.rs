@@ -4,12 +4,12 @@ use super::draw::Draws;
 use super::model::{Model, RANDOM_SHARE, results_min};
 use super::{History, Origin, Parameters, Point, TrialId};
 
-/// Number of random draws after which the space is assumed to be almost used up.
+/// Number of random draws after which the space is assumed to be almost exhausted.
 const DRAWS_MAX: u32 = 64;
-/// Maximum size of a space that is searched exhaustively for points that are left.
+/// Maximum size of a space that is searched exhaustively for the remaining points.
 const COUNTED_MAX: u64 = 4096;
 
-/// Draws a random point with which no trial has started. Returns `None` if there is none left.
+/// Draws a random point that no trial has started with. Returns `None` if there is none left.
 pub(super) fn draw_unused(
     parameters: &Parameters,
     seed: u64,
@@ -37,9 +37,9 @@ pub(super) fn draw(parameters: &Parameters, seed: u64, trial: TrialId, redraw: u
     parameters.decode(&places)
 }
 
-/// Chooses a point with a model of the results (Falkner et al., BOHB, section 4, algorithm 2). The model uses
-/// the highest of the `levels` that has enough results. If none has, and for a fixed share of the trials, the
-/// point is random.
+/// Chooses a point using a model of the results (Falkner et al., BOHB, section 4, algorithm 2). The model uses
+/// the highest of the `levels` that has enough results. The point is random if no level has enough results, and also
+/// for a fixed share of the trials.
 pub(super) fn modelled(
     parameters: &Parameters,
     levels: &[u32],

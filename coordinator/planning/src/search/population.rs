@@ -4,12 +4,11 @@
 //! Jaderberg et al., "Population Based Training of Neural Networks" (2017), algorithm 1 and section 4.1.1.
 //! Every member of the population pauses after a fixed number of epochs. Exploit by truncation selection: a
 //! member in the bottom fifth copies the weights and the point of a member drawn from the top fifth. Explore:
-//! each numeric value of that point is multiplied by 0.8 or 1.2 (perturb) or, with a probability of a
-//! quarter, drawn again from its domain (resample). Values without an order are drawn again with the same
-//! probability and otherwise kept. The quarter is the default of Ray's implementation; the paper leaves it
-//! open.
+//! each numeric value of that point is multiplied by 0.8 or 1.2 (perturb) or, with probability 0.25, drawn again from
+//! its domain (resample). Values without an order are drawn again with the same probability and otherwise kept. This
+//! probability is the default in Ray's implementation; the paper does not specify it.
 //!
-//! Members are compared at the epoch of the member that is judged. Those ahead are ranked by their score at that
+//! Members are compared at the epoch of the member being judged. Those ahead are ranked by their score at that
 //! epoch, those behind by their latest score. The paper compares the latest scores. With fewer workers than
 //! members, that would put the last member of a generation behind others that were trained for longer. For
 //! the same reason, the copied weights are those that the source had at that epoch. No member waits for

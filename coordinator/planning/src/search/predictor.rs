@@ -1,5 +1,4 @@
-//! Predicts the accuracy of nets from those already trained, with an ensemble of small networks, to choose
-//! which nets to train next.
+//! Chooses which nets to train next: an ensemble of small networks predicts their accuracy from the nets already trained.
 //!
 //! White, Neiswanger and Savani, "BANANAS: Bayesian Optimization with Neural Architectures for Neural
 //! Architecture Search" (AAAI 2021): an ensemble of five feed-forward networks, and independent Thompson
@@ -9,7 +8,7 @@
 //!
 //! Unlike in these papers, the inputs are the position of each chosen value in its list, and the zero-cost
 //! proxies if a net has them. According to White et al., "How Powerful are Performance Predictors in Neural
-//! Architecture Search?" (NeurIPS 2021), section 4, both together predict better than either alone.
+//! Architecture Search?" (NeurIPS 2021), section 4, the two together predict better than either alone.
 
 mod network;
 #[cfg(test)]
@@ -28,7 +27,7 @@ const NETWORKS: u32 = 5;
 /// Minimum number of results for a prediction. Before that, nets are chosen at random (BANANAS, algorithm 1:
 /// t0 = 10).
 pub(super) const RESULTS_MIN: usize = 10;
-/// Features are limited to this many standard deviations, because nothing is known beyond the trained nets.
+/// Features are clamped to this many standard deviations, because nothing is known outside the range of the trained nets.
 const FEATURE_MAX: f64 = 4.0;
 /// Deviations below this fraction of the mean are treated as rounding errors.
 const ROUNDING: f64 = 1e-12;
@@ -56,8 +55,8 @@ pub struct Predictor<'a> {
 
 /// Maximum number of earlier fits that are kept.
 const FITS_MAX: usize = 4096;
-/// Earlier fits by the digest of their data. Every plan repeats all rounds of a search, and fitting them again would delay the
-/// leader by seconds.
+/// Earlier fits, keyed by the digest of their data. Every plan repeats all rounds of a search, and fitting them again
+/// would delay the leader by seconds.
 static FITS: Mutex<BTreeMap<Digest, Vec<Network>>> = Mutex::new(BTreeMap::new());
 
 /// The expected accuracy of a net.
@@ -70,11 +69,11 @@ pub struct Prediction {
 }
 
 impl<'a> Predictor<'a> {
-    /// Fits the networks to the trained nets of the space. Returns `None` if there are too few or all have
+    /// Fits the networks to the trained nets in the space. Returns `None` if there are too few or all have
     /// the same accuracy.
     pub fn fit(space: &'a NetSpace, judged: &[Judged], seed: u64) -> Option<Predictor<'a>> {
         let mut judged: Vec<&Judged> = judged.iter().filter(|net| net.accuracy.is_finite()).collect();
-        // Floating-point sums depend on the order, so sort first.
+        // Floating-point sums depend on the order of their terms, so sort first.
         judged.sort_by_cached_key(|net| net.point.to_string());
         let mut rows = Vec::new();
         for net in judged {
@@ -132,8 +131,8 @@ impl<'a> Predictor<'a> {
 
 impl NetSpace {
     /// Chooses at most `count` of the candidates to train next, the most promising first. Returns their
-    /// indices and predictions. Uses independent Thompson sampling. If the results do not allow a
-    /// prediction yet, takes the candidates in the given order.
+    /// indices and predictions. Uses independent Thompson sampling. If no prediction is possible yet, takes the
+    /// candidates in the given order.
     pub fn propose(
         &self,
         judged: &[Judged],
@@ -185,7 +184,7 @@ fn moments(values: impl Iterator<Item = f64> + Clone) -> (f64, f64) {
     )
 }
 
-/// An approximately normal random number. It uses only sums, so it is the same on every machine.
+/// An approximately normally distributed random number. It uses only sums, so it is the same on every machine.
 fn normal(draws: &mut Draws) -> f64 {
     (0..12).map(|_| draws.unit()).sum::<f64>() - 6.0
 }

@@ -32,13 +32,13 @@ use super::{Epochs, TrialId};
 /// One run of successive halving: at each level, fewer trials continue for more epochs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bracket {
-    /// Epochs at which its trials pause, in rising order. The last one is the maximum for a trial.
+    /// Epochs at which its trials pause, in ascending order. The last one is the maximum for a trial.
     pub levels: Vec<u32>,
     /// Number of trials that reach each level.
     pub trials: Vec<u32>,
 }
 
-/// Epochs at which trials pause, in rising order.
+/// Epochs at which trials pause, in ascending order.
 pub fn levels(epochs: Epochs, eta: u32) -> Vec<u32> {
     let mut levels = Vec::new();
     let mut level = epochs.max;
@@ -68,7 +68,7 @@ pub fn brackets(epochs: Epochs, eta: u32) -> Vec<Bracket> {
     (0..levels.len()).map(bracket).collect()
 }
 
-/// The bracket of a trial: its number (from 0, across all rounds), its first trial, and its description.
+/// The bracket of a trial: its number (from 0, across all rounds), its first trial, and the bracket itself.
 pub(super) fn bracket_of(brackets: &[Bracket], trial: TrialId) -> (u32, TrialId, &Bracket) {
     let round: u32 = brackets.iter().map(|bracket| bracket.trials[0]).sum();
     let rounds = trial.0 / round;
@@ -151,8 +151,7 @@ mod tests {
                 prop_assert_eq!(*bracket.levels.last().unwrap(), max);
                 prop_assert!(bracket.levels[0] >= min);
                 prop_assert!(*bracket.trials.last().unwrap() >= 1);
-                // Algorithm 1: each bracket costs B = (s_max + 1) R, plus what is added by rounding up to
-                // whole trials.
+                // Algorithm 1: each bracket costs B = (s_max + 1) R, plus the cost of rounding up to whole trials.
                 let cost: f64 = bracket.levels.iter().zip(&bracket.trials).map(|(&r, &n)| f64::from(r) * f64::from(n)).sum();
                 let rungs = bracket.levels.len() as f64;
                 prop_assert!(cost <= count * f64::from(max) + rungs * f64::from(max));

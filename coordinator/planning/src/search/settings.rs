@@ -1,4 +1,4 @@
-//! The algorithms of a search over hyper-parameters, and its budget.
+//! The algorithms for a search over hyper-parameters, and its budget.
 
 use super::{Decision, History, Hours};
 use serde::{Deserialize, Serialize};
@@ -33,7 +33,7 @@ pub enum Algorithm {
         #[serde(default = "eta")]
         eta: u32,
     },
-    /// Chooses points with a model of the results, and epochs by successive halving.
+    /// Chooses points using a model of the results, and allocates epochs by successive halving.
     Bohb {
         /// At each rung, one in `eta` trials continues.
         #[serde(default = "eta")]
@@ -65,10 +65,10 @@ pub enum Halving {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Epochs {
-    /// Minimum epochs of a trial before it can be stopped.
+    /// Minimum number of epochs before a trial can be stopped.
     #[serde(default = "one")]
     pub min: u32,
-    /// Epochs of a trial that is never stopped.
+    /// Number of epochs for a trial that is never stopped.
     pub max: u32,
 }
 
@@ -133,7 +133,7 @@ impl Budget {
     /// Why the budget cannot be raised to `more`; `None` if it can.
     pub fn unfit(&self, more: &Budget) -> Option<String> {
         if !more.is_limited() {
-            return Some("say how many trainings, epochs or hours the search may take in all".into());
+            return Some("specify how many trainings, epochs or hours the search may use in total".into());
         }
         let limits = [
             ("trainings", self.trainings.is_some(), more.trainings.is_some()),
@@ -148,10 +148,10 @@ impl Budget {
         let unlimited = limits
             .into_iter()
             .find(|(_, limited, raised)| *raised && !limited);
-        unlimited.map(|(what, ..)| format!("the search has no limit on {what} that could be raised"))
+        unlimited.map(|(what, ..)| format!("the search has no limit on {what} to raise"))
     }
 
-    /// Takes the higher value of each limit. Limits that `more` does not name stay the same.
+    /// Takes the higher value of each limit. Limits that `more` does not set stay the same.
     pub fn raised(self, more: Budget) -> Budget {
         fn larger<T: Ord>(now: Option<T>, more: Option<T>) -> Option<T> {
             now.map(|now| more.into_iter().fold(now, T::max))

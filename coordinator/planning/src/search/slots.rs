@@ -4,13 +4,13 @@
 pub const PARALLEL_MAX: u16 = 1024;
 
 /// The number of trials that run at the same time, and how it grew during the search. A change applies to
-/// decisions made after the last result that existed at the time of the change; earlier decisions stay the
-/// same. The number never falls: otherwise it would be unclear whether a running trial was started before or
+/// decisions made after the latest result available at the time of the change; earlier decisions stay the
+/// same. The number never decreases: otherwise it would be unclear whether a running trial was started before or
 /// after the change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slots {
     first: usize,
-    /// Each change with the sequence number of the last result before it, in rising order.
+    /// Each change with the sequence number of the last result before it, in ascending order.
     later: Vec<(u64, usize)>,
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Maximum hours in a budget. For comparison, a thousand devices for a year are 8.8 million.
+/// Maximum hours in a budget. For comparison, a thousand devices running for a year use 8.8 million hours.
 const HOURS_MAX: f64 = 1e7;
 const SECONDS_PER_HOUR: f64 = 3600.0;
 
@@ -16,7 +16,7 @@ pub struct Hours {
 
 /// The number of hours is not allowed as a budget.
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
-#[error("{0} hours cannot be a budget: name a number from 0.0003, which is one second, to {HOURS_MAX}")]
+#[error("{0} hours is not a valid budget: use a number from 0.0003 (one second) to {HOURS_MAX}")]
 pub struct HoursError(f64);
 
 /// The machine time of a task, including failed attempts.
@@ -30,7 +30,7 @@ pub struct MachineTime {
 /// The machine time of a search.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spent {
-    /// Periods in which something was trained, from start to end. They neither overlap nor touch.
+    /// Start and end of each period in which a training was running. They neither overlap nor touch.
     spans: BTreeMap<u64, u64>,
     device_ms: u64,
 }
@@ -83,8 +83,8 @@ impl Spent {
         self.spans.insert(from, until);
     }
 
-    /// Seconds during which something was trained, regardless of how many trainings ran at the same time.
-    /// Pauses do not count, nor does the wait for more budget.
+    /// Seconds during which at least one training was running; overlapping trainings count only once.
+    /// Pauses do not count, nor does time spent waiting for more budget.
     pub fn wall_seconds(&self) -> f64 {
         let ms: u64 = self.spans.iter().map(|(from, until)| until - from).sum();
         ms as f64 / 1000.0

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// How a leg of a trial ended.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ended {
-    /// Sequence number of the result. It rises with every result.
+    /// Sequence number of the result. It increases with every result.
     pub order: u64,
     /// Machine time of the leg; `None` if the result already existed.
     pub took: Option<MachineTime>,
@@ -21,7 +21,7 @@ pub struct Ended {
     pub reports: Option<Vec<Report>>,
 }
 
-/// A search up to the last known result.
+/// A search up to the latest known result.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Unfolded {
     /// What is known about its trials.
@@ -70,7 +70,7 @@ impl Chapter {
 }
 
 impl Search {
-    /// Replays the search as far as its results reach. Calls `ended` once for every decision, in order; `ended`
+    /// Replays the search as far as its results allow. Calls `ended` once for every decision, in order; `ended`
     /// returns how the resulting leg ended, or `None` if it has not ended yet.
     pub fn unfold(&self, slots: &Slots, ended: impl FnMut(&Decision) -> Option<Ended>) -> Unfolded {
         let mut unfolded = Unfolded::default();
@@ -78,8 +78,8 @@ impl Search {
         unfolded
     }
 
-    /// Continues a replay with `entries`, the results of legs that were running when it stopped. This gives the
-    /// same as a replay of all results from the beginning. `ended` is called for new decisions only.
+    /// Continues a replay with `entries`, the results of legs that were running when it stopped. This is equivalent
+    /// to replaying all results from the beginning. `ended` is called for new decisions only.
     ///
     /// # Panics
     /// Never: every decision is valid in the history it is based on.
@@ -94,14 +94,14 @@ impl Search {
             unfolded.is_over = true;
             return;
         }
-        // Results of the running legs that have not been processed yet, in the order in which they arrived.
+        // Unprocessed results of the running legs, in the order in which they arrived.
         let entries = entries
             .into_iter()
             .map(|(trial, ended)| ((ended.order, trial), ended));
         let mut entries: BTreeMap<(u64, TrialId), Ended> = entries.collect();
         loop {
-            // Decide one at a time: if the new leg's result already exists, it may be the next one, and the number
-            // of slots depends on the next result.
+            // Decide one at a time: if the new leg's result already exists, it may be the next to be processed, and
+            // the number of slots depends on the next result.
             loop {
                 let next = entries
                     .first_key_value()
@@ -113,7 +113,7 @@ impl Search {
                 unfolded
                     .history
                     .push(&Event::Decided(decided.decision.clone()))
-                    .expect("what is decided follows from the history");
+                    .expect("a decision is valid in the history it is based on");
                 if let Some(ended) = ended(&decided.decision) {
                     entries.insert((ended.order, decided.decision.trial()), ended);
                 }
@@ -151,8 +151,8 @@ impl Unfolded {
     }
 }
 
-/// Adds a result to the history. It may not fit, for example if its epochs are out of order. It is then ignored, and
-/// a trial that does not reach its pause counts as failed.
+/// Adds a result to the history. An invalid result, such as one whose epochs are out of order, is ignored, and a
+/// trial that does not reach its pause counts as failed.
 fn add(history: &mut History, event: Event) {
     let _ = history.push(&event);
 }

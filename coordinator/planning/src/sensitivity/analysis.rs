@@ -8,7 +8,7 @@ use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::space::Space;
 use serde::{Deserialize, Serialize};
 
-/// Probability that the truth lies beyond a given end of an interval.
+/// Probability that the true value lies beyond a given end of an interval.
 pub(super) const RISK: f64 = 0.025;
 
 /// The results of a sensitivity analysis so far.
@@ -20,17 +20,17 @@ pub struct SensitivityFacts {
     pub trainings: usize,
     /// Number of trainings in the design.
     pub planned: usize,
-    /// Every primitive with more than one level, the one with the largest effect on accuracy first. Empty
+    /// Every primitive with more than one level, sorted by effect on accuracy, largest first. Empty
     /// until there are enough trainings.
     pub primitives: Vec<PrimitiveFacts>,
-    /// The largest effect on accuracy first. Empty if there are too few trainings to estimate interactions.
+    /// Sorted by effect on accuracy, largest first. Empty if there are too few trainings to estimate interactions.
     pub interactions: Vec<InteractionFacts>,
-    /// Difference in accuracy that does not matter, 0 to 1.
+    /// Largest difference in accuracy that is considered negligible, 0 to 1.
     pub difference: f64,
-    /// Smallest effect on accuracy that these trainings can tell from chance, 0 to 1.
+    /// Smallest effect on accuracy that these trainings can distinguish from noise, 0 to 1.
     pub resolution: Option<f64>,
-    /// Number of trainings after which the smallest difference that matters could be told from chance; `None`
-    /// if it already can, or if `resolution` is unknown.
+    /// Number of trainings needed to distinguish the smallest relevant difference from noise; `None` if there are
+    /// already enough, or if `resolution` is unknown.
     pub trainings_needed: Option<usize>,
     /// The design space for the next build.
     pub recommended: Option<Recommended>,
@@ -58,7 +58,7 @@ pub struct Effect {
     pub worst: String,
 }
 
-/// The means of a level over all levels of the other primitives.
+/// The results for a level, averaged over all levels of the other primitives.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LevelFacts {
@@ -70,9 +70,8 @@ pub struct LevelFacts {
     pub bytes: f64,
 }
 
-/// What two primitives do together beyond what each does alone, from the densest levels of both to the
-/// sparsest, as far as there are formats that combine them. A larger block size counts as sparser. Times and
-/// bytes are factors.
+/// The joint effect of two primitives beyond their separate effects, from the densest to the sparsest levels of both
+/// that existing formats combine. A larger block size counts as sparser. Times and bytes are factors.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InteractionFacts {
@@ -82,7 +81,7 @@ pub struct InteractionFacts {
     pub bytes: Estimate,
 }
 
-/// An estimate with its 95 % interval, which is absent if no training is left to estimate the noise from.
+/// An estimate with its 95 % interval, which is absent if there are no spare trainings to estimate the noise from.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Estimate {
@@ -121,7 +120,7 @@ impl SensitivityFacts {
         )
     }
 
-    /// What the trainings so far can tell and what they cannot, in words.
+    /// Describes what can and cannot be concluded from the trainings so far.
     pub fn certainty(&self) -> String {
         let percent = |share: f64| format!("{:.1} %", 100.0 * share);
         match (self.resolution, self.trainings_needed) {
@@ -129,7 +128,7 @@ impl SensitivityFacts {
             (None, _) if self.trainings < self.planned => {
                 "intervals will be shown when more trainings have finished".into()
             }
-            (None, _) => "no training was repeated, so effects cannot be told from chance: raise \
+            (None, _) => "no training was repeated, so effects cannot be distinguished from noise: raise \
                           `sensitivity.trainings`"
                 .into(),
             (Some(found), needed) => {
@@ -138,13 +137,13 @@ impl SensitivityFacts {
                 let unclear = self.primitives.iter().filter(is_unclear);
                 let unclear: Vec<&str> = unclear.map(|facts| facts.primitive.words()).collect();
                 let found = format!(
-                    "{} trainings show effects of at least {}",
+                    "{} trainings can detect effects of at least {}",
                     self.trainings,
                     percent(found)
                 );
                 let more = needed.map_or(String::new(), |needed| {
                     format!(
-                        "; about {needed} would show those of {}",
+                        "; about {needed} could detect effects of {}",
                         percent(self.difference)
                     )
                 });
@@ -224,7 +223,7 @@ pub fn analyse(
         .sort_by(|a, b| strength(b).total_cmp(&strength(a)));
     let half = |facts: &PrimitiveFacts| Some(facts.accuracy.size.high? - facts.accuracy.size.value);
     facts.resolution = facts.primitives.iter().filter_map(half).max_by(f64::total_cmp);
-    // The width of an interval falls with the square root of the number of trainings.
+    // The width of an interval is inversely proportional to the square root of the number of trainings.
     let more = facts
         .resolution
         .map(|resolution| (resolution / sensitivity.difference).powi(2));
@@ -240,7 +239,7 @@ pub fn analyse(
     facts
 }
 
-/// The model of accuracy. A one-at-a-time design shows no interactions.
+/// The model of accuracy. A one-at-a-time design cannot reveal interactions.
 fn accuracy(design: Design, model: &Model, trained: &[(Format, f64)]) -> Option<Fit> {
     let whole = match design {
         Design::Factorial => model.for_trainings(trained.len()).fit(trained),
@@ -287,8 +286,8 @@ fn of_primitive(primitive: Primitive, accuracy: &Fit, time: &Fit, bytes: &Fit) -
     }
 }
 
-/// The largest difference between two levels, and the levels with the lower and the higher response. All
-/// pairs of levels compete for it, so the interval allows for that many comparisons (Bonferroni's method).
+/// The largest difference between two levels, and the levels with the lower and the higher response. It is the
+/// maximum over all pairs of levels, so the interval is adjusted for that many comparisons (Bonferroni correction).
 fn largest(primitive: Primitive, fit: &Fit) -> (Estimate, String, String) {
     let levels = fit.model.grid.levels(primitive);
     let rows = fit.model.means(primitive, levels, &fit.model.grid);

@@ -1,7 +1,7 @@
 //! Chooses the formats that are trained.
 //!
-//! A full factorial design has every format of the grid, which takes hundreds of trainings. The design here
-//! is the part of it that is D-optimal for the linear model of the analysis: the determinant of XᵀX is
+//! A full factorial design includes every format in the grid, which takes hundreds of trainings. The design here
+//! is the subset that is D-optimal for the linear model of the analysis: the determinant of XᵀX is
 //! maximal, so the estimates are as precise as the number of trainings allows. Unlike tables of fractional
 //! designs, this works for any number of levels and trainings, even if some combinations of levels are not
 //! formats. Chosen formats are exchanged for better ones as long as that helps, from several random starts
@@ -32,8 +32,8 @@ pub enum BadDesign {
     )]
     Single,
     #[error(
-        "too few combinations of the levels are formats of the space, so the effects of the primitives cannot be told \
-         apart; name more keeps or block sizes in [space]"
+        "too few combinations of the levels are formats in the space, so the effects of the primitives cannot be told \
+         apart; add more keeps or block sizes to [space]"
     )]
     Confounded,
     #[error("must be at least {least} to compare {levels}")]
@@ -41,12 +41,12 @@ pub enum BadDesign {
     #[error("is not one of the formats that are compared, which have these levels: {levels}")]
     OffGrid { levels: String },
     #[error(
-        "no format of the space has {primitive} {level} and is otherwise the same; name another format, or leave this one out"
+        "no format in the space has {primitive} {level} with all other levels the same; choose another, or omit this field"
     )]
     Unreachable { primitive: &'static str, level: String },
 }
 
-/// The formats of a design with this many trainings. `feasible` are the formats of the space that fit the
+/// The formats of a design with this many trainings. `feasible` are the formats in the space that fit the
 /// images, densest first. `around` is the centre of a one-at-a-time design; by default, the densest format
 /// that can be the centre.
 pub fn choose(
@@ -75,7 +75,7 @@ pub fn choose(
         levels: super::levels_in_words(&candidates),
     };
     match design {
-        // One training more than there are numbers to estimate, or there would be no intervals.
+        // Intervals need at least one more training than there are terms to estimate.
         Design::Factorial if trainings <= model.terms() => Err(too_few(model.terms() + 1)),
         Design::Factorial => {
             let formats = factorial(&whole.for_trainings(trainings), &candidates, trainings, seed);
@@ -147,7 +147,7 @@ fn factorial(model: &Model, candidates: &[Format], trainings: usize, seed: u64) 
     chosen.into_iter().map(|index| candidates[index]).collect()
 }
 
-/// Exchanges chosen rows for better ones until none is left. Returns the logarithm of the determinant, and
+/// Exchanges chosen rows for better ones until no exchange helps. Returns the logarithm of the determinant, and
 /// the rows.
 fn exchange(rows: &DMatrix<f64>, mut chosen: Vec<usize>) -> (f64, Vec<usize>) {
     let mut determinant = f64::NEG_INFINITY;
@@ -174,7 +174,7 @@ fn exchange(rows: &DMatrix<f64>, mut chosen: Vec<usize>) -> (f64, Vec<usize>) {
     (determinant, chosen)
 }
 
-/// The information that the chosen rows X hold.
+/// The information contained in the chosen rows X.
 struct Information<'a> {
     rows: &'a DMatrix<f64>,
     /// (XᵀX)⁻¹.

@@ -4,10 +4,10 @@ use imgcalc_shared::format::{BLOCK_MAX, Format, Sampling};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of levels of a primitive. Every further level would need more trainings.
+/// Maximum number of levels of a primitive. Each additional level would need more trainings.
 const LEVELS_MAX: usize = 4;
 
-/// The level of the kept share 1, where the keep equals the block size: see [`Primitive::level`].
+/// The level for a kept share of 1, where the keep equals the block size: see [`Primitive::level`].
 pub(super) const TRIANGLE: u16 = BLOCK_MAX;
 
 /// One of the choices that define a format.
@@ -71,7 +71,7 @@ impl Primitive {
         }
     }
 
-    /// The place of a level on a scale on which equal distances are expected to have similar effects: log₂ of
+    /// The position of a level on a scale on which equal distances are expected to have similar effects: log₂ of
     /// the level or, for a sampling, of the factor by which it reduces the number of pixels.
     pub(super) fn place(self, level: u16) -> f64 {
         match self {

@@ -5,10 +5,10 @@
 //! ```
 //!
 //! Every level has its own α, because accuracy does not always rise with density. An interaction has a single
-//! β: x is the place of a level from −1 to 1, so a pair of primitives interacts if the effect of one changes
-//! linearly with the other. A number for each pair of levels would take several times as many trainings.
+//! β: x is the position of a level on a scale from −1 to 1, so a pair of primitives interacts if the effect of one changes
+//! linearly with the other. A separate term for each pair of levels would take several times as many trainings.
 //!
-//! The formulas are those of Montgomery, "Design and Analysis of Experiments" (2017), sections 10.3 to 10.5:
+//! The formulas are from Montgomery, "Design and Analysis of Experiments" (2017), sections 10.3 to 10.5:
 //! estimates b = (XᵀX)⁻¹Xᵀy, residual variance s² = Σ e² ÷ (n − p), and the interval cᵀb ± t · s ·
 //! √(cᵀ(XᵀX)⁻¹c) for a combination c of the estimates. The effect of a primitive is the mean difference
 //! between formats that differ in nothing else, so it avoids, where possible, combinations of levels that do not
@@ -19,18 +19,19 @@ use imgcalc_shared::format::Format;
 use nalgebra::{Cholesky, DMatrix, DVector};
 use std::collections::BTreeSet;
 
-/// Smallest pivot of the Cholesky factor of XᵀX, relative to its largest. Below it, the formats cannot tell two effects apart.
+/// Smallest pivot of the Cholesky factor of XᵀX, relative to the largest pivot. Below this, the formats cannot tell
+/// two effects apart.
 const PIVOT_MIN: f64 = 1e-5;
 
-/// Minimum number of trainings beyond the terms of a model with interactions. With fewer, all intervals would
-/// be too wide to say anything.
+/// Minimum number of trainings beyond the number of terms in a model with interactions. With fewer, all intervals
+/// would be too wide to be useful.
 const SPARE_MIN: usize = 5;
 
 /// The terms of a model, without a response.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     pub(super) grid: Grid,
-    /// The place of each level on a scale from −1 to 1.
+    /// The position of each level on a scale from −1 to 1.
     places: [Vec<f64>; 4],
     /// The combinations of levels that are formats.
     formats: BTreeSet<Levels>,
@@ -42,8 +43,8 @@ pub(super) struct Model {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Pair {
     pub(super) primitives: [Primitive; 2],
-    /// Two levels of each, the denser one first. Of those whose four combinations are formats, the farthest
-    /// apart.
+    /// Two levels of each primitive, the denser one first. They are as far apart as possible, provided that all four
+    /// combinations are formats.
     pub(super) ends: [[u16; 2]; 2],
 }
 
@@ -54,7 +55,7 @@ pub(super) struct Fit {
     estimates: DVector<f64>,
     /// (XᵀX)⁻¹.
     spread: DMatrix<f64>,
-    /// s², 0 without degrees of freedom.
+    /// s²; 0 if there are no degrees of freedom.
     variance: f64,
     pub(super) freedom: usize,
 }
@@ -240,14 +241,13 @@ impl Model {
 }
 
 impl Fit {
-    /// The estimated response, or the difference of two if `row` is a difference.
+    /// The estimated response, or the difference between two responses if `row` is a difference.
     pub(super) fn value(&self, row: &DVector<f64>) -> f64 {
         self.estimates.dot(row)
     }
 
-    /// Half the width of the interval around [`Fit::value`]. `risk` is the probability that the truth is
-    /// above the interval, and also that it is below. `None` if no training is left to estimate the noise
-    /// from.
+    /// Half the width of the interval around [`Fit::value`]. `risk` is the probability that the true value is above
+    /// the interval, and also that it is below. `None` if there are no spare trainings to estimate the noise from.
     pub(super) fn half(&self, row: &DVector<f64>, risk: f64) -> Option<f64> {
         let error = (self.variance * row.dot(&(&self.spread * row))).max(0.0).sqrt();
         (self.freedom > 0).then(|| student(self.freedom, risk) * error)
@@ -277,7 +277,7 @@ fn places(primitive: Primitive, levels: &[u16]) -> Vec<f64> {
     places.into_iter().map(scaled).collect()
 }
 
-/// The value that a variable with Student's t distribution exceeds with probability `risk`, at most ½.
+/// The value that a variable with Student's t distribution exceeds with probability `risk`, which must be at most ½.
 pub(super) fn student(freedom: usize, risk: f64) -> f64 {
     let (mut low, mut high) = (0.0, 1.0);
     while exceeds(freedom, high) > risk {

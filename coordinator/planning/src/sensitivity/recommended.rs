@@ -1,9 +1,9 @@
-//! The design space that follows from the effects.
+//! The design space recommended on the basis of the estimated effects.
 //!
 //! A level is left out if the space is no worse without it: for every format of acceptable
 //! accuracy, the rest of the space still has one that is about as fast, as small and as accurate. A level
-//! is added beyond an end of the space if the last level there is more accurate than the one before, or
-//! cheaper and no less accurate. Both need proof: where the trainings leave doubt, the space stays as it is.
+//! is added beyond the edge of the space if the outermost level is more accurate than its neighbour, or cheaper and no
+//! less accurate. Both changes need evidence: if the trainings are inconclusive, the space stays as it is.
 
 use super::analysis::RISK;
 use super::grid::{Grid, Primitive, TRIANGLE};
@@ -13,7 +13,7 @@ use imgcalc_shared::format::{BLOCK_MAX, Family, Format, QUANT_MAX, Sampling, Siz
 use imgcalc_shared::space::{Keeps, Space, feasibility};
 use serde::{Deserialize, Serialize};
 
-/// Times and sizes count as equal up to this factor.
+/// Times and sizes count as equal if they are within this factor of each other.
 const SLACK: f64 = 1.05;
 
 /// A design space, and how it differs from the one that was analysed.
@@ -40,9 +40,9 @@ pub enum Why {
     Inaccurate,
     /// Left out: other formats are as fast, as small and as accurate.
     Replaced,
-    /// Added: up to the end of the space, accuracy rises.
+    /// Added: accuracy is still rising at the edge of the space.
     Accurate,
-    /// Added: up to the end of the space, formats become cheaper and lose no accuracy.
+    /// Added: at the edge of the space, formats are still getting cheaper without losing accuracy.
     Cheap,
 }
 
@@ -70,7 +70,7 @@ impl Evidence<'_> {
             let of = added.iter().filter(|(primitive, ..)| *primitive == wanted);
             of.map(|(_, level, _)| *level).collect()
         };
-        // The levels of the space that were not trained stay if they lie between levels that stay.
+        // Levels that were not trained are kept if they fall between two kept levels.
         let values = |primitive: Primitive, all: &[u16]| {
             let range = range(grid.levels(primitive), kept.levels(primitive));
             let inside = all.iter().copied().filter(|level| range.contains(level));
@@ -95,8 +95,8 @@ impl Evidence<'_> {
         }
     }
 
-    /// Leaves out one level after the other, beginning with the least accurate. Of primitives with an order,
-    /// only the first and the last level can go.
+    /// Removes levels one at a time, starting with the least accurate. For ordered primitives, only the first or last
+    /// level can be removed.
     fn leave_out(&self) -> (Grid, Vec<Change>) {
         let formats: Vec<Format> = self.costs.iter().map(|cost| cost.format).collect();
         let (values, error) = self.accuracy.compare(&formats);
@@ -141,7 +141,7 @@ impl Evidence<'_> {
         (kept, changes)
     }
 
-    /// The levels that can be left out next, the least accurate first, with the grid that is left.
+    /// The levels that can be left out next, least accurate first, each with the grid that would remain.
     fn candidates(&self, kept: &Grid) -> Vec<(Primitive, u16, Grid)> {
         let mut found: Vec<(f64, Primitive, u16, Grid)> = Vec::new();
         for primitive in Primitive::ALL {
@@ -170,15 +170,15 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// How much higher the response is at the first level than at the second, as a mean over the levels of
-    /// `among`, and half the width of its interval.
+    /// How much higher the response is at the first level than at the second, averaged over the levels of `among`, and
+    /// the half-width of its interval.
     fn difference(&self, fit: &Fit, among: &Grid, primitive: Primitive, [a, b]: [u16; 2]) -> (f64, f64) {
         let rows = fit.model.means(primitive, &[a, b], among);
         let row = &rows[0] - &rows[1];
         (fit.value(&row), fit.half(&row, RISK).unwrap_or(f64::INFINITY))
     }
 
-    /// New levels beyond the ends of the space.
+    /// New levels beyond the edges of the space.
     fn add(&self, kept: &Grid, space: &Space, size: Size) -> Vec<(Primitive, u16, Why)> {
         let grid = &self.accuracy.model.grid;
         let mut added = Vec::new();
@@ -221,7 +221,7 @@ fn change(primitive: Primitive, level: u16, why: Why) -> Change {
     }
 }
 
-/// The next level beyond the last one in a direction.
+/// The next level beyond `level` in the given direction.
 fn beyond(primitive: Primitive, level: u16, up: bool) -> Option<u16> {
     let most = match primitive {
         Primitive::Sampling => {
@@ -266,13 +266,13 @@ fn is_possible(kept: &Grid, primitive: Primitive, level: u16, size: Size) -> boo
     })
 }
 
-/// The keep of a kept share for blocks of this side, if it is a whole number.
+/// The keep that corresponds to a kept share at this block size, if it is a whole number.
 fn keep(share: u16, block: u16) -> Option<u16> {
     let scale = BLOCK_MAX / block;
     (share >= scale && share.is_multiple_of(scale)).then_some((share / scale).min(2 * block - 1))
 }
 
-/// The levels from the first to the last that stay. An end that stays includes everything beyond it.
+/// The range from the first kept level to the last. If an outermost level is kept, the range is unbounded on that side.
 fn range(all: &[u16], kept: &[u16]) -> std::ops::RangeInclusive<u16> {
     let (first, last) = (kept[0], kept[kept.len() - 1]);
     let low = if all.first() == Some(&first) { 0 } else { first };
@@ -280,7 +280,7 @@ fn range(all: &[u16], kept: &[u16]) -> std::ops::RangeInclusive<u16> {
     low..=high
 }
 
-/// The keeps for the shares that stay and those that are added.
+/// The keeps for the remaining and the added shares.
 fn keeps(before: &Keeps, blocks: &[u16], all: &[u16], (kept, added): (&[u16], Vec<u16>)) -> Keeps {
     let range = range(all, kept);
     if range == (0..=u16::MAX) && added.is_empty() {
@@ -367,7 +367,7 @@ impl Why {
         match self {
             Why::Inaccurate => format!("without {levels}: too inaccurate"),
             Why::Replaced => format!("without {levels}: other formats are as good"),
-            Why::Accurate => format!("with {levels}: accuracy still rises"),
+            Why::Accurate => format!("with {levels}: accuracy is still rising"),
             Why::Cheap => format!("with {levels}: still cheaper without losing accuracy"),
         }
     }

@@ -27,7 +27,7 @@ fn factorial(trainings: usize, seed: u64) -> Sensitivity {
 }
 
 /// Accuracy without noise. Quantisation factors 20 and 50 are equally good. Large blocks are a little worse, and small
-/// kept shares much worse, the more so with fewer pixels.
+/// kept shares much worse, especially with fewer pixels.
 fn truth([sampling, block, share, quant]: Levels) -> f64 {
     let dropped = Primitive::Sampling.place(sampling);
     let kept = Primitive::KeptShare.place(share) - 8.0;
@@ -46,7 +46,7 @@ fn noise(seed: u64, format: usize) -> f64 {
     (0..12).map(uniform).sum::<f64>() - 6.0
 }
 
-/// Time follows the size of the net's input, and bytes the number of kept values and the quantisation factor.
+/// Time depends on the size of the net's input; bytes depend on the number of kept values and the quantisation factor.
 fn costs() -> Vec<Cost> {
     let cost = |format: Format| {
         let plane = format.plane(SIZE);
@@ -104,7 +104,7 @@ fn a_factorial_design_has_every_level_and_depends_only_on_its_seed() {
             assert!(count >= 4, "{primitive:?} {level}: {count}");
         }
     }
-    // A design can have more trainings than there are formats: then some are repeated.
+    // A design can have more trainings than there are formats, in which case some formats are repeated.
     assert_eq!(factorial(200, 0).formats.len(), 200);
 }
 
@@ -119,7 +119,7 @@ fn one_at_a_time_changes_one_primitive_of_the_centre() {
     assert_eq!(formats[0].to_string(), "1x1-b8-k8-q20");
     assert_eq!(
         formats[11], formats[0],
-        "what is left of the budget repeats the design"
+        "the rest of the budget is spent on repeating the design"
     );
     for format in &formats[1..11] {
         let (a, b) = (levels(formats[0]), levels(*format));
@@ -207,7 +207,7 @@ fn the_recommended_space_is_smaller_and_contains_the_best_format_of_every_budget
             );
         }
         let text = recommended.toml();
-        for expected in ["4x4", "with a kept share of 2: accuracy still rises"] {
+        for expected in ["4x4", "with a kept share of 2: accuracy is still rising"] {
             assert!(text.contains(expected), "no {expected:?} in {text}");
         }
         coarser += u32::from(text.contains("quants = [50, 100] # without 20: other formats are as good"));

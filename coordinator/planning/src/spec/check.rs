@@ -1,4 +1,4 @@
-//! Checks the fields of a spec, as far as this is possible without the dataset.
+//! Checks the fields of a spec, as far as possible without the dataset.
 
 pub(super) mod training;
 
@@ -76,7 +76,7 @@ fn space(spec: &Spec) -> Result<(), FieldError> {
             for block in spec.design_space().blocks {
                 let value = format!("[{from}, {to}]");
                 let allowed =
-                    format!("blocks of {block} have no keep from {from} to {to} percent of their side");
+                    format!("blocks of {block} have no keep between {from} and {to} percent of their side");
                 ensure(!keeps.of(block).is_empty(), "space.keeps.percent", value, allowed)?;
             }
         }
@@ -98,7 +98,7 @@ fn profile(spec: &Spec) -> Result<(), FieldError> {
         within("profile.batch", batch, 1..=1024)?;
     }
     if let Some(hardware) = &spec.profile.hardware {
-        let allowed = "must be a hardware class as `imgcalc-worker hardware` prints it";
+        let allowed = "must be a hardware class as printed by `imgcalc-worker hardware`";
         let holds = hardware.len() <= 200 && is_class(hardware);
         ensure(holds, "profile.hardware", format!("{hardware:?}"), allowed)?;
     }

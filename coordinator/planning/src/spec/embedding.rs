@@ -1,4 +1,4 @@
-//! `method = "embedding"` and `[embedding]`: finds formats with a single training without labels.
+//! `method = "embedding"` and `[embedding]`: finds formats using a single unsupervised training.
 
 use super::Spec;
 use crate::embedding::EmbeddingSearch;
@@ -13,7 +13,7 @@ pub enum Method {
     /// The chain samples buckets of inference time.
     #[default]
     Chain,
-    /// One training without labels gives every format a vector. A walk over the vectors chooses the formats.
+    /// A single unsupervised training gives every format a vector. A walk over the vectors chooses the formats.
     Embedding,
     /// A balanced design shows how much each primitive of the format matters.
     Sensitivity,
@@ -56,7 +56,7 @@ pub struct EmbeddingSpec {
     pub probes: Option<u32>,
     /// Fraction of the formats that are used in training.
     pub seen: Option<f64>,
-    /// Seed of all random choices. Default: `training.seed`.
+    /// Seed for all random choices. Default: `training.seed`.
     pub seed: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Resolves a spec to a build, with the facts that only the dataset, the files in the base and the hardware
+//! Resolves a spec to a build, using facts that only the dataset, the files in the base and the hardware
 //! provide.
 
 mod net;
@@ -30,7 +30,7 @@ pub struct DatasetFacts {
     pub classes: u32,
     /// Number of images in each split.
     pub splits: Splits,
-    /// Whether the original JPEG files of the source are stored with the dataset.
+    /// Whether the original JPEG source files are stored with the dataset.
     pub has_jpeg_files: bool,
 }
 
@@ -63,7 +63,7 @@ impl From<&Manifest> for DatasetFacts {
 }
 
 impl Spec {
-    /// The preset from which `[space]` takes what it does not name.
+    /// The preset that supplies the fields omitted from `[space]`.
     pub fn space_preset(&self) -> &str {
         self.space.preset.as_deref().unwrap_or(match self.training.start {
             StartSpec::Weights(_) => "pictures",
@@ -200,13 +200,13 @@ impl Spec {
         let facts = facts.ok_or_else(|| FieldError::new("net.script", &value, allowed))?;
         let classes = surroundings.dataset.classes;
         let allowed = format!(
-            "the script distinguishes {} classes, and the dataset {:?} has {classes}: export the net again with --classes {classes}",
+            "the script distinguishes {} classes, but the dataset {:?} has {classes}: export the net again with --classes {classes}",
             facts.classes, self.dataset
         );
         ensure(u32::from(facts.classes) == classes, "net.script", &value, allowed)?;
         let channels = surroundings.dataset.channels;
         let allowed = format!(
-            "the script takes images with {} channels, but those of {:?} have {channels}: export the net again with --channels {channels}, or import the dataset with as many as the script takes",
+            "the script takes images with {} channels, but those of {:?} have {channels}: export the net again with --channels {channels}, or import the dataset with as many channels as the script takes",
             facts.channels, self.dataset
         );
         ensure(facts.channels == channels, "net.script", &value, allowed)?;
@@ -231,7 +231,7 @@ impl Spec {
         Ok(Some(spec.search(scratch.epochs)))
     }
 
-    /// The files to compare formats with, the largest images first. Files that are not named in the spec are left out if
+    /// The files to compare formats with, largest images first. Files that are not named in the spec are left out if
     /// the net cannot be trained on images of their size.
     fn baselines(&self, surroundings: &Surroundings, augment: &Augment) -> Result<Vec<Files>, FieldError> {
         let refused = |files: Files| self.refused(surroundings, augment, files);
@@ -275,7 +275,7 @@ impl Spec {
         if let Some(format) = encoding.coefficients() {
             return self.refused_coefficients(dataset, augment, format);
         }
-        // Images of the dataset's size are not checked: if the net does not take them, the build reports it.
+        // Full-size images are not checked: if the net does not accept them, the build reports it.
         if encoding.divisor == 1 {
             return None;
         }
@@ -299,7 +299,7 @@ impl Spec {
                     let takes = shape.height >= side && shape.width >= side;
                     takes
                         .then_some(())
-                        .ok_or_else(|| format!("the net takes no image below {side}x{side}"))
+                        .ok_or_else(|| format!("the net needs images of at least {side}x{side}"))
                 }),
         };
         let augmented = || {
@@ -333,7 +333,7 @@ impl Spec {
         augmented.err().map(|error| error.to_string())
     }
 
-    /// The form in which the net receives images: that of the spec, or else the one that the weights were trained on.
+    /// The form in which the net receives images: as set in the spec, or else the form that the weights were trained on.
     fn representation(&self, surroundings: &Surroundings) -> Representation {
         let trained_on = surroundings.weights.as_ref().map(|facts| facts.representation);
         match (self.training.input, trained_on) {
@@ -375,7 +375,7 @@ fn is_of_space(field: &str, format: Option<Format>, feasible: &[Format]) -> Resu
     let Some(format) = format else {
         return Ok(());
     };
-    let allowed = "is not a format of [space] that fits the dataset's images; name another, or leave it out and set \
+    let allowed = "is not a format in [space] that fits the dataset's images; name another, or leave it out and set \
                    `time`";
     ensure(feasible.contains(&format), field, format, allowed)
 }

@@ -10,7 +10,7 @@ use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
 
-/// Default number of trials that run at the same time. For hyper-parameters it is only the initial number.
+/// Default number of trials that run at the same time. In a hyper-parameter search, this is only the initial number.
 const PARALLEL: u16 = 4;
 
 /// `[search]`.
@@ -28,7 +28,7 @@ pub struct SearchSpec {
 pub struct NetSearchSpec {
     /// The format to train on. Default: the best format found within `time`.
     pub format: Option<Format>,
-    /// Maximum inference time of format and net together.
+    /// Maximum combined inference time of the format and the net.
     pub time: Option<TimeBudget>,
     /// `{ name = "predictor" }`, `{ name = "proxies", by = "naswot" }`, `{ name = "supernet", epochs = 20 }`
     /// or `{ name = "random" }`.
@@ -42,7 +42,7 @@ pub struct NetSearchSpec {
     /// Number of trainings that run at the same time.
     #[serde(default = "parallel")]
     pub parallel: u16,
-    /// Seed of all random choices.
+    /// Seed for all random choices.
     #[serde(default)]
     pub seed: u64,
     pub space: NetSpace,
@@ -54,7 +54,7 @@ pub struct NetSearchSpec {
 pub struct NetBudget {
     /// Number of nets that are trained.
     pub trainings: u32,
-    /// Hours during which nets are trained, regardless of how many train at the same time.
+    /// Wall-clock hours of training, regardless of how many nets are trained at the same time.
     pub wall_hours: Option<Hours>,
     /// Hours summed over all devices.
     pub gpu_hours: Option<Hours>,
@@ -102,7 +102,7 @@ pub struct HyperSearchSpec {
     /// Number of trials that run at the same time. Default: the number of workers; the choice of trials then
     /// depends on that number.
     pub parallel: Option<u16>,
-    /// Seed of all random choices.
+    /// Seed for all random choices.
     #[serde(default)]
     pub seed: u64,
     /// The hyper-parameters to search, each with its range.
@@ -129,7 +129,7 @@ impl HyperSearchSpec {
     }
 }
 
-/// Checks the searches of a spec, as far as this is possible without the dataset.
+/// Checks the searches of a spec, as far as possible without the dataset.
 pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     let (scratch, _) = spec.training.hypers();
     if let Some(nets) = &spec.search.nets {
@@ -161,7 +161,7 @@ fn check_shared(
     within("parallel", parallel, 1..=PARALLEL_MAX)?;
     // For nets, the time limit covers the net as well, so it is useful together with a format.
     if let ("hyper", Some(format), Some(time)) = (search, format, time) {
-        let allowed = format!("`search.hyper.format` names {format} already; leave one of them out");
+        let allowed = format!("`search.hyper.format` already names {format}; leave one of them out");
         return Err(FieldError::new("time", time, allowed));
     }
     Ok(())

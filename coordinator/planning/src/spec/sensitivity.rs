@@ -17,14 +17,14 @@ pub struct SensitivitySpec {
     pub trainings: u16,
     /// Which formats are trained: `factorial` or `one_at_a_time`.
     pub design: Design,
-    /// The format from which all others of a one-at-a-time design differ in one primitive. Default: the
-    /// densest for which such formats exist.
+    /// The centre of a one-at-a-time design; every other format differs from it in one primitive. Default: the densest
+    /// format that has such neighbours.
     pub around: Option<Format>,
-    /// Difference in accuracy that does not matter, 0 to 1.
+    /// Largest difference in accuracy that is considered negligible, 0 to 1.
     pub difference: f64,
     /// Largest loss of accuracy that is acceptable for a faster or smaller format, 0 to 1.
     pub loss: f64,
-    /// Seed of a factorial design.
+    /// Seed for a factorial design.
     pub seed: u64,
 }
 
@@ -92,7 +92,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     } = spec.sensitivity;
     within("sensitivity.trainings", trainings, 2..=TRAININGS_MAX)?;
     if let (Design::Factorial, Some(around)) = (design, around) {
-        let allowed = "only a one-at-a-time design has a centre; say `design = \"one_at_a_time\"`, or leave `around` out";
+        let allowed = "only a one-at-a-time design has a centre; set `design = \"one_at_a_time\"`, or leave `around` out";
         return Err(FieldError::new("sensitivity.around", around, allowed));
     }
     for (field, value) in [("difference", difference), ("loss", loss)] {
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
     use crate::spec::testing::surroundings;
 
-    /// The error of a spec, when it is read or when it is resolved for images of 32×32.
+    /// The error from parsing a spec or from resolving it for 32×32 images.
     fn error(extra: &str) -> String {
         let text = format!("name = \"n\"\nbase = \"b\"\ndataset = \"d\"\n{extra}");
         match Spec::parse(&text) {

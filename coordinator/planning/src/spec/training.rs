@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 /// Images per step with `"auto"` if the best number cannot be measured.
 const BATCH_SIZE: u32 = 64;
 
-/// `[training]`. Fields that are left out have the value of the preset.
+/// `[training]`. Omitted fields take their values from the preset.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TrainingSpec {
-    /// The source of all fields that are left out. Default: see [`TrainingSpec::preset`].
+    /// Supplies the values of all omitted fields. Default: see [`TrainingSpec::preset`].
     pub preset: Option<TrainingPreset>,
     /// Epochs of a training from scratch.
     pub epochs: Option<u32>,
     /// Epochs of a training that starts from another format's weights. Default: a tenth of `epochs` if that
-    /// is given, otherwise the value of the preset.
+    /// is given, otherwise the preset's value.
     pub epochs_transfer: Option<u32>,
     /// Strategy for the initial weights of each format: `dense_to_sparse` (the chain), `sparse_to_dense`,
     /// `from_densest`, `from_sparsest` or `scratch`.
@@ -31,31 +31,31 @@ pub struct TrainingSpec {
     pub input: Option<InputSpec>,
     /// Peak learning rate of a training from scratch.
     pub learning_rate: Option<f64>,
-    /// Peak learning rate of a training that starts from another format's weights. Default: the same as from
-    /// scratch.
+    /// Peak learning rate of a training that starts from another format's weights. Default: the same as for training
+    /// from scratch.
     pub learning_rate_transfer: Option<f64>,
     /// `sgd` or `adamw`.
     pub optimizer: Optimizer,
-    /// Momentum of SGD, or β₁ of AdamW.
+    /// Momentum for SGD, or β₁ for AdamW.
     pub momentum: Option<f64>,
-    /// L2 penalty of SGD, or decoupled weight decay of AdamW.
+    /// L2 penalty for SGD, or decoupled weight decay for AdamW.
     pub weight_decay: Option<f64>,
     /// `cosine`, `constant` or `{ step = { every = 30, factor = 0.1 } }`.
     pub schedule: Schedule,
     /// Epochs during which the learning rate rises to its peak. Trainings that start from another format's
-    /// weights warm up for the same time, but for at most half of their epochs.
+    /// weights warm up for just as long, up to half of their epochs.
     pub warmup_epochs: u32,
     /// Fraction of the target that is spread over all classes.
     pub label_smoothing: f64,
-    /// Number format of convolutions and linear layers: `f32` or `bf16`.
+    /// Number format for convolutions and linear layers: `f32` or `bf16`.
     pub precision: Precision,
-    /// Whether GPUs may use only deterministic algorithms.
+    /// Whether GPUs are restricted to deterministic algorithms.
     pub deterministic: bool,
     /// Random changes to training images.
     pub augment: Augment,
-    /// Images per step, or `"auto"` to measure the best number.
+    /// Images per step, or `"auto"` to find the best number by measurement.
     pub batch_size: Option<BatchSize>,
-    /// Seed of the initial weights, the order of images and the augmentation.
+    /// Seed for the initial weights, the image order and the augmentation.
     pub seed: u64,
     /// Number of training images used. Default: all.
     pub train_images: Option<u32>,
@@ -77,7 +77,7 @@ pub enum InputSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TrainingPreset {
-    /// The published training: SGD with learning rate 0.001, momentum 0.9, L2 penalty 4e-5 and a cosine
+    /// The published settings: SGD with learning rate 0.001, momentum 0.9, L2 penalty 4e-5 and a cosine
     /// schedule; 210 epochs from scratch, 20 from another format's weights.
     Sigmod24,
     /// For small images and nets, which need few epochs: SGD with learning rate 0.1, momentum 0.9, L2 penalty
@@ -107,7 +107,7 @@ pub enum Auto {
     Auto,
 }
 
-/// The initial weights of every training that does not start from another training of the build: the root of
+/// The initial weights of every training that does not start from another training in the build: the root of
 /// the chain, every format under `scratch`, and the baseline on pixels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -160,8 +160,8 @@ impl TrainingPreset {
 }
 
 impl TrainingSpec {
-    /// The preset that the spec names. Without one, weights from the base are fine-tuned, and other trainings are the
-    /// published ones.
+    /// The preset that the spec names. Without one, weights from the base are fine-tuned, and all other trainings use
+    /// the published settings.
     pub fn preset(&self) -> TrainingPreset {
         self.preset.unwrap_or(match self.start {
             StartSpec::Weights(_) => TrainingPreset::FineTuning,

@@ -15,7 +15,7 @@ pub(super) const CA_DAYS: u64 = 3_650;
 /// Validity of a certificate, in days.
 pub(super) const CERTIFICATE_DAYS: u64 = 365;
 const DAY: Duration = Duration::from_secs(86_400);
-/// The validity of a certificate begins this long before its creation, because clocks differ.
+/// Certificates are backdated by this much to allow for clock skew.
 const SKEW: Duration = Duration::from_secs(3_600);
 
 /// Checks that a string is a host name or an IP address that a certificate can contain.
@@ -28,7 +28,7 @@ pub(super) fn host(text: &str) -> Result<String, String> {
     if is_name || text.parse::<IpAddr>().is_ok() {
         return Ok(text.to_string());
     }
-    Err("write a host name or an IP address, without port or brackets".into())
+    Err("write a host name or an IP address, without a port or brackets".into())
 }
 
 /// A CA's private key and certificate.
@@ -102,7 +102,7 @@ impl Authority {
 }
 
 /// Derives the parameters of a CA from its key alone, so that reading a CA back requires no parsing of its
-/// certificate. The name contains a part of the key's digest, which tells two development CAs apart.
+/// certificate. The name contains part of the key's digest, which tells two development CAs apart.
 fn ca_params(key: &KeyPair) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -65,5 +65,5 @@ fn images(text: &str) -> Result<Range<u32>, String> {
         let range = first.parse().ok()?..end.parse().ok()?;
         (!range.is_empty()).then_some(range)
     };
-    parse().ok_or_else(|| format!("{text:?} is not a range of images; write for example 0..16"))
+    parse().ok_or_else(|| format!("{text:?} is not a range of images; use a range such as 0..16"))
 }

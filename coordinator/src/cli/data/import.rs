@@ -16,14 +16,14 @@ const SHOWN_MAX: usize = 5;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Folder with one subfolder of image files per class, which may be divided into folders such as train, val
-    /// and test; or with images and a table labels.csv (file, class); or with the IDX files of the MNIST family
-    /// (train-images-idx3-ubyte and so on, plain or .gz).
+    /// Folder with one subfolder of image files per class, optionally grouped under folders such as train, val and
+    /// test; or a folder with images and a labels.csv table (file, class); or a folder with IDX files of the MNIST
+    /// family (train-images-idx3-ubyte and so on, plain or .gz).
     source: PathBuf,
     /// Base to write the dataset to: a folder or s3://bucket/prefix.
     #[arg(long)]
     base: String,
-    /// Name of the dataset; if the name exists, it refers to the new dataset from then on.
+    /// Name of the dataset; an existing name is reassigned to the new dataset.
     #[arg(long)]
     name: String,
     /// Size of every image, HEIGHTxWIDTH or one number for both. Image files are scaled to it without
@@ -41,7 +41,7 @@ pub(super) struct Args {
     /// folders or as IDX files (t10k), stay as they are; the others are taken from its training images.
     #[arg(long, value_name = "TRAIN/VALIDATION[/TEST]", default_value_t)]
     split: Split,
-    /// Seed for the order of the images, which decides the split that each image goes to.
+    /// Seed for the order of the images, which determines the split that each image goes to.
     #[arg(long, default_value_t = 0)]
     seed: u64,
     /// Import at most this many images in total, not per class. If the source already has validation or test
@@ -51,13 +51,13 @@ pub(super) struct Args {
     /// Class names of an IDX source, separated by commas, lowest label first [default: the labels as digits].
     #[arg(long, value_name = "A,B,…", value_delimiter = ',')]
     classes: Vec<String>,
-    /// Of several IDX datasets in one folder, import the one whose file names begin with this, for example
+    /// If the folder contains several IDX datasets, import the one whose file names have this prefix, for example
     /// emnist-letters.
     #[arg(long)]
     prefix: Option<String>,
     /// Also create the columns of these formats, for example 1x1-b8-k8-q50,1x1-b32-k16-q50. Columns also
-    /// serve every smaller keep, and those of q1 serve every factor but take 3 to 18 times the bytes of q50.
-    /// A build creates missing columns by itself.
+    /// serve every smaller keep, and q1 columns serve every quantisation factor but are 3 to 18 times as large as q50
+    /// columns. A build creates missing columns automatically.
     #[arg(long, value_name = "FORMAT,…", value_delimiter = ',')]
     columns: Vec<Format>,
     /// What to do with a corrupt, empty or unsupported image.
@@ -69,7 +69,7 @@ pub(super) struct Args {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum OnBad {
-    /// Skip the image; skipped images are counted and named.
+    /// Skip the image; skipped images are counted and listed.
     Skip,
     /// Stop and import nothing.
     Refuse,

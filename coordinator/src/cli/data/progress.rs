@@ -1,4 +1,4 @@
-//! Progress of work on data: a bar on a terminal, otherwise a line from time to time.
+//! Shows the progress of data operations: a bar on a terminal, otherwise an occasional line.
 
 use crate::cli::output::{Exit, note};
 use crate::cli::units;
@@ -61,7 +61,7 @@ impl Observer for Display {
         } = progress;
         if self.step.replace(step) != step {
             if resumed > 0 {
-                note!("{step}: continues where an earlier run stopped; {resumed} of {all} are done");
+                note!("{step}: continuing where an earlier run stopped; {resumed} of {all} are done");
             }
             self.bar.reset();
             self.bar.set_message(step);

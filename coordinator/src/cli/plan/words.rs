@@ -17,7 +17,7 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
         Optimizer::AdamW => "AdamW",
     };
     let batch = match scratch.batch_auto {
-        true => "the batch size that is measured to be fastest".to_string(),
+        true => "the batch size measured to be fastest".to_string(),
         false => format!("{} images per step", scratch.batch_size),
     };
     let schedule = match scratch.schedule {
@@ -125,7 +125,7 @@ pub(super) fn augment(augment: &Augment) -> Option<String> {
     (!on.is_empty()).then(|| on.join(", "))
 }
 
-/// How trainings pass weights on, what the first one starts from, and which strategies are compared.
+/// How trainings pass on weights, what the first one starts from, and which strategies are compared.
 pub(super) fn strategy(build: &Build, start: &StartSpec) -> String {
     let mut words = build.strategy.words().to_string();
     match start {
@@ -152,7 +152,7 @@ pub(super) fn input(build: &Build, spec: &TrainingSpec) -> String {
         Representation::Channels => "coefficients, with a channel for each frequency",
     };
     let why = match (spec.input, &spec.start) {
-        (Some(_), _) => "as training.input says".to_string(),
+        (Some(_), _) => "as set in training.input".to_string(),
         (None, StartSpec::Weights(name)) => format!("because the weights {name:?} were trained that way"),
         (None, StartSpec::Scratch) => "the default for nets that are trained from scratch".to_string(),
         (None, StartSpec::Task(_)) => {
@@ -202,6 +202,6 @@ mod tests {
         build.scratch.representation = Representation::Picture(Normalisation::default());
         assert!(input(&build, &spec).ends_with("because the weights \"imagenet\" were trained that way"));
         spec.input = Some(InputSpec::Picture);
-        assert!(input(&build, &spec).ends_with("as training.input says"));
+        assert!(input(&build, &spec).ends_with("as set in training.input"));
     }
 }

@@ -10,39 +10,39 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// At most this many workers of a pool wait for a machine at the same time.
+/// Maximum number of workers per pool that may be waiting for a machine at the same time.
 const QUEUED_MAX: usize = 4;
 /// If no machine becomes free for this long, the next pools may serve the tasks too.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// A new worker may be missing from the list of a cloud for this long.
+/// A new worker may be missing from a cloud provider's list for this long.
 const LAG: Duration = Duration::from_secs(60);
 /// A worker that runs for this long without being registered is stopped. Otherwise, its machine would be paid for
 /// indefinitely.
 const SILENCE: Duration = Duration::from_secs(1800);
-/// Time that workers on this machine get to hand back their tasks.
+/// How long workers on this machine have to hand back their tasks.
 const GRACE: Duration = Duration::from_secs(20);
 
 pub(super) struct Pool {
     spec: PoolSpec,
     provider: Box<dyn Provider>,
     scaler: Scaler,
-    /// Workers that this process has started and no coordinator has seen yet, and since when they have been missing from the
-    /// list of their place.
+    /// Workers that this process has started and no coordinator has seen yet, each with the time at which it was first
+    /// missing from the provider's list.
     unregistered: BTreeMap<String, Option<Duration>>,
-    /// Workers that run without being registered, and since when.
+    /// Workers that are running but not registered, each with the time at which this was first seen.
     silent: BTreeMap<String, Duration>,
-    /// Registered workers that have ended according to their place. The leader does not know yet.
+    /// Registered workers that have exited according to the provider. The leader has not been told yet.
     gone: Vec<String>,
-    /// Since when workers have been waiting for a machine and none has got one.
+    /// Start of the period in which workers have been waiting for a machine without any of them getting one.
     queued_since: Option<Duration>,
-    /// Since when the place has not been able to list its workers.
+    /// Start of the period in which the provider has been unable to list its workers.
     unlisted_since: Option<Duration>,
-    /// `max` of the spec, less the registered workers that cannot work at present.
+    /// The spec's `max`, minus the registered workers that cannot work at present.
     max: usize,
     /// What its workers have in common; `None` until their hardware class is known.
     known: Option<Known>,
     view: PoolView,
-    /// The last message, so that none is repeated.
+    /// The previous message, kept to avoid repeating it.
     last_message: String,
 }
 
@@ -111,19 +111,20 @@ impl Pool {
         self.view.clone()
     }
 
-    /// Takes the workers that ended without telling the coordinators.
+    /// Takes the workers that exited without telling the coordinators.
     pub(super) fn gone(&mut self) -> Vec<String> {
         std::mem::take(&mut self.gone)
     }
 
-    /// Says how a worker would be started, and what its place says about it.
+    /// Describes how a worker would be started, and the provider's response to that.
     pub(super) fn preview(&self, coordinators: &Coordinators) -> anyhow::Result<String> {
         let worker = self.worker(coordinators, Some(self.spec.idle_seconds));
         Ok(self.provider.preview(&worker)?)
     }
 
     /// Starts or withdraws workers. Subtracts from `demand` the workers that the pool provides. Returns those that must
-    /// shut down because the hours of the pool are used up. `met` are workers that the leader has named since the last check.
+    /// shut down because the pool's hours are used up. `met` lists the workers that the leader has reported since the
+    /// previous check.
     pub(super) fn step(
         &mut self,
         demand: &mut Demand,
@@ -132,9 +133,9 @@ impl Pool {
         now: Duration,
     ) -> Vec<String> {
         if demand.taken.contains(&self.spec.name) {
-            self.view.paused = Some("another scaler serves it".into());
+            self.view.paused = Some("another scaler is serving it".into());
             self.say(
-                "another `imgcalc scale` serves this pool; this one takes over when that one ends".into(),
+                "another `imgcalc scale` serves this pool; this process will take over when the other one exits".into(),
             );
             return Vec::new();
         }
@@ -148,19 +149,19 @@ impl Pool {
         let working = registered.iter().filter(|worker| is_spent && !worker.draining);
         let leaving: Vec<String> = working.map(|worker| worker.name.clone()).collect();
         let listed = self.provider.list();
-        // A worker may register and end while the place prepares its answer.
+        // A worker may register and exit while the provider is preparing its list.
         let mut met = met.lock().unwrap_or_else(PoisonError::into_inner).clone();
         met.retain(|worker| self.view.owns(&worker.name));
         self.meet(&[registered.clone(), met].concat());
         let listed = match listed {
             Ok(mut listed) => {
                 self.unlisted_since = None;
-                // Others may use the same place, even for a pool of the same name.
+                // Others may use the same provider, even for a pool of the same name.
                 let prefix = self.prefix(coordinators);
                 listed.retain(|listed| self.view.owns(&listed.name) && listed.name.starts_with(&prefix));
                 listed
             }
-            // Its workers may still be running, so the next pools do not get their tasks at once.
+            // Its workers may still be running, so the next pools do not take over their tasks immediately.
             Err(error) => {
                 self.pause(format!("its workers cannot be listed: {error}"));
                 let since = *self.unlisted_since.get_or_insert(now);
@@ -193,7 +194,7 @@ impl Pool {
         }
         self.view.obstacle = obstacle(&listed);
         if is_spent {
-            self.pause("its hours are used up; its workers hand their tasks back".into());
+            self.pause("its hours are used up; its workers are handing their tasks back".into());
         } else if !self.scaler.is_paused(now) {
             self.view.paused = None;
         }
@@ -237,7 +238,7 @@ impl Pool {
         let mut seen = Seen {
             busy,
             idle: fit - busy,
-            // Those that the place does not list yet.
+            // Workers that the provider has not listed yet.
             queued: self.unregistered.values().flatten().count(),
             ..Seen::default()
         };
@@ -261,24 +262,25 @@ impl Pool {
         seen
     }
 
-    /// Stops workers that do not reach a coordinator.
+    /// Stops workers that have failed to reach a coordinator.
     fn stop_silent(&mut self, now: Duration) {
         let silent = self.silent.iter().filter(|(_, since)| now - **since >= SILENCE);
         let silent: Vec<String> = silent.map(|(name, _)| name.clone()).collect();
         for name in silent {
-            // If this fails, it is tried again after another 30 minutes.
+            // If this fails, it is retried after another 30 minutes.
             let _ = self.provider.stop(&name);
             self.silent.remove(&name);
             self.unregistered.remove(&name);
             self.fail(
-                format!("worker {name} is stopped, because it has not reached a coordinator for 30 minutes"),
+                format!("worker {name} was stopped because it did not reach a coordinator within 30 minutes"),
                 now,
             );
         }
     }
 
-    /// Number of workers that waiting tasks need from this pool. The next pools do not provide them too, unless this one has
-    /// been waiting for machines for a long time, or starts no workers because earlier ones failed.
+    /// Number of workers that waiting tasks need from this pool. Later pools do not provide these workers as well, unless
+    /// this pool has been waiting for machines for a long time or has stopped starting workers because earlier ones
+    /// failed.
     fn take(&self, demand: &mut Demand, now: Duration) -> usize {
         let seen = self.view.seen;
         let is_stuck = self.queued_since.is_some_and(|since| now - since >= PATIENCE);
@@ -324,7 +326,7 @@ impl Pool {
         let seen = self.view.seen;
         if count > 0 {
             self.say(match (&self.known, seen.needed) {
-                (None, 0) => "a worker is started to find out its hardware class".into(),
+                (None, 0) => "starting a worker to find out its hardware class".into(),
                 (_, needed) => format!("workers needed for waiting tasks: {needed}; new workers: {count}"),
             });
         }
@@ -340,7 +342,7 @@ impl Pool {
         }
     }
 
-    /// Finds workers that ended before they reached a coordinator.
+    /// Finds workers that exited before they reached a coordinator.
     fn find_failures(&mut self, listed: &[Listed], now: Duration) {
         for (name, missing_since) in std::mem::take(&mut self.unregistered) {
             let found = listed.iter().find(|listed| listed.name == name);
@@ -368,18 +370,18 @@ impl Pool {
     fn fail(&mut self, why: String, now: Duration) {
         self.scaler.failed(now);
         let end = match self.scaler.is_stopped() {
-            true => "; no more are started until `imgcalc scale` is started again",
+            true => "; no more will be started until `imgcalc scale` is restarted",
             false => "",
         };
         self.pause(why + end);
     }
 
-    /// Beginning of the names of its workers.
+    /// Prefix of its workers' names.
     fn prefix(&self, coordinators: &Coordinators) -> String {
         format!("{}-{:0<4.4}", self.spec.name, coordinators.group)
     }
 
-    /// A new worker. Without `idle_seconds`, it stays when it has nothing to do.
+    /// A new worker. Without `idle_seconds`, it keeps running when it has nothing to do.
     fn worker(&self, coordinators: &Coordinators, idle_seconds: Option<u32>) -> Worker {
         let argument = |name: &str, value: u32| [name.to_string(), value.to_string()];
         let idle = idle_seconds.map(|seconds| argument("--idle-seconds", seconds));
@@ -414,7 +416,7 @@ impl Pool {
         }
     }
 
-    /// Ends the workers on this machine cleanly, because they would not outlive this process.
+    /// Shuts down the workers on this machine cleanly, because they would not outlive this process.
     pub(super) fn end(&mut self) {
         if !self.spec.is_local() {
             return;
@@ -435,7 +437,7 @@ impl Pool {
     }
 }
 
-/// Why workers get no machine, in the words of the place.
+/// Why workers are not getting a machine, as reported by the provider.
 fn obstacle(listed: &[Listed]) -> Option<String> {
     listed.iter().find_map(|listed| match &listed.state {
         WorkerState::Queued(why) if !why.is_empty() => Some(format!("queued: {why}")),

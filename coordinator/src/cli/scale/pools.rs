@@ -1,4 +1,4 @@
-//! The file with the pools of workers.
+//! The file that defines the worker pools.
 
 use anyhow::Context;
 use imgcalc_cluster::Place;
@@ -16,7 +16,7 @@ struct File {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PoolSpec {
-    /// Prefix of its workers' names: lowercase letters, digits.
+    /// Prefix of its workers' names: lowercase letters and digits.
     pub(super) name: String,
     /// Number of workers that are kept even without work.
     #[serde(default)]
@@ -27,15 +27,15 @@ pub(super) struct PoolSpec {
     /// GPUs per worker, which its trainings use together.
     #[serde(default = "one_device")]
     pub(super) devices: u16,
-    /// A worker ends when it has had nothing to do for this long.
+    /// A worker exits when it has had nothing to do for this long.
     #[serde(default = "idle_seconds")]
     pub(super) idle_seconds: u32,
-    /// Further arguments for `imgcalc-worker`, such as `--base`.
+    /// Extra arguments for `imgcalc-worker`, such as `--base`.
     #[serde(default)]
     pub(super) worker: Vec<String>,
     /// Hardware class of its workers. If missing, the first worker reports it.
     pub(super) hardware: Option<String>,
-    /// Total hours for which its workers may have tasks.
+    /// Total hours that its workers may spend on tasks.
     pub(super) hours: Option<f64>,
     /// Arguments for `sbatch`.
     slurm: Option<Vec<String>>,
@@ -62,7 +62,7 @@ fn one_device() -> u16 {
 }
 
 impl PoolSpec {
-    /// Where its workers run. `logs` is the folder for their logs, where the place has none of its own.
+    /// Where its workers run. `logs` is the folder for their logs, if the provider has none of its own.
     pub(super) fn place(&self, logs: PathBuf) -> Place {
         match (&self.slurm, &self.kubernetes, &self.command) {
             (Some(arguments), _, _) => Place::Slurm {
@@ -89,7 +89,7 @@ impl PoolSpec {
         self.slurm.is_some() || self.kubernetes.is_some()
     }
 
-    /// Number of places that it names.
+    /// Number of providers that it specifies.
     fn places(&self) -> usize {
         let named = [
             self.slurm.is_some(),

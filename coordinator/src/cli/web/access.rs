@@ -2,7 +2,7 @@
 //!
 //! The token comes after `#` in the link, so no log contains it. The page exchanges it for a cookie that scripts cannot
 //! read. Programs send it as `Authorization: Bearer …`. A request that changes something and relies on the cookie also needs
-//! a header that pages of other origins cannot set.
+//! a header that pages from other origins cannot set.
 
 use super::reply::Problem;
 use axum::Router;
@@ -37,7 +37,7 @@ impl Access {
         bearer(headers).is_some_and(|token| self.accepted.contains(token))
     }
 
-    /// Name of the cookie. It contains the port that the browser sees, because browsers send the cookies of a host to all of
+    /// Name of the cookie. It contains the port that the browser sees, because browsers send a host's cookies to all of
     /// its ports. With SSH forwarding, it may differ from the port of this program.
     fn cookie(&self, headers: &HeaderMap) -> String {
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
@@ -90,14 +90,14 @@ pub(super) async fn is_known(
             return Err(refused());
         }
         if !request.method().is_safe() && !headers.contains_key(OWN_HEADER) {
-            let why = format!("a request with a cookie needs the header {OWN_HEADER} to change something");
+            let why = format!("a request with a cookie needs the header {OWN_HEADER} to change anything");
             return Err(Problem::new(StatusCode::FORBIDDEN, why));
         }
     }
     Ok(next.run(request).await)
 }
 
-/// Refuses everything if nothing may be changed.
+/// Refuses every request in read-only mode.
 pub(super) async fn may_change(
     State(access): State<Arc<Access>>,
     request: Request,

@@ -1,4 +1,4 @@
-//! A build as the page shows it. Of long lists only the best rows are sent, because a search can have thousands of trials.
+//! A build as the page shows it. For long lists, only the best rows are sent, because a search can have thousands of trials.
 
 use super::gateway::{Found, Seen};
 use super::reply::Answer;
@@ -45,7 +45,7 @@ fn value(seen: &Seen) -> Value {
     })
 }
 
-/// Number of ended and of all known tasks of each stage, in the order in which stages begin.
+/// Number of ended tasks and of known tasks in each stage, in the order in which the stages begin.
 fn stages(seen: &Seen) -> Value {
     let mut stages: Vec<_> = seen.plan.tasks.iter().map(|planned| planned.stage).collect();
     stages.sort();
@@ -78,7 +78,7 @@ fn search(search: &SearchFacts) -> Value {
     })
 }
 
-/// The most accurate rows first, each with its `number` in the whole list, from 0.
+/// The most accurate rows first, each with its `number` in the full list, starting at 0.
 fn best<T: Serialize>(all: &[T], accuracy: impl Fn(&T) -> Option<f64>) -> Value {
     let accuracy = |at: &usize| accuracy(&all[*at]).unwrap_or(-1.0);
     let mut order: Vec<usize> = (0..all.len()).collect();

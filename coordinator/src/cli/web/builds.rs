@@ -1,4 +1,4 @@
-//! What can be read: builds, their formats, tasks, images and logs. The names of fields are those of `--json`.
+//! Read-only requests: builds and their formats, tasks, images and logs. Field names are the same as with `--json`.
 
 use super::gateway::{Found, Gateway, Seen};
 use super::reply::Answer;
@@ -19,10 +19,10 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use tokio::task::block_in_place;
 
-/// Maximum number of ways in which one answer shows an image.
+/// Maximum number of versions of an image in one response.
 const SHOWN_MAX: usize = 16;
 
-/// The report contains a script and styles. A sandbox keeps them away from everything else here.
+/// The report contains a script and styles. A sandbox isolates them from the rest of the site.
 const REPORT_POLICY: &str =
     "sandbox allow-scripts; default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
@@ -65,7 +65,7 @@ async fn build(Found(seen): Found) -> Answer {
 
 #[derive(Deserialize)]
 struct Fields {
-    /// The wanted fields of formats, separated by commas; absent: all.
+    /// The fields to return for each format, separated by commas; all fields if absent.
     fields: Option<String>,
 }
 
@@ -108,7 +108,7 @@ struct Budgets {
     min_accuracy: Option<String>,
 }
 
-/// The formats within budgets, best first. Fails with the reason if there are none.
+/// The formats within the budgets, best first. Fails with the reason if there are none.
 async fn explore(Found(seen): Found, Query(budgets): Query<Budgets>) -> Answer {
     let limits = LimitArgs {
         time: parsed(budgets.time, str::parse)?,
@@ -135,7 +135,7 @@ struct Lines {
     /// Only lines that contain this text.
     #[serde(default)]
     text: String,
-    /// Only the last lines, at most this many; absent: all.
+    /// Return at most this many lines from the end; all lines if absent.
     last: Option<usize>,
 }
 
@@ -159,7 +159,7 @@ struct Ways {
     stored: String,
 }
 
-/// An image of the build's dataset as it looks after being stored in each of the given ways.
+/// An image from the build's dataset as it looks after being stored in each of the given ways.
 async fn image(
     State(gateway): State<Arc<Gateway>>,
     Found(seen): Found,

@@ -35,7 +35,7 @@ pub(super) fn router(gateway: Arc<Gateway>) -> Router<Arc<Gateway>> {
         .layer(from_fn_with_state(gateway, then_forget))
 }
 
-/// What was seen of builds is out of date after any change.
+/// Cached builds are out of date after any change.
 async fn then_forget(State(gateway): State<Arc<Gateway>>, request: Request, next: Next) -> Response {
     let answer = next.run(request).await;
     gateway.forget();
@@ -46,7 +46,7 @@ async fn then_forget(State(gateway): State<Arc<Gateway>>, request: Request, next
 async fn group(gateway: &Gateway) -> Result<LeaderClient, Problem> {
     let target = &gateway.target;
     if target.is_local() && target.data_dir.holder()?.is_none() {
-        let why = "no coordinator is running; end `imgcalc web` and start `imgcalc web --workers 1`, which also runs builds";
+        let why = "no coordinator is running; stop `imgcalc web` and run `imgcalc web --workers 1`, which can run builds";
         return Err(Problem::new(StatusCode::CONFLICT, why));
     }
     Ok(target.group().await?)
@@ -58,7 +58,7 @@ struct Start {
     priority: i32,
     /// Hardware class to profile on.
     hardware: Option<String>,
-    /// Folder to which paths in the spec are relative.
+    /// Folder that paths in the spec are relative to.
     folder: Option<PathBuf>,
 }
 
@@ -72,7 +72,7 @@ async fn start(State(gateway): State<Arc<Gateway>>, Query(how): Query<Start>, te
     let file = spec::parse(&text, folder).map_err(|error| problem(error, &text))?;
     let group = group(&gateway).await?;
     let submission = async move { submit(&file, hardware, None, priority, &group, &gateway.target).await };
-    // A task of its own, because it may wait for a worker for hours. Meanwhile, the page may be closed.
+    // Runs as a separate task, because it may wait hours for a worker and the page may be closed in the meantime.
     let submitted = tokio::spawn(submission).await?;
     let (build, known) = submitted.map_err(|error| problem(error, &text))?;
     Ok(Json(json!({ "build": build, "known": known })))
@@ -105,7 +105,7 @@ async fn priority(
 
 #[derive(Deserialize)]
 struct Refine {
-    /// Absent: the bucket where measurements can improve the answer most.
+    /// If absent, the bucket where measurements can improve the answer most.
     bucket: Option<u16>,
 }
 
@@ -117,7 +117,7 @@ async fn refine(
     let seen = gateway.build(&build, false).await?;
     let choice = ChoiceArgs {
         bucket,
-        // Once the last refinement is complete, the next one trains further formats.
+        // Once the previous refinement is complete, the next one trains further formats.
         formats: seen.plan.chain_complete.then_some(Formats::More),
         ..ChoiceArgs::default()
     };
@@ -152,7 +152,7 @@ async fn request(gateway: &Gateway, build: &str, amendment: &Amendment) -> Answe
 
 #[derive(Deserialize)]
 struct Retry {
-    /// Absent: all tasks that the build has given up on.
+    /// If absent, all tasks that the build has given up on.
     task: Option<String>,
 }
 

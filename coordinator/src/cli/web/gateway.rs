@@ -1,4 +1,4 @@
-//! The coordinators, and builds as last seen.
+//! Access to the coordinators, and a cache of builds.
 
 use super::latest::Latest;
 use super::reply::Problem;
@@ -39,14 +39,14 @@ pub(super) struct Ledger {
     pub(super) coordinator: bool,
 }
 
-/// A build with what follows from it.
+/// A build and the data derived from it.
 pub(super) struct Seen {
     pub(super) view: BuildView,
     pub(super) plan: Plan,
     pub(super) answer: Answer,
-    /// What the page shows of it. Computed on the first request.
+    /// The summary that the page shows. Computed on the first request.
     pub(super) brief: OnceLock<Value>,
-    /// The worker that it waits for.
+    /// The worker that it is waiting for.
     pub(super) waits: Option<String>,
     /// Whether a coordinator is running.
     pub(super) coordinator: bool,
@@ -95,7 +95,7 @@ impl Gateway {
         Ok(source)
     }
 
-    /// Whether the coordinator that runs on the data directory, if that is used, is still the same.
+    /// Whether the same coordinator is still running on the data directory; always true if no data directory is used.
     fn is_current(&self, client: &LeaderClient) -> anyhow::Result<bool> {
         if !self.target.is_local() {
             return Ok(true);
@@ -116,8 +116,8 @@ impl Gateway {
         latest.get(false, read).await
     }
 
-    /// The build that `build` refers to, as described at [`Source::find`]. With `old_will_do`, it may be out of date by
-    /// up to a minute if reading it takes long.
+    /// The build that `build` refers to, as described in [`Source::find`]. With `old_will_do`, it may be out of date by
+    /// up to a minute if reading it is slow.
     pub(super) async fn build(self: &Arc<Self>, build: &str, old_will_do: bool) -> anyhow::Result<Arc<Seen>> {
         let (gateway, name) = (self.clone(), build.to_string());
         let read = async move |before| gateway.read(&name, before).await;
@@ -164,7 +164,7 @@ impl Gateway {
         }))
     }
 
-    /// All lines of the log of a build, in order of time.
+    /// All lines of the log of a build, in chronological order.
     pub(super) async fn log(self: &Arc<Self>, id: &BuildId) -> anyhow::Result<Arc<Vec<String>>> {
         let latest = latest(&self.logs, id.clone());
         let (gateway, id) = (self.clone(), id.clone());
@@ -195,7 +195,7 @@ impl Gateway {
     }
 }
 
-/// The build that the path of a request names.
+/// The build named in the request path.
 pub(super) struct Found(pub(super) Arc<Seen>);
 
 impl FromRequestParts<Arc<Gateway>> for Found {
@@ -207,7 +207,7 @@ impl FromRequestParts<Arc<Gateway>> for Found {
             build: String,
         }
         let Path(Named { build }) = Path::from_request_parts(parts, gateway).await?;
-        // The page sends this, because it will soon ask again. Programs wait for what is current.
+        // The page sends this, because it will soon ask again. Programs wait for current data.
         let asked = parts.headers.get(header::CACHE_CONTROL);
         let old_will_do = asked.is_some_and(|asked| asked.as_bytes().starts_with(b"max-stale"));
         Ok(Found(gateway.build(&build, old_will_do).await?))

@@ -1,4 +1,4 @@
-//! A value that takes time to read, as it was last seen.
+//! A cache for a value that is slow to read.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -7,19 +7,19 @@ use tokio::time::timeout;
 
 /// Minimum time between two reads, however many pages show the value.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// A value is never called current for longer than this.
+/// A value is never considered current for longer than this.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// Pause between two reads, as a multiple of the time that a read takes. So an open page costs the leader at most one
-/// percent of a core, as long as a read takes less than 0.3 s.
+/// Pause between two reads, as a multiple of the time that a read takes. An open page therefore costs the leader at most
+/// one per cent of a core, as long as a read takes less than 0.3 s.
 const PAUSE: u32 = 100;
 /// A request that accepts an old value waits this long for a new one.
 const PATIENCE: Duration = Duration::from_millis(30);
-/// A value that has been out of date for longer is not accepted.
+/// A value that has been out of date for longer than this is not accepted.
 const OLD_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Latest<T> {
     seen: Mutex<Option<Seen<T>>>,
-    /// Held by the one request that reads.
+    /// Held by the one request that is reading.
     reading: AsyncMutex<()>,
 }
 
@@ -44,8 +44,8 @@ impl<T> Default for Latest<T> {
 }
 
 impl<T: Send + Sync + 'static> Latest<T> {
-    /// Returns the value. If it is out of date, `read` gets the last one and returns a new one. With `old_will_do`, the
-    /// caller gets the last one if that takes long.
+    /// Returns the value. If it is out of date, `read` receives the previous value and returns a new one. With
+    /// `old_will_do`, the caller gets the previous value if the read is slow.
     pub(super) async fn get<F>(
         self: &Arc<Self>,
         old_will_do: bool,
@@ -64,7 +64,7 @@ impl<T: Send + Sync + 'static> Latest<T> {
             // Another request is still reading. If it fails, starting more reads now would only delay the error.
             return Ok(old.clone());
         }
-        // A task of its own, so that the read continues even if this request stops waiting.
+        // Runs as a separate task, so that the read continues even if this request stops waiting.
         let reading = tokio::spawn(self.clone().read(read));
         match old {
             None => reading.await?,

@@ -1,4 +1,4 @@
-//! The files of the page. They are plain text and served as they are, so nothing has to be built before the program.
+//! The page's files. They are plain text and served as they are, so nothing has to be built before the program.
 
 use super::reply::Problem;
 use crate::report;
@@ -22,14 +22,14 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     FILES.iter().map(|(name, _)| *name).chain(["colours.css"])
 }
 
-/// A file of the page, with its type.
+/// One of the page's files, with its content type.
 type Found = ([(HeaderName, &'static str); 1], Cow<'static, [u8]>);
 
 pub(super) async fn file(address: Uri) -> Result<Found, Problem> {
     let name = address.path().trim_start_matches('/');
     let name = if name.is_empty() { "index.html" } else { name };
     let bytes = match name {
-        // The page has the colours of the report.
+        // The page uses the same colours as the report.
         "colours.css" => Cow::Owned(report::colours().into_bytes()),
         _ => match FILES.iter().find(|(known, _)| *known == name) {
             Some((_, bytes)) => Cow::Borrowed(*bytes),

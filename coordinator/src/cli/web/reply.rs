@@ -1,4 +1,4 @@
-//! What all answers have in common: errors as JSON, compression, and headers that limit what a browser does with them.
+//! What all responses have in common: errors as JSON, compression, and headers that limit what a browser does with them.
 
 use axum::Json;
 use axum::body::{Body, to_bytes};
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 use twox_hash::XxHash3_64;
 
-/// Answers with fewer bytes are not compressed.
+/// Responses smaller than this are not compressed.
 const COMPRESSED_BYTES_MIN: usize = 1000;
 
 /// The page uses only its own files. Dataset images arrive as Base64 inside JSON.
@@ -22,12 +22,12 @@ const POLICY: &str =
 
 pub(super) type Answer = Result<Json<Value>, Problem>;
 
-/// Why a request has no answer.
+/// Why a request failed.
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
     why: String,
-    /// The line of the sent spec that is wrong, from 1, if known.
+    /// The line of the submitted spec that contains the error, starting at 1, if known.
     line: Option<usize>,
 }
 
@@ -66,7 +66,7 @@ impl IntoResponse for Problem {
     }
 }
 
-/// Completes an answer. If the browser has it already, it is not sent again.
+/// Finalises a response. If the browser already has it, it is not sent again.
 pub(super) async fn finish(request: Request, next: Next) -> Response {
     let request_headers = request.headers().clone();
     let (mut parts, body) = next.run(request).await.into_parts();
@@ -82,7 +82,7 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     set(headers, header::CONTENT_SECURITY_POLICY, POLICY);
     set(headers, header::X_CONTENT_TYPE_OPTIONS, "nosniff");
     set(headers, header::REFERRER_POLICY, "no-referrer");
-    // A browser keeps the answer, but asks each time whether it is still current.
+    // The browser caches the response, but asks each time whether it is still current.
     set(headers, header::CACHE_CONTROL, "private, no-cache");
     if parts.status == StatusCode::OK {
         let tag = format!("\"{:016x}\"", XxHash3_64::oneshot(&bytes));

@@ -30,7 +30,7 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
     };
     let found = match found.await {
         Ok(found) => found,
-        // A spec that is being typed is invalid most of the time, so this is not an error of the request.
+        // A spec that is being typed is invalid most of the time, so the request itself does not fail.
         Err(error) => return Ok(problem(error, &text).into_json()),
     };
     let facts = found
@@ -42,8 +42,8 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
     ))
 }
 
-/// Parses a spec that was sent, as TOML or JSON. Paths in it are relative to `folder`, or else to the folder in which this
-/// program runs.
+/// Parses a spec that was sent, as TOML or JSON. Paths in it are relative to `folder`, or else to this program's working
+/// directory.
 pub(super) fn parse(text: &str, folder: Option<PathBuf>) -> anyhow::Result<SpecFile> {
     let folder = folder.map_or_else(std::env::current_dir, Ok)?;
     if text.trim_start().starts_with('{') {
@@ -68,7 +68,7 @@ pub(super) fn problem(error: anyhow::Error, text: &str) -> Problem {
     Problem::new(StatusCode::UNPROCESSABLE_ENTITY, why).at_line(line)
 }
 
-/// The line that the TOML parser names.
+/// The line number reported by the TOML parser.
 fn named_line(why: &str) -> Option<usize> {
     let (_, rest) = why.split_once("at line ")?;
     rest.split(|letter: char| !letter.is_ascii_digit())
@@ -77,7 +77,7 @@ fn named_line(why: &str) -> Option<usize> {
         .ok()
 }
 
-/// The line that sets a field, from 1; if it has none of its own, that of the nearest table around it.
+/// The line that sets a field, starting at 1; if there is no such line, the line of the nearest enclosing table.
 fn line_of(text: &str, field: &str) -> Option<usize> {
     let mut table = String::new();
     let mut nearest: Option<(usize, usize)> = None;

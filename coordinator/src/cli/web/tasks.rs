@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 
-/// Maximum number of tasks in one answer.
+/// Maximum number of tasks in one response.
 const TASKS_MAX: usize = 1000;
 
 #[derive(Deserialize)]
@@ -50,7 +50,7 @@ pub(super) async fn get(Found(seen): Found, Query(selection): Query<Selection>) 
         selection.state.is_none_or(|state| task.status == state) && (text.is_empty() || contains(task, &text))
     };
     let found = seen.view.attempts.iter().filter(suits);
-    // Most comparisons need the start, so it is looked up once and kept with the task.
+    // Most comparisons need the start time, so it is looked up once and kept with the task.
     let found: Vec<Started<'_>> = found.map(|task| (started(task), task)).collect();
     let total = found.len();
     let limit = selection.limit.unwrap_or(100).min(TASKS_MAX);
@@ -110,8 +110,8 @@ fn duration_ms(seen: &Seen, task: &TaskAttempts) -> Option<u64> {
     Some(seen.ended_ms(task, last)?.saturating_sub(last.started_at_ms))
 }
 
-/// The part of the sorted list that a page shows. It takes time proportional to the list; sorting all of it would take
-/// several times as long.
+/// The part of the sorted list that a page shows. It takes time proportional to the length of the list; a full sort would
+/// take several times as long.
 fn page<T>(mut all: Vec<T>, offset: usize, limit: usize, order: impl Fn(&T, &T) -> Ordering) -> Vec<T> {
     let end = offset.saturating_add(limit).min(all.len());
     let start = offset.min(end);

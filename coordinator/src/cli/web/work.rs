@@ -1,4 +1,4 @@
-//! What each worker did for a build over time, so that idle ones are visible at once.
+//! What each worker did for a build over time, so that idle workers can be seen at a glance.
 
 use super::gateway::{Found, Seen};
 use super::reply::Answer;
@@ -11,14 +11,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Maximum number of workers in an answer.
+/// Maximum number of workers in one response.
 const ROWS_MAX: usize = 100;
-/// Number of steps in the period. Bars start and end at a step, which is about a pixel wide.
+/// Number of steps in the period. Bars start and end on step boundaries; a step is about a pixel wide.
 const STEPS: u64 = 1000;
 
 #[derive(Deserialize)]
 pub(super) struct Period {
-    /// How many seconds to show, counted back from the end; absent: everything since the first task.
+    /// How many seconds to show, counted back from the end; if absent, everything since the first task.
     last_seconds: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ pub(super) struct Period {
 #[serde(rename_all = "snake_case")]
 enum Doing {
     Nothing,
-    /// It works for another build.
+    /// It is working on another build.
     OtherWork,
     Work,
     /// It has not been heard from recently.
@@ -67,11 +67,11 @@ pub(super) async fn get(Found(seen): Found, Query(period): Query<Period>) -> Ans
             spans.sort_by_key(|span| span.from);
             let last = spans.last().map(|span| span.until);
             spans.retain(|span| span.until > from);
-            // What workers do now says nothing about a build that is not running.
+            // What workers are doing now is irrelevant to a build that is not running.
             let doing = if is_open { doing(&seen, name) } else { Doing::Gone };
             (doing, name, last, spans)
         })
-        // Of workers that are gone, only those that did something in the period matter.
+        // Workers that are gone matter only if they did something during the period.
         .filter(|(doing, .., spans)| *doing != Doing::Gone || !spans.is_empty())
         .collect();
     rows.sort_by_key(|(doing, name, ..)| (*doing, *name));
@@ -149,7 +149,7 @@ fn merged<'a>(spans: impl Iterator<Item = &'a Span>, from: u64, until: u64) -> V
             Some(last) if start <= last[1] => match last[1] - last[0] < LONG || end - start < LONG {
                 true => last[1] = last[1].max(end),
                 false => {
-                    // Leaves a gap that can be seen.
+                    // Leaves a visible gap.
                     last[1] = start.saturating_sub(1).max(last[0]);
                     bars.push([start, end]);
                 }

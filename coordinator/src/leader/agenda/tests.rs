@@ -102,7 +102,7 @@ fn patch(build: &Build, seeds: Range<u64>) {
             plan(build, &known).complete,
             "seed {seed}: nothing is ready, but the build is not complete"
         );
-        // Most results of a search over nets decide what comes next.
+        // Most results in a search over nets determine what comes next.
         assert!(
             build.search_nets.is_some() || patched > replanned,
             "seed {seed}: {patched} patched, {replanned} planned again"

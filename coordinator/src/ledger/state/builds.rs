@@ -22,7 +22,7 @@ impl State {
             priority,
         };
         let state = self.builds.entry(id.clone()).or_insert(fresh);
-        // What made a build impossible may have changed. If not, the leader refuses it again.
+        // Whatever made the build impossible may have changed. If not, the leader refuses it again.
         let is_refused = matches!(
             &state.phase,
             BuildPhase::Ended {

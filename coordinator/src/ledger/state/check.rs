@@ -20,7 +20,7 @@ impl State {
                 assert_eq!(bare.unfit(amendment), None, "an amendment fits its build");
                 assert!(
                     bare.amend(amendment),
-                    "an amendment asks for more than those before it"
+                    "each amendment asks for more than the previous ones"
                 );
             }
         }
@@ -52,7 +52,7 @@ impl State {
         );
         assert!(
             order.iter().all(|order| *order <= self.ended),
-            "no order is too high"
+            "no order is out of range"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Tasks that are attempted again, and builds that run again.
+//! Retried tasks and resumed builds.
 
 use super::{finish, lease, submit};
 use crate::ledger::{BuildPhase, Command, Effect, Ending, State};

@@ -1,4 +1,4 @@
-//! Builds that are removed while others stay.
+//! Removing some builds while others remain.
 
 use super::{cancel, complete, leader, lease, progress, register, work};
 use crate::peer::log_folder;
@@ -53,12 +53,12 @@ async fn a_removed_build_takes_only_its_own_results_with_it_and_can_be_built_aga
     let (expected, _) = testing::run(&third, |_| 0, |_| false);
     assert_eq!(leader.view(third_id.clone()).await.unwrap().plan(), expected);
 
-    // Only what was removed is done again, and the answer is the same.
+    // Only the removed tasks are redone, and the answer is the same.
     let (again, _) = leader.submit(wider, 0).await.unwrap();
     assert!(work(&leader, "w", &again).await <= removal.tasks.len());
     assert_eq!(leader.view(wider_id.clone()).await.unwrap().plan(), ended.plan());
 
-    // Without any build there are no results.
+    // With no builds left, no results remain.
     leader.remove(vec![id, wider_id, third_id], false).await.unwrap();
     assert!(leader.needs().await.unwrap().trainings.is_empty());
 }

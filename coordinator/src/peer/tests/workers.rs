@@ -12,7 +12,7 @@ use imgcalc_shared::attempt::Verdict;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::time::Duration;
 
-/// Another process with the name of worker `w`.
+/// A second process that also uses the worker name `w`.
 fn second() -> WorkerId {
     WorkerId {
         process: 2,
@@ -65,7 +65,7 @@ async fn of_two_running_workers_with_one_name_the_second_is_refused_and_disturbs
     assert_eq!(reply, WorkReply::UnknownWorker);
     assert_eq!(complete(&leader, &held).await, Verdict::Committed);
 
-    // An idle worker sends nothing while it waits for work.
+    // An idle worker sends nothing while it is waiting for work.
     leader.direct(build, Some(Wanted::Pause), None).await.unwrap();
     let waits = async {
         loop {
@@ -96,7 +96,7 @@ async fn a_worker_that_is_started_again_is_welcome_and_its_task_is_free_unless_i
             panic!("{reply:?}")
         };
         assert_eq!(next.task == lost.task, is_free, "on {machine}");
-        // The late result still counts.
+        // The late result is still accepted.
         assert_eq!(complete(&leader, &lost).await, Verdict::Committed);
     }
 }
@@ -173,7 +173,7 @@ async fn what_a_worker_cannot_do_goes_to_another_even_on_the_same_machine() {
             .unwrap();
         assert_eq!(ask(&leader, "bad", 100).await, WorkReply::Nothing, "{class}");
         let [trouble] = &worker(&leader, "bad").await.troubles[..] else {
-            panic!("not exactly one trouble is shown");
+            panic!("expected exactly one problem to be shown");
         };
         assert_eq!((&trouble.scope, &trouble.what), (&scope, &failure.to_string()));
         register(&leader, "good", "h").await;
@@ -232,6 +232,6 @@ async fn most_waiting(widens: bool) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_scaler_sees_the_trials_that_a_search_would_start_if_there_were_workers() {
     let (fixed, growing) = (most_waiting(false).await, most_waiting(true).await);
-    // The search has 12 trials, of which one runs at a time.
+    // The search has 12 trials, which run one at a time.
     assert!(growing >= fixed + 10, "{fixed} tasks, then {growing}");
 }

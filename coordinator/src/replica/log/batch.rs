@@ -25,12 +25,12 @@ pub(super) struct Position {
     pub offset: u64,
     /// Number of the batch, counted from 1 through all segments.
     pub number: u64,
-    /// Running checksum of the previous batch, which covers that of the one before it, and so on.
+    /// Running checksum of the previous batch, which covers the checksum of the batch before that, and so on.
     pub before: u64,
 }
 
 impl Position {
-    /// The position at which the header fits into one sector, so that a crash leaves all of it or nothing.
+    /// The next position at which the header fits in one sector, so that a crash leaves all of it or none of it.
     pub fn fitted(self) -> Position {
         let left = SECTOR_BYTES - self.offset % SECTOR_BYTES;
         Position {
@@ -54,12 +54,12 @@ impl Position {
     }
 }
 
-/// Length of a batch whose records have `records_bytes` bytes.
+/// Length of a batch whose records take up `records_bytes` bytes.
 pub(super) fn bytes(records_bytes: usize) -> u64 {
     HEADER_BYTES + (records_bytes as u64).next_multiple_of(8) + TRAILER.len() as u64
 }
 
-/// Writes a batch for a fitted position into the buffer. `records` appends the records and returns their number.
+/// Writes a batch for a fitted position into the buffer. `records` appends the records and returns how many there are.
 /// Returns the position after the batch.
 pub(super) fn write(
     buffer: &mut Vec<u8>,
@@ -126,7 +126,7 @@ pub(super) fn read(segment: &[u8], position: Position) -> Result<Seen, Fault> {
     let batch = segment[at as usize..].get(HEADER_BYTES as usize + TRAILER.len()..bytes);
     if batch.is_none() {
         return damaged(format!(
-            "the batch at byte {at} has the impossible length of {bytes} bytes"
+            "the batch at byte {at} has an impossible length of {bytes} bytes"
         ));
     }
     let body = &segment[at as usize + HEADER_BYTES as usize..at as usize + bytes];
@@ -183,7 +183,7 @@ fn header_sum(header: &[u8], sequence: u64, position: u64) -> u64 {
     checksum(&covered)
 }
 
-/// Applies a pseudo-random mask with XOR, so that a second call restores the bytes. Mask 0 changes nothing.
+/// XORs the bytes with a pseudo-random mask, so a second call restores the bytes. Mask 0 changes nothing.
 fn apply_mask(body: &mut [u8], mask: u32) {
     if mask == 0 {
         return;
@@ -195,8 +195,8 @@ fn apply_mask(body: &mut [u8], mask: u32) {
     }
 }
 
-/// Whether any sector after the one with the header would be written with fewer than two non-zero bytes. The
-/// last sector has the trailer.
+/// Whether any sector after the one with the header would be written with fewer than two non-zero bytes. The last
+/// sector always contains the trailer.
 fn has_bare_sector(batch: &[u8], position: u64) -> bool {
     let header_sector = (SECTOR_BYTES - position % SECTOR_BYTES) as usize;
     let rest = batch.get(header_sector..).unwrap_or_default();

@@ -23,7 +23,7 @@ pub(super) fn checksum(bytes: &[u8]) -> u64 {
     twox_hash::XxHash3_64::oneshot(bytes)
 }
 
-/// Splits the first `count` bytes off; `None` if there are fewer.
+/// Splits off the first `count` bytes; `None` if there are fewer.
 pub(super) fn take<'a>(rest: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
     let (taken, left) = rest.split_at_checked(count)?;
     *rest = left;

@@ -1,4 +1,4 @@
-//! The few file operations that the log needs, so that it also runs on a simulated disk.
+//! The few file operations that the log needs, abstracted so that it can also run on a simulated disk.
 
 use super::SEGMENT_BYTES;
 use imgcalc_data::local_files::{create_folder, sync_folder};
@@ -7,10 +7,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
-/// One folder of files, which its clones share. Names are plain, without separators.
+/// A folder of files, shared by all clones. File names contain no path separators.
 pub trait Disk: Clone {
     type File: DiskFile;
-    /// Locks the folder until it is dropped.
+    /// A guard that keeps the folder locked until it is dropped.
     type Lock;
 
     /// The path of a file, or of the folder itself if the name is empty; for messages.
@@ -26,9 +26,9 @@ pub trait Disk: Clone {
     fn list(&self) -> io::Result<Vec<String>>;
     /// Creates a file of `bytes` zeros with its blocks allocated. Replaces any file with that name.
     fn create(&self, name: &str, bytes: u64) -> io::Result<Self::File>;
-    /// Opens an existing file, for reading or also for writing.
+    /// Opens an existing file, either read-only or for reading and writing.
     fn open(&self, name: &str, write: bool) -> io::Result<Self::File>;
-    /// Renames a file atomically. Replaces any file with the new name.
+    /// Renames a file atomically. Replaces any existing file called `to`.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes the names in the folder durable, but not the contents of the files.
@@ -38,15 +38,15 @@ pub trait Disk: Clone {
 pub trait DiskFile {
     /// Length of the file.
     fn bytes(&self) -> io::Result<u64>;
-    /// Fills the buffer from position `at` on, or fails.
+    /// Fills the buffer starting at position `at`, or fails.
     fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()>;
-    /// Writes all bytes from position `at` on.
+    /// Writes all bytes starting at position `at`.
     fn write_at(&mut self, at: u64, bytes: &[u8]) -> io::Result<()>;
     /// Makes the contents durable.
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// A folder of a real file system.
+/// A folder on a real file system.
 #[derive(Debug, Clone)]
 pub struct FolderDisk {
     folder: PathBuf,
@@ -71,7 +71,7 @@ impl FolderDisk {
     }
 }
 
-/// Bytes written at a time to allocate a file.
+/// Number of bytes written at a time when allocating a file.
 const ZEROS_BYTES: usize = 1 << 18;
 
 impl Disk for FolderDisk {
@@ -133,7 +133,7 @@ impl Disk for FolderDisk {
             .create(true)
             .truncate(true)
             .open(self.path(name))?;
-        // Write real zeros: blocks that are only reserved would cost a metadata commit at each first write.
+        // Write real zeros: blocks that are only reserved would cost a metadata commit when each is first written.
         let zeros = vec![0; ZEROS_BYTES.min(bytes as usize)];
         let mut left = bytes as usize;
         while left > 0 {
@@ -175,8 +175,8 @@ impl DiskFile for File {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        // Syncing the data is enough, because that includes a new length. The length never changes after the
-        // first sync of a created file.
+        // Syncing the data is enough, because it also persists a change in length. The length never changes after the
+        // first sync of a new file.
         self.sync_data()
     }
 }

@@ -11,7 +11,7 @@ pub enum LogError {
     Busy { path: PathBuf },
     /// The file is truncated or altered. It is not repaired, because that could lose acknowledged entries.
     #[error(
-        "{path} is damaged: {what}; restore the ledger from a copy, or let a new peer take this one's \
+        "{path} is damaged: {what}; restore the ledger from a backup, or let a new peer take this one's \
          place; its files were left as they were"
     )]
     Damaged { path: PathBuf, what: String },
@@ -24,37 +24,36 @@ pub enum LogError {
     },
     /// The disk is full.
     #[error(
-        "the disk is full, so {path} cannot grow; free some space and start again; nothing acknowledged \
+        "the disk is full, so {path} cannot grow; free some space and restart; nothing acknowledged \
          is lost"
     )]
     Full { path: PathBuf },
     /// The entry is too long. Nothing was written.
-    #[error("a ledger entry of {bytes} bytes is longer than {ENTRY_BYTES_MAX}")]
+    #[error("a ledger entry of {bytes} bytes exceeds the limit of {ENTRY_BYTES_MAX}")]
     TooLong { bytes: usize },
     /// The index would leave a gap, or change what a snapshot covers. Nothing was written.
-    #[error("index {index} is out of place in the ledger {path}: only {lowest} to {highest} are possible")]
+    #[error("index {index} is out of place in the ledger {path}: it must be from {lowest} to {highest}")]
     OutOfPlace {
         path: PathBuf,
         index: u64,
-        /// The lowest index that is possible.
+        /// The lowest valid index.
         lowest: u64,
-        /// The highest index that is possible.
+        /// The highest valid index.
         highest: u64,
     },
-    /// An earlier write failed. What the disk holds now is known only after the log has been opened
-    /// again.
-    #[error("the ledger {path} cannot be written after an earlier error; start again")]
+    /// An earlier write failed. The contents of the disk are unknown until the log is reopened.
+    #[error("the ledger {path} cannot be written after an earlier error; restart the coordinator")]
     Failed { path: PathBuf },
     /// The files belong to another user.
     #[error("this user has no access to {path}; ask its owner for access, or use another --data-dir")]
     Denied { path: PathBuf },
-    /// Any other error of the disk.
+    /// Any other disk error.
     #[error("{path} cannot be used: {what}")]
     Disk { path: PathBuf, what: String },
 }
 
 impl LogError {
-    /// The error for a file on which the disk failed.
+    /// Converts an I/O error on the file at `path`.
     pub(super) fn of(path: PathBuf, error: io::Error) -> LogError {
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => LogError::Full { path },

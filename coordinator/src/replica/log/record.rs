@@ -60,7 +60,7 @@ fn read(rest: &mut &[u8]) -> Option<Result<Record, Fault>> {
             let bytes = u32_at(head, 0) as usize;
             if bytes > ENTRY_BYTES_MAX {
                 return Some(damaged(format!(
-                    "an entry has the impossible length of {bytes} bytes"
+                    "an entry has an impossible length of {bytes} bytes"
                 )));
             }
             Record::Entry(Entry {
@@ -83,6 +83,6 @@ fn read(rest: &mut &[u8]) -> Option<Result<Record, Fault>> {
             })
         }
         CONTINUED => Record::Continued(u64_at(take(rest, CONTINUED_BYTES - 1)?, 0)),
-        kind => return Some(damaged(format!("a record has the unknown kind {kind}"))),
+        kind => return Some(damaged(format!("a record is of unknown kind {kind}"))),
     }))
 }

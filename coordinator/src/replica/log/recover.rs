@@ -8,7 +8,7 @@ use super::snapshot;
 use super::{Entry, LogError, Recovered};
 use std::collections::BTreeSet;
 
-/// This file shows that a log was created here, so that a log without any segments is not taken for a new one.
+/// This file shows that a log was created here, so that a log without any segments is not mistaken for a new one.
 pub(super) const MADE: &str = "made";
 /// Suffix of unfinished files.
 pub(super) const UNFINISHED: &str = ".new";
@@ -17,11 +17,11 @@ pub(super) fn segment_name(sequence: u64) -> String {
     format!("segment-{sequence:020}")
 }
 
-/// A segment as the open log remembers it.
+/// What the open log remembers about a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Span {
     pub sequence: u64,
-    /// Entries in it are in use up to this index; 0 if none is.
+    /// Index of its last entry that is still in use; 0 if there is none.
     pub last: u64,
 }
 
@@ -105,7 +105,7 @@ pub(super) fn read_log<D: Disk>(disk: &D) -> Result<Found, LogError> {
     Ok(found)
 }
 
-/// The files of a folder by kind.
+/// The files in a folder, grouped by kind.
 #[derive(Default)]
 struct Names {
     segments: BTreeSet<u64>,
@@ -146,7 +146,7 @@ fn read_file<D: Disk>(disk: &D, name: &str, bytes_max: u64) -> Result<Vec<u8>, L
     let file = disk.open(name, false).map_err(failed)?;
     let bytes = file.bytes().map_err(failed)?;
     if bytes > bytes_max {
-        let what = format!("it has {bytes} bytes, but at most {bytes_max} are possible");
+        let what = format!("it has {bytes} bytes, but the maximum is {bytes_max}");
         return Err(Fault::Damaged(what).at(disk.path(name)));
     }
     let mut buffer = vec![0; bytes as usize];
@@ -181,8 +181,8 @@ fn check_links<D: Disk>(disk: &D, segments: &[Segment]) -> Result<(), LogError> 
     }
 }
 
-/// Puts the entries in order. Removed segments may leave a gap before entries that are overridden later, so
-/// the check for gaps comes only at the end.
+/// Puts the entries in order. Removed segments may leave a gap before entries that are overwritten later, so gaps are
+/// only checked for at the end.
 fn replay(found: &mut Found) {
     let mut entries: Vec<Entry> = Vec::new();
     let spans = &mut found.spans;

@@ -14,10 +14,10 @@ const MARK_MAGIC: [u8; 8] = *b"imgcmark";
 pub(super) const SECTOR_BYTES: u64 = 512;
 /// Position of the first batch in a segment, in bytes.
 pub(super) const BATCHES_AT: u64 = 4 * SECTOR_BYTES;
-/// Longest segment file, in bytes: the longest batch and everything around it fit.
+/// Maximum length of a segment file, in bytes: enough for the longest batch plus overhead.
 pub(super) const SEGMENT_BYTES_MAX: u64 = ENTRY_BYTES_MAX as u64 + (1 << 20);
 
-/// The first sector of a segment. With it, the segment can be read without those before it.
+/// The first sector of a segment. It allows the segment to be read without the preceding ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Head {
     /// Starts at 1 and has no gaps.
@@ -67,10 +67,10 @@ impl Head {
         bytes
     }
 
-    /// Reads the head of a segment file and checks it, also against the length of the file.
+    /// Reads the head of a segment file and validates it, including the file length that it records.
     fn read(file: &[u8], sequence: u64) -> Result<Head, Fault> {
         let Some(sector) = file.get(..BATCHES_AT as usize) else {
-            return damaged(format!("it is cut short at byte {}", file.len()));
+            return damaged(format!("it is truncated at byte {}", file.len()));
         };
         let sector = &sector[..SECTOR_BYTES as usize];
         check_sealed(sector, MAGIC)?;
@@ -95,7 +95,7 @@ impl Head {
         };
         if head.sequence != sequence || head.first > sequence || head.first == 0 {
             return damaged(format!(
-                "its head is that of segment {} in a log that starts with segment {}",
+                "its head belongs to segment {} in a log that starts with segment {}",
                 head.sequence, head.first
             ));
         }
@@ -123,7 +123,7 @@ pub(super) fn seal(sector: &mut [u8]) {
     put_u64(sector, at, sum);
 }
 
-/// Checks magic, checksum and version of a sealed sector. Every version has these three in the same places.
+/// Checks the magic, checksum and version of a sealed sector. These are at the same offsets in every version.
 pub(super) fn check_sealed(sector: &[u8], magic: [u8; 8]) -> Result<(), Fault> {
     let at = sector.len() - 8;
     if !sector.starts_with(&magic) || checksum(&sector[..at]) != u64_at(sector, at) {
@@ -155,7 +155,7 @@ impl Mark {
         }
     }
 
-    /// Its position in the file for a slot, and its bytes.
+    /// The file offset of the given slot, and the encoded mark.
     pub fn write(&self, slot: usize) -> (u64, [u8; 40]) {
         let mut bytes = [0; 40];
         bytes[..8].copy_from_slice(&MARK_MAGIC);
@@ -179,7 +179,7 @@ impl Mark {
     }
 }
 
-/// A segment that was read and checked.
+/// A segment that has been read and checked.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub head: Head,
@@ -191,7 +191,7 @@ pub(super) struct Segment {
     /// Slot of the newer mark.
     pub slot: usize,
     pub mark: Mark,
-    /// The bytes from the mark on, with zeros in place of a torn batch.
+    /// The bytes from the mark onwards, with zeros in place of a torn batch.
     pub tail: Vec<u8>,
 }
 
@@ -231,7 +231,7 @@ impl Segment {
         }
         if !marked {
             return damaged(format!(
-                "its batches end at byte {intact_to} though they were acknowledged up to byte {}",
+                "its batches end at byte {intact_to}, but they were acknowledged up to byte {}",
                 mark.offset
             ));
         }
@@ -276,12 +276,12 @@ impl Segment {
     }
 }
 
-/// The newer of the intact marks. A crash damages none, because each fits into a sector. If both are damaged,
-/// it is unknown what was acknowledged.
+/// The newer of the intact marks. A crash cannot damage a mark, because each fits in one sector. If both are damaged,
+/// there is no way to tell what was acknowledged.
 fn newer_mark(file: &[u8], sequence: u64) -> Result<(usize, Mark), Fault> {
     let marks = (0..2).filter_map(|slot| Some((slot, Mark::read(file, slot, sequence)?)));
     match marks.max_by_key(|(slot, mark)| (mark.offset, usize::MAX - slot)) {
         Some(newest) => Ok(newest),
-        None => damaged("neither of its marks, which say how far it was acknowledged, matches its checksum"),
+        None => damaged("both of its marks, which record how much was acknowledged, have a bad checksum"),
     }
 }

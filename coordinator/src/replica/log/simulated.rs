@@ -11,13 +11,13 @@ mod state;
 
 use state::State;
 
-/// A fault of a simulated disk. It starts at a chosen change and lasts until the disk is healed or loses power.
+/// A fault on a simulated disk. It starts at a chosen change and lasts until the disk is healed or loses power.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskFault {
     /// Every change fails. Part of a failed write may be visible. After a failed sync, some of the data never
     /// becomes durable, although it stays visible until the power fails.
     Io,
-    /// The disk is full: no file can be created or grow.
+    /// The disk is full: files cannot be created or extended.
     Full,
     /// Nothing works any more, as after a power failure.
     Off,
@@ -28,7 +28,7 @@ pub enum DiskFault {
 pub struct SimulatedDisk {
     state: Arc<Mutex<State>>,
     segment_bytes: u64,
-    /// The process that uses this clone. Clones of an ended process can no longer access the disk.
+    /// The process that uses this clone. Clones belonging to a process that has exited can no longer access the disk.
     process: u64,
     ignores_syncs: bool,
 }
@@ -54,7 +54,7 @@ impl SimulatedDisk {
         }
     }
 
-    /// Sets whether the disk acknowledges every sync of a file but does none.
+    /// Sets whether the disk acknowledges file syncs without performing them.
     pub fn ignoring_syncs(self, ignores_syncs: bool) -> SimulatedDisk {
         SimulatedDisk {
             ignores_syncs,
@@ -62,29 +62,29 @@ impl SimulatedDisk {
         }
     }
 
-    /// Simulates a power failure. Each sector written since its last sync keeps any one of its
-    /// versions, and any of the changes of names since the last sync of the folder may be lost. Other
-    /// clones lose access; clone this one.
+    /// Simulates a power failure. Each sector written since its last sync ends up with an arbitrary one of its
+    /// versions, and any name change since the folder was last synced may be lost. Other clones lose access; make new
+    /// clones from this one.
     pub fn crash(&mut self) {
         let process = self.locked().crash();
         self.process = process;
     }
 
-    /// Ends the process while the machine keeps running, so nothing is lost. Other clones
-    /// lose access; clone this one.
+    /// Kills the process while the machine keeps running, so nothing is lost. Other clones
+    /// lose access; make new clones from this one.
     pub fn kill(&mut self) {
         let process = self.locked().kill();
         self.process = process;
     }
 
     /// Starts a fault after this many more changes. Creating, writing, syncing, renaming
-    /// and removing files are changes.
+    /// and removing files all count as changes.
     pub fn fail_after(&self, changes: u64, fault: DiskFault) {
         let mut state = self.locked();
         state.fault = Some((state.changes + changes, fault));
     }
 
-    /// Ends the fault.
+    /// Clears the fault.
     pub fn heal(&self) {
         self.locked().fault = None;
     }

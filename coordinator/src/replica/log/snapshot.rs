@@ -13,7 +13,7 @@ const HEAD_BYTES: usize = 80;
 /// Identifies the snapshot after which a log starts; the file must match it. All zeros if there is none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SnapshotName {
-    /// A part of the file name.
+    /// The number in the file name.
     pub(super) number: u64,
     pub(super) index: u64,
     pub(super) term: u64,
@@ -21,7 +21,7 @@ pub struct SnapshotName {
     pub(super) sum: u64,
 }
 
-/// A snapshot that is not written yet.
+/// A snapshot that has not been written yet.
 pub struct Draft<D> {
     pub(super) disk: D,
     pub(super) number: u64,
@@ -79,7 +79,7 @@ impl<D: Disk> Draft<D> {
 /// Reads the bytes of a snapshot file and checks that it is the named one.
 pub(super) fn read(mut file: Vec<u8>, name: &SnapshotName) -> Result<Snapshot, Fault> {
     let Some((head, body)) = file.split_first_chunk::<HEAD_BYTES>() else {
-        return damaged(format!("it is cut short at byte {}", file.len()));
+        return damaged(format!("it is truncated at byte {}", file.len()));
     };
     check_sealed(head, MAGIC)?;
     let number = |at: usize| u64_at(head, 16 + 8 * at);

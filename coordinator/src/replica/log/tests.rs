@@ -38,7 +38,7 @@ fn keep<D: Disk>(log: &mut Log<D>, snapshot: &Snapshot) -> Result<(), LogError> 
     log.keep_snapshot(written)
 }
 
-/// Pseudo-random numbers that a seed reproduces.
+/// Pseudo-random numbers, reproducible from a seed.
 struct Dice(u64);
 
 impl Dice {
@@ -54,7 +54,7 @@ impl Dice {
             2 => 700,
             _ => self.below(120),
         };
-        // Zeros and single bits, which might be confused with a lost sector, and text.
+        // Either text, or zeros and isolated bits, which might be mistaken for a lost sector.
         match self.below(3) {
             0 => vec![0; bytes as usize],
             1 => (0..bytes).map(|at| u8::from(at % 512 == 9)).collect(),

@@ -20,7 +20,7 @@ pub struct Log<D: Disk> {
     head: Head,
     /// The position of the next batch.
     end: Position,
-    /// The mark written last. The next one goes into `slot`.
+    /// The most recently written mark. The next one goes into `slot`.
     mark: Mark,
     slot: usize,
     /// The segments in use, oldest first.
@@ -40,7 +40,7 @@ impl<D: Disk> Log<D> {
     pub fn open(disk: D) -> Result<(Log<D>, Recovered), LogError> {
         let lock = lock(&disk, true)?;
         let found = recover::read_log(&disk)?;
-        // What a crashed or failed process left may be visible without being on the disk.
+        // Data left by a crashed or failed process may be visible without having reached the disk.
         settle(&disk, &found).map_err(|error| LogError::of(disk.path(""), error))?;
         let head = found
             .segments
@@ -76,15 +76,15 @@ impl<D: Disk> Log<D> {
         Ok((log, found.recovered))
     }
 
-    /// Reads the contents of a log without changing anything. They are empty if there is no log. They need
-    /// not be durable: what a failed process left may be visible without being on the disk.
+    /// Reads the contents of a log without changing anything. The result is empty if there is no log. It is not
+    /// necessarily durable: data left by a failed process may be visible without having reached the disk.
     pub fn read(disk: &D) -> Result<Recovered, LogError> {
         let _lock = lock(disk, false)?;
         Ok(recover::read_log(disk)?.recovered)
     }
 
     /// Appends entries, and returns once they are durable. An entry whose index already exists replaces
-    /// the old entry and all after it. After a crash, an append is either complete or absent; one longer than
+    /// the old entry and all later ones. After a crash, an append is either complete or absent; one longer than
     /// [`ENTRY_BYTES_MAX`] may be incomplete.
     pub fn append(&mut self, entries: &[Entry], hard_state: Option<&HardState>) -> Result<(), LogError> {
         self.check_entries(entries)?;
@@ -105,7 +105,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Begins a snapshot. While it is written, the log can be used.
+    /// Begins a snapshot. The log remains usable while the snapshot is being written.
     pub fn draft_snapshot(&mut self) -> Draft<D> {
         self.snapshots += 1;
         Draft {
@@ -114,8 +114,8 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Durably keeps a written snapshot of entries in the log. Then removes the previous snapshot, and segments
-    /// without entries after the new one.
+    /// Durably commits a written snapshot of entries in the log. Then removes the previous snapshot and the segments
+    /// that hold no entries beyond the new one.
     pub fn keep_snapshot(&mut self, written: SnapshotName) -> Result<(), LogError> {
         self.check_index(written.index, self.head.snapshot.index, self.last_index)?;
         self.attempt(|log| {
@@ -141,7 +141,7 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Bytes appended since the last snapshot was kept or installed. A new snapshot would free about as many.
+    /// Bytes appended since the last snapshot was kept or installed. A new snapshot would free about this much.
     pub fn bytes_since_snapshot(&self) -> u64 {
         self.bytes_since_snapshot
     }
@@ -172,8 +172,8 @@ impl<D: Disk> Log<D> {
         })
     }
 
-    /// Does the work unless something failed before. A failed sync is never repeated, because the second one
-    /// may succeed although data was lost.
+    /// Does the work unless an earlier operation failed. A failed sync is never retried, because the retry may
+    /// succeed even though data was lost.
     fn attempt(&mut self, work: impl FnOnce(&mut Log<D>) -> Result<(), LogError>) -> Result<(), LogError> {
         if self.failed {
             return Err(LogError::Failed {
@@ -211,7 +211,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Writes a batch at the end, along with the mark that all batches before it were acknowledged, and syncs both.
+    /// Writes a batch at the end, along with a mark recording that all earlier batches were acknowledged, and syncs both.
     fn write_batch(&mut self, records: impl FnOnce(&mut Vec<u8>) -> u32) -> Result<Position, LogError> {
         let position = self.end.fitted();
         let after = batch::write(&mut self.buffer, position, records);
@@ -228,7 +228,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Writes the mark that everything up to the end was acknowledged. The next sync makes it durable.
+    /// Writes a mark recording that everything up to the end was acknowledged. The next sync makes it durable.
     fn write_mark(&mut self) -> io::Result<()> {
         let mark = Mark::of(self.end);
         if mark == self.mark {
@@ -300,7 +300,7 @@ fn lock<D: Disk>(disk: &D, exclusive: bool) -> Result<D::Lock, LogError> {
     lock.ok_or_else(|| LogError::Busy { path: path() })
 }
 
-/// Makes everything found durable, and removes files that are no longer in use.
+/// Makes the recovered data durable, and removes files that are no longer in use.
 fn settle<D: Disk>(disk: &D, found: &Found) -> io::Result<()> {
     disk.sync()?;
     for (segment, next) in found
@@ -308,13 +308,13 @@ fn settle<D: Disk>(disk: &D, found: &Found) -> io::Result<()> {
         .iter()
         .zip(found.segments.iter().skip(1).map(Some).chain([None]))
     {
-        // If the next segment has a batch, this one was completely on the disk.
+        // If the next segment has a batch, this one had already reached the disk in full.
         if segment.tail.is_empty() && next.is_none() || next.is_some_and(|next| !next.is_unused()) {
             continue;
         }
         let unended = next.filter(|_| segment.continued.is_none());
-        // After a failed sync, the kernel may show bytes that never reached the disk. They are written again
-        // so that they are synced again.
+        // After a failed sync, the kernel may show bytes that never reached the disk. Rewrite them so that the next
+        // sync includes them.
         let mut file = disk.open(&segment_name(segment.head.sequence), true)?;
         file.write_at(segment.mark.offset, &segment.tail)?;
         file.sync()?;

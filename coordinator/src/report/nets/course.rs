@@ -1,4 +1,4 @@
-//! The course of a search over nets: accuracy in order of training, expected and actual results, learning curves.
+//! The progress of a search over nets: accuracy in training order, expected and actual results, learning curves.
 
 use super::{accuracies, in_words};
 use crate::report::plot::{Area, Axis, Mark, Plot, figure};
@@ -59,7 +59,7 @@ pub(super) fn in_turn(facts: &NetSearchFacts) -> String {
     figure("Nets in order of training", &legend, &plot.finish(), caption)
 }
 
-/// What the search expected of the nets, compared with their results; empty if it expected nothing.
+/// What the search expected of the nets, compared with their results; empty if it made no predictions.
 pub(super) fn promised(facts: &NetSearchFacts) -> String {
     let both: Vec<(usize, &NetCandidate, (f64, bool), f64)> = facts
         .ranked()
@@ -107,12 +107,12 @@ pub(super) fn promised(facts: &NetSearchFacts) -> String {
         }
     }
     let legend = [("fm", Mark::Dot, "chosen by its score")];
-    let caption = "The more clearly the marks rise to the right, the better the search predicted the results. Nets with \
-                   lower scores are missing, because they were not trained.";
+    let caption = "The clearer the upward trend from left to right, the better the search predicted the results. Nets with \
+                   lower scores are not shown, because they were not trained.";
     figure("Expected and actual results", &legend, &plot.finish(), caption)
 }
 
-/// The value that a net was chosen for, and whether that value is an accuracy; `None` if there was no such value.
+/// The value that led to a net being chosen, and whether that value is an accuracy; `None` if there was no such value.
 fn promise(reason: &Reason) -> Option<(f64, bool)> {
     match reason {
         Reason::Drawn => None,
@@ -147,7 +147,7 @@ pub(super) fn curves(facts: &NetSearchFacts) -> String {
         ticks: (facts.epochs as usize).clamp(1, 8),
     };
     plot.axes(AREA, epochs, accuracies(&y));
-    // The best net comes last, so that it lies on top.
+    // The best net comes last, so that it appears on top.
     for &(at, candidate, _) in ranked.iter().rev() {
         let is_best = Some(at) == facts.best;
         let places = candidate.curve.iter();
@@ -168,6 +168,6 @@ pub(super) fn curves(facts: &NetSearchFacts) -> String {
         ("best", Mark::Line, "the best net"),
         ("o", Mark::Line, "other nets"),
     ];
-    let caption = "Validation accuracy of each trained net after every epoch; point at the end of a curve to see its net.";
-    figure("Curves of the nets", &legend, &plot.finish(), caption)
+    let caption = "Validation accuracy of each trained net after every epoch; hover over the end of a curve to see its net.";
+    figure("Net learning curves", &legend, &plot.finish(), caption)
 }

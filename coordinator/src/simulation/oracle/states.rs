@@ -1,4 +1,4 @@
-//! Checks of the peers' states.
+//! Checks on the peers' states.
 
 use super::{APART, Fact, LOST, Oracle, TAKEN, TWICE, fits};
 use crate::ledger::{State, TaskRecord};
@@ -33,7 +33,7 @@ impl Oracle {
         }
     }
 
-    /// Checks the attempts that failed according to a state.
+    /// Checks the attempts that a state records as failed.
     fn judge(&mut self, state: &State, now: u64, patience: u64) {
         for attempt in state.tasks().values().flat_map(|record| &record.attempts) {
             let Some(Failure { class, message }) = &attempt.failure else {
@@ -55,7 +55,7 @@ impl Oracle {
             }
             let heard = self.heard.get(&attempt.token).copied().unwrap_or(0);
             let silent_ms = now - heard;
-            // The tasks of a process that has ended are free as soon as its successor registers.
+            // The tasks of a process that has exited are released as soon as its successor registers.
             assert!(
                 !active || silent_ms >= patience,
                 "{TAKEN}: token {} of {}, silent for {silent_ms} ms",
@@ -127,8 +127,12 @@ impl World {
     /// Checks that every attempt that a worker is working on still has its lease or a committed result,
     /// according to the leader. At most `taken_alive` of them may be missing.
     pub(in crate::simulation) fn check_attempts(&self) {
-        let leader = self.leader().expect("the group is whole");
-        let state = self.peers[&leader].node.as_ref().expect("it leads").state();
+        let leader = self.leader().expect("the group has a leader");
+        let state = self.peers[&leader]
+            .node
+            .as_ref()
+            .expect("the leader is running")
+            .state();
         self.oracle.remembers(state, leader);
         let holds = |record: &TaskRecord, token: &u64| {
             record.lease() == Some(*token) || record.committed == Some(*token)
@@ -155,7 +159,7 @@ impl World {
             1,
             "the members have applied different numbers of entries: {applied:?}"
         );
-        let node = self.peers[&members[0]].node.as_ref().expect("seen above");
+        let node = self.peers[&members[0]].node.as_ref().expect("checked above");
         let state = node.state();
         for (id, build) in state.builds() {
             // The ledger may hold quarantined tasks outside any plan. A training may have replaced a quarantined

@@ -19,7 +19,7 @@ fn a_day_of_network_stalls_takes_no_attempt_from_a_working_worker() {
         println!("{day}");
         assert!(
             day.stalls > 50 && day.attempts > 100 && day.leader_changes > 10,
-            "too little happens on this day to test anything"
+            "too little happened on this day to test anything"
         );
         taken += day.false_recoveries;
     }

@@ -1,4 +1,4 @@
-//! Faults that are put into the code, and the check of the oracle that finds each.
+//! Faults injected into the code, and the oracle check that catches each one.
 
 use crate::peer::node::Bugs;
 use crate::simulation::oracle::{APART, DAMAGED, LOST, STALE, TAKEN};
@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// A fault must be found within this many seeds.
 const SEEDS_MAX: u64 = 200;
 
-/// Runs seeds until one fails with the expected finding of the oracle.
+/// Runs seeds until one fails with the expected finding from the oracle.
 fn find(finding: &str, options: Options) {
     let mut others = Vec::new();
     for seed in 1..=SEEDS_MAX {
@@ -25,7 +25,7 @@ fn find(finding: &str, options: Options) {
         }
         others.push((seed, text));
     }
-    panic!("none of {SEEDS_MAX} seeds fails with {finding:?}; other failures: {others:?}");
+    panic!("none of {SEEDS_MAX} seeds failed with {finding:?}; other failures: {others:?}");
 }
 
 fn with(bugs: Bugs) -> Options {

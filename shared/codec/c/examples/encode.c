@@ -1,4 +1,4 @@
-/* Encodes photos for a net, given its format and its rows x columns x channels:
+/* Encodes photos for a net, given the net's format and rows x columns x channels:
  *
  *     encode photo.ppm 1x1-b32-k8-q50 256x256x3 photo.ic
  *

@@ -51,11 +51,11 @@ fn imgcalc_free(file: File) {
 fn encode(image: Image<'_>, format: Option<char_p::Ref<'_>>, to: [usize; 3]) -> Result<Vec<u8>, String> {
     let pixels = image.pixels.ok_or("the pointer to the pixels is NULL")?;
     let format = format.ok_or("the pointer to the format is NULL")?;
-    // C does not promise UTF-8.
+    // C strings are not guaranteed to be UTF-8.
     let format: Format = String::from_utf8_lossy(format.to_bytes())
         .parse()
         .map_err(|error| format!("{error}"))?;
-    // Numbers that do not fit become the maximum, which is rejected.
+    // Numbers that do not fit are clamped to the maximum, which is rejected.
     let size = |rows, columns| Size {
         height: u32::try_from(rows).unwrap_or(u32::MAX),
         width: u32::try_from(columns).unwrap_or(u32::MAX),

@@ -1,4 +1,4 @@
-//! See module `batch` of the library.
+//! See the library's `batch` module.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(init: imgcalc_fuzz::write_seeds("batch"), |input: &[u8]| imgcalc_fuzz::check("batch", input));

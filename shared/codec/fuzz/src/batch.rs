@@ -1,4 +1,4 @@
-//! Batches with a correct checksum, decoded alone and together with values that are already known.
+//! Batches with a correct checksum, decoded on their own and together with values that are already known.
 //!
 //! ```text
 //! u8   bit 0: the rest is a complete batch; bit 1: the run includes its number of values
@@ -18,7 +18,7 @@ const HEAD_BYTES: usize = LAYOUT_BYTES + 8;
 /// Batches with more values are not written again, because choosing a coding takes time.
 const VALUES_WRITTEN_MAX: usize = 4096;
 
-/// Panics if reading this batch reveals a fault.
+/// Panics if reading this batch reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let how = input.byte();

@@ -1,4 +1,4 @@
-//! Column objects with a valid header, table and checksums, and with chunks from the input.
+//! Column objects with a valid header, table and checksums, and with chunks taken from the input.
 //!
 //! ```text
 //! u8      sampling (bits 0-1), three channels (bit 2), block 8 << (bits 3-5 mod 6)
@@ -19,7 +19,7 @@ use twox_hash::XxHash3_64;
 
 const MAGIC: &[u8; 16] = b"imgcalc-column\x01\0";
 
-/// Panics if reading this object reveals a fault.
+/// Panics if reading this object reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let (first, second) = (input.byte(), input.byte());

@@ -18,12 +18,12 @@ const MAGIC: &[u8; 16] = b"imgcalc-image\0\x01\0";
 const HEAD_BYTES: usize = LAYOUT_BYTES + 12;
 /// Images with more values are not written again, because choosing a coding takes time.
 const VALUES_WRITTEN_MAX: usize = 4096;
-/// Memory for converting values back to a picture, in bytes per sample of the stored image.
+/// Memory needed to convert values back to a picture, in bytes per sample of the stored image.
 const BYTES_PER_SAMPLE: usize = 12;
 /// Additional memory in bytes: tables for the largest block and the one-time set-up of the transform.
 const TRANSFORM_BYTES: usize = 1 << 20;
 
-/// Panics if reading this image reveals a fault.
+/// Panics if reading this image reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let how = input.byte();
@@ -49,7 +49,7 @@ fn stated_values(head: &[u8]) -> Option<usize> {
     Some(layout.values(format.keep()))
 }
 
-/// Panics if reading this file reveals a fault.
+/// Panics if reading this file reveals a bug.
 fn inspect(bytes: &[u8]) {
     let head = bytes.get(MAGIC.len()..).unwrap_or_default();
     let values = stated_values(head).unwrap_or(0);

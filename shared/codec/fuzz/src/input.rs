@@ -1,4 +1,4 @@
-//! Reads an input as a recipe: consecutive fields. Fields after the end of the input are zero.
+//! Reads an input as a recipe: consecutive fields. Fields past the end of the input are zero.
 
 /// The remaining bytes of an input.
 pub struct Input<'a>(pub &'a [u8]);
@@ -61,7 +61,7 @@ pub fn numbered(run: &[u8], values: usize) -> Vec<u8> {
     numbered
 }
 
-/// The opposite of [`numbered`].
+/// The inverse of [`numbered`].
 pub fn unnumbered(run: &[u8]) -> Vec<u8> {
     let number = run[1..].iter().take_while(|&&byte| byte >= 128).count() + 1;
     [&run[..1], &run[1 + number..]].concat()

@@ -1,16 +1,16 @@
 //! Fuzz targets: one function for each kind of binary or JSON object that `shared` parses. For any input, parsing must not
 //! panic, must not use more memory than the header implies, and must return either valid data or a readable error. Valid
-//! data must be the same with every way of decoding, and after writing and reading it again.
+//! data must be the same however it is decoded, and after it is written and read back.
 //!
 //! Random bytes almost never have correct checksums. Most targets therefore read their input as a recipe and build an
-//! object with correct checksums from it. Module `memory` defines the limits for memory.
+//! object with correct checksums from it. The `memory` module defines the memory limits.
 //!
 //! The functions are used in two ways. `make fuzz` searches with libFuzzer, guided by code coverage; this needs a C++
-//! compiler, but no nightly version of Rust. `shared/codec/tests/fuzz.rs` replays `corpus` and a fixed number of its
-//! mutations in every test run.
+//! compiler, but not nightly Rust. `shared/codec/tests/fuzz.rs` replays `corpus` and a fixed number of
+//! mutations of it in every test run.
 //!
-//! **A finding** is a file in `target/fuzz/findings/TARGET`. To reproduce the fault, run the target's program, which is
-//! below `target/fuzz`, with the path of the file. Once the fault is fixed, add the file to `corpus/TARGET` as
+//! **A finding** is a file in `target/fuzz/findings/TARGET`. To reproduce the bug, run the target's program, which is
+//! under `target/fuzz`, with the path of the file. Once the bug is fixed, add the file to `corpus/TARGET` as
 //! `found-DESCRIPTION`. The tests then replay it, and `make fuzz MERGE=1`, which rebuilds the rest of the corpus, keeps it.
 
 mod batch;
@@ -73,7 +73,7 @@ pub const TARGETS: [Target; 8] = [
     },
 ];
 
-/// Runs the target of this name, which is one of [`TARGETS`].
+/// Runs the target with this name, which is one of [`TARGETS`].
 pub fn check(name: &str, input: &[u8]) {
     (named(&TARGETS, name).check)(input);
 }
@@ -83,7 +83,7 @@ pub fn write_seeds(name: &str) {
     named(&TARGETS, name).write_seeds();
 }
 
-/// Puts an object together and appends its checksum.
+/// Assembles an object and appends its checksum.
 fn sealed(magic: &[u8], head: &[u8], run: &[u8]) -> Vec<u8> {
     let mut object = [magic, head, run].concat();
     object.extend_from_slice(&XxHash3_64::oneshot(&object).to_le_bytes());

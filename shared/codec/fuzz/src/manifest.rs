@@ -1,7 +1,7 @@
-//! Manifests and names of datasets, and their envelope.
+//! Dataset manifests and names, and their envelopes.
 //!
 //! ```text
-//! u8   0: the rest is a complete object; 1: the rest is a manifest without its envelope; 2: the same, and its digest is
+//! u8   0: the rest is a complete object; 1: the rest is a manifest without its envelope; 2: the same, with its digest
 //!      corrected; 3: the rest is the digest that a name stands for, without its envelope
 //! ```
 
@@ -12,11 +12,11 @@ use imgcalc_shared::digest::Digest;
 
 const WHAT: &str = "imgcalc-manifest";
 const NAME: &str = "imgcalc-dataset-name";
-/// Memory for reading a manifest, per byte. The worst case is an empty class name: three bytes become a `String` in a
-/// vector that is being enlarged.
+/// Memory needed to read a manifest, per byte. The worst case is an empty class name: three bytes become a `String` in a
+/// vector that is being reallocated.
 const MEMORY_PER_BYTE: usize = 26;
 
-/// Panics if reading this object reveals a fault.
+/// Panics if reading this object reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     match input.byte() % 4 {

@@ -1,6 +1,6 @@
 //! Compares the memory that decoding allocates with the sizes in the header.
 //!
-//! Memory that Zstandard allocates itself is not counted. It is a context that each thread creates only once.
+//! Memory that Zstandard allocates itself is not counted. It holds a context that each thread creates only once.
 
 use peak_alloc::PeakAlloc;
 
@@ -27,12 +27,12 @@ pub fn within<T>(bound: usize, what: &str, work: impl FnOnce() -> T) -> T {
     let used = MEMORY.peak_usage() - before;
     assert!(
         used <= bound,
-        "{what}: {used} bytes of memory are used, but at most {bound} are allowed"
+        "{what}: {used} bytes of memory were used, but at most {bound} are allowed"
     );
     done
 }
 
-/// Panics if the message of an error is too short or too long. It could quote an arbitrarily long part of the input.
+/// Panics if an error message is too short or too long, for example because it quotes a large part of the input.
 pub fn assert_readable(error: &impl std::fmt::Display) {
     let message = error.to_string();
     let length = message.chars().count();

@@ -1,9 +1,9 @@
-//! Column objects from the input, with corrected checksums.
+//! Column objects taken from the input, with corrected checksums.
 //!
 //! ```text
-//! u8   bit 0: correct the checksums of the chunks; bit 1: correct that of the footer; bit 2: write
+//! u8   bit 0: correct the checksums of the chunks; bit 1: correct the footer's checksum; bit 2: write
 //!      decoded values again
-//! u8   difference between the stated length of the object and its real length
+//! u8   difference between the stated length of the object and its actual length
 //! …    the object
 //! ```
 
@@ -20,7 +20,7 @@ use twox_hash::XxHash3_64;
 /// Objects with more values are not written again, because choosing codings takes time.
 const VALUES_WRITTEN_MAX: usize = 4096;
 
-/// Panics if reading this object reveals a fault.
+/// Panics if reading this object reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let how = input.byte();
@@ -66,7 +66,7 @@ fn seal(object: &mut [u8], chunks: bool, footer: bool) {
     }
 }
 
-/// Panics if any way of reading this object reveals a fault. With `write`, also writes decoded values again.
+/// Panics if any way of reading this object reveals a bug. With `write`, also writes decoded values again.
 pub fn inspect(object: &[u8], write: bool) {
     let length = object.len() as u64;
     let bound = 2 * object.len().min(TAIL_BYTES as usize) + 4096;
@@ -108,7 +108,7 @@ pub fn inspect(object: &[u8], write: bool) {
                 assert_round_trip(&Header { quant, ..header }, &footer, object);
             }
         }
-        (Err(error), Some(_)) => panic!("a larger keep decodes, a smaller one does not: {error}"),
+        (Err(error), Some(_)) => panic!("a larger keep decodes, but a smaller one does not: {error}"),
         (Err(error), None) => assert_named(&error, keep),
         (Ok(_), None) => {}
     }
@@ -158,7 +158,7 @@ fn decoded(footer: &Footer, prefix: &[u8], quant: u16) -> Option<Vec<i16>> {
             assert_eq!(
                 planes_of_part.as_deref(),
                 Ok(&planes[range]),
-                "a range of images must equal the same images in the whole"
+                "a range of images must equal the same images in a full decode"
             );
             Some(chunks)
         }
@@ -224,8 +224,8 @@ fn assert_round_trip(header: &Header, footer: &Footer, object: &[u8]) {
         .chunks(footer.layout().values(keep))
         .map(<[i16]>::to_vec)
         .collect();
-    let again = column::write(header, &images).expect("what was read can be written");
-    let footer = Footer::read(again.len() as u64, &again).expect("what was written can be read");
+    let again = column::write(header, &images).expect("decoded values can be written");
+    let footer = Footer::read(again.len() as u64, &again).expect("a written object can be read");
     assert_eq!(footer.header(), header);
     assert_eq!(footer.decode(&again, keep, quant), Ok(values));
 }

@@ -8,11 +8,11 @@ use super::input::Input;
 use super::memory::{assert_readable, within};
 use imgcalc_shared::package::Package;
 
-/// Memory for reading a package, per byte. The worst case is an empty message: two bytes become a structure in a vector that is
-/// being enlarged.
+/// Memory needed to read a package, per byte. The worst case is an empty message: two bytes become a struct in a vector
+/// that is being reallocated.
 const MEMORY_PER_BYTE: usize = 200;
 
-/// Panics if reading this package reveals a fault.
+/// Panics if reading this package reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let read = match input.byte() % 2 {

@@ -1,4 +1,4 @@
-//! Coded runs, decoded as a whole and piece by piece.
+//! Coded runs, decoded in full and piece by piece.
 //!
 //! ```text
 //! u8    values per row - 1 (bits 0-3), rows per plane - 1 (bits 4-7)
@@ -14,7 +14,7 @@ use imgcalc_codec::coding::{
     CodingError, PIECE_VALUES, RunDecoder, Shape, Workspace, decode, encode, run_bytes_max,
 };
 
-/// Panics if decoding this run reveals a fault.
+/// Panics if decoding this run reveals a bug.
 pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let shape = shape(input.byte());
@@ -51,7 +51,7 @@ pub fn shape(byte: u8) -> Shape {
     }
 }
 
-/// Panics unless these values survive encoding and decoding, and the run is hardly longer than the values themselves.
+/// Panics unless these values survive encoding and decoding, and the run is barely longer than the values themselves.
 pub fn assert_round_trip(values: &[i16], shape: Shape) {
     let run = encode(values, shape).expect("a short run");
     let most = run_bytes_max(values.len());

@@ -20,7 +20,7 @@ fn numbers(count: usize) -> impl Iterator<Item = u32> {
         .take(count)
 }
 
-/// Runs of every coding, with and without differences.
+/// Runs in every coding, with and without differences.
 pub fn runs() -> Vec<Vec<u8>> {
     let steep = |number: u32| number.leading_zeros() as i16 - 9;
     let noise: Vec<i16> = numbers(384).map(|number| number as i16).collect();
@@ -75,7 +75,7 @@ pub fn values() -> Vec<Vec<u8>> {
     kinds.map(|how| [&[0x3f, how], &bytes[..]].concat()).collect()
 }
 
-/// A picture with smooth parts and noise.
+/// A picture with smooth regions and noise.
 fn picture(height: u32, width: u32, channels: u16) -> Picture {
     let samples = (height * width * u32::from(channels)) as usize;
     let samples = numbers(samples)
@@ -121,7 +121,7 @@ fn objects_of_pictures() -> Vec<(Header, Vec<u8>)> {
 /// Recipes for small column objects.
 pub fn columns() -> Vec<Vec<u8>> {
     let seed = |(header, object): (Header, Vec<u8>)| {
-        let footer = Footer::read(object.len() as u64, &object).expect("what was written can be read");
+        let footer = Footer::read(object.len() as u64, &object).expect("a written object can be read");
         let (layout, family) = (footer.layout(), header.family);
         let code = layout.to_bytes()[0] | u8::from(header.channels == 3) << 2;
         let grid = layout.grid();
@@ -222,7 +222,7 @@ pub fn manifests() -> Vec<Vec<u8>> {
     ways.map(|(how, bytes)| [&[how], &bytes[..]].concat()).into()
 }
 
-/// Batches of a few images, from their first anti-diagonal and from a later one.
+/// Batches of a few images, starting from their first anti-diagonal and from a later one.
 pub fn batches() -> Vec<Vec<u8>> {
     let format: Format = "2x2-r-b8-k9-q20".parse().expect("a format");
     let picture = picture(32, 16, 3);

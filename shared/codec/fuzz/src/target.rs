@@ -1,9 +1,9 @@
-//! What all fuzz targets have in common, including those of other crates: they are run by libFuzzer and replayed by tests.
+//! What all fuzz targets have in common, including those in other crates: they are run by libFuzzer and replayed by tests.
 
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
-/// Number of mutations per target in every test run. Each one depends only on its number and on the inputs.
+/// Number of mutations per target in every test run. Each one depends only on its index and on the inputs.
 const MUTATIONS: u64 = 1000;
 /// Values at which errors are likely.
 const EDGES: [u8; 8] = [0, 1, 15, 16, 127, 128, 254, 255];
@@ -13,20 +13,20 @@ const EDGES: [u8; 8] = [0, 1, 15, 16, 127, 128, 254, 255];
 pub struct Target {
     /// Also the name of its program and of its folder in `corpus`.
     pub name: &'static str,
-    /// Panics if the input reveals a fault.
+    /// Panics if the input reveals a bug.
     pub check: fn(&[u8]),
     /// Valid inputs, as a starting point for mutations.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// The target of this name, which must exist.
+/// The target with this name, which must exist.
 pub fn named(targets: &[Target], name: &str) -> Target {
     let target = targets.iter().find(|target| target.name == name);
     *target.expect("every program has the name of its target")
 }
 
 impl Target {
-    /// Writes the seeds to the folder in the environment variable `IMGCALC_FUZZ_SEEDS`, if it is set. A search starts from them.
+    /// Writes the seeds to the folder named by `IMGCALC_FUZZ_SEEDS`, if that variable is set. A search starts from them.
     pub fn write_seeds(&self) {
         let Some(folder) = std::env::var_os("IMGCALC_FUZZ_SEEDS") else {
             return;
@@ -37,7 +37,7 @@ impl Target {
         }
     }
 
-    /// The committed inputs, below this folder.
+    /// The committed inputs under this folder.
     pub fn corpus(&self, corpus: &Path) -> Vec<Vec<u8>> {
         let folder = corpus.join(self.name);
         let entries = std::fs::read_dir(&folder);
@@ -47,8 +47,8 @@ impl Target {
         paths.iter().map(|path| std::fs::read(path).unwrap()).collect()
     }
 
-    /// Checks all seeds, the committed inputs and a fixed number of their mutations. Writes an input that reveals a fault to the
-    /// folder `findings`.
+    /// Checks all seeds, the committed inputs and a fixed number of mutations of them. If an input reveals a bug, it is
+    /// written to the `findings` folder.
     pub fn replay(&self, corpus: &Path, findings: &Path) {
         let mut inputs = (self.seeds)();
         inputs.extend(self.corpus(corpus));
@@ -58,7 +58,7 @@ impl Target {
                 let path = findings.join(format!("finding-{}", self.name));
                 std::fs::write(&path, &input).unwrap();
                 panic!(
-                    "{} reveals a fault, see above; once it is fixed, add the file to the corpus of the target {}",
+                    "{} reveals a bug (see above); once it is fixed, add the file to the corpus for target {}",
                     path.display(),
                     self.name
                 );

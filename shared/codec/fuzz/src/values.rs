@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! u8   values per row - 1 (bits 0-3), rows per plane - 1 (bits 4-7)
-//! u8   type of the values (bits 0-1): 16 bits, 8 bits, 8 bits followed by a number of repetitions, 4 bits; left shift
-//!      (bits 2-5); number of repetitions of the whole sequence (bits 6-7): 1, 2, 16, 128
+//! u8   type of the values (bits 0-1): 16 bits, 8 bits, 8 bits followed by a repeat count, 4 bits; left shift
+//!      (bits 2-5); repeat count for the whole sequence (bits 6-7): 1, 2, 16, 128
 //! …    the values
 //! ```
 

@@ -13,7 +13,7 @@ torch.manual_seed(1)
 # %%
 train = imgcalc.Dataset(base, *name, format=format, images="stored")
 sample = torch.from_numpy(next(train.row_groups())[0]).float()
-mean, scale = sample.mean(0), sample.std(0) + 1  # coefficients of low frequencies are far larger than others
+mean, scale = sample.mean(0), sample.std(0) + 1  # low-frequency coefficients are far larger than the others
 net = nn.Sequential(nn.Flatten(), nn.Linear(mean.numel(), 256), nn.ReLU(), nn.Linear(256, len(train.classes)))
 optimiser = torch.optim.Adam(net.parameters(), lr=1e-3)
 stream = train.torch(iterable=True, shuffle=True, batch_size=128)
@@ -26,4 +26,4 @@ for _ in range(5):
 # %%
 planes, labels = imgcalc.Dataset(base, *name, format=format, split="validation", images="stored").arrays()
 right = net((torch.from_numpy(planes) - mean) / scale).argmax(1) == torch.from_numpy(labels)
-print(f"{format}: {right.float().mean():.1%} of {len(labels)} images are classified correctly")
+print(f"{format}: {right.float().mean():.1%} of {len(labels)} images were classified correctly")

@@ -7,7 +7,7 @@ use imgcalc_codec::column::{Footer, Header};
 use numpy::{PyArray1, PyArray4, PyArrayMethods, PyReadonlyArray1};
 use pyo3::prelude::*;
 
-/// Describes the contents of a column object and their positions.
+/// Describes what a column object contains, and where.
 #[pyclass(frozen, name = "Footer", module = "imgcalc._imgcalc")]
 #[derive(Debug)]
 pub struct PyFooter(Footer);

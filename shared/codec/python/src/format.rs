@@ -23,7 +23,7 @@ impl PyFormat {
         self.0.sampling().to_string()
     }
 
-    /// Side B of a block in pixels.
+    /// Side length B of a block in pixels.
     #[getter]
     fn block(&self) -> u16 {
         self.0.block()
@@ -41,7 +41,7 @@ impl PyFormat {
         self.0.quant()
     }
 
-    /// Side of the square that a block occupies in the planes: the smaller of keep and block.
+    /// Side length of the square that a block occupies in the planes: the smaller of keep and block.
     #[getter]
     fn side(&self) -> u16 {
         self.0.side()
@@ -66,7 +66,7 @@ impl PyFormat {
         Ok((channels.into(), plane.height as usize, plane.width as usize))
     }
 
-    /// Number of values kept for an image of this size. The rest of its planes is zero.
+    /// Number of values kept for an image of this size. All other values in its planes are zero.
     #[pyo3(signature = (height, width, channels = 3))]
     fn kept(&self, height: u32, width: u32, channels: u16) -> PyResult<usize> {
         let layout = Layout::new(self.0.family(), Size { height, width }, channels).map_err(data_error)?;

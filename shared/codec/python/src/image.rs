@@ -114,7 +114,7 @@ pub fn encode_batch<'py>(
 
 fn picture(image: &PyReadonlyArray3<'_, u8>) -> PyResult<Picture> {
     let (height, width, channels) = image.as_array().dim();
-    // Numbers that do not fit become the maximum, which is rejected as too large.
+    // Numbers that do not fit are clamped to the maximum, which is rejected as too large.
     let side = |pixels: usize| u32::try_from(pixels).unwrap_or(u32::MAX);
     Ok(Picture {
         size: Size {

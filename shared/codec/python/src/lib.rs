@@ -16,7 +16,7 @@ pyo3::create_exception!(
     imgcalc,
     DataError,
     PyValueError,
-    "Data is missing or damaged, or an argument is invalid. The message names it."
+    "Data is missing or damaged, or an argument is invalid. The message says which."
 );
 
 /// Converts an error to an exception.

@@ -1,4 +1,4 @@
-//! The location of a base, read by the same rules as in the Rust programs.
+//! The location of a base, parsed by the same rules as in the Rust programs.
 
 use imgcalc_shared::location::Location;
 use pyo3::exceptions::PyValueError;
@@ -6,10 +6,10 @@ use pyo3::prelude::*;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// The URL of a base, and either its folder or its place and prefix in an object store.
+/// The URL of a base, and either its folder or its S3 bucket and prefix.
 type Parts = (String, Option<PathBuf>, Option<(String, String)>);
 
-/// Reads a path or a URL, as described at `Location::parse`. A relative path starts at `folder`.
+/// Parses a path or a URL, as described in `Location::parse`. A relative path is resolved against `folder`.
 #[pyfunction]
 pub fn location(text: OsString, folder: PathBuf, home: Option<PathBuf>) -> PyResult<Parts> {
     let location = Location::parse(&text, &folder, home.as_deref()).map_err(PyValueError::new_err)?;
@@ -21,7 +21,7 @@ pub fn location(text: OsString, folder: PathBuf, home: Option<PathBuf>) -> PyRes
     })
 }
 
-/// The URL of a folder, whatever its name is.
+/// The URL of a folder, whatever characters its name contains.
 #[pyfunction]
 pub fn folder_url(folder: PathBuf) -> String {
     Location::Local(folder).to_string()

@@ -25,7 +25,7 @@ pub fn manifest_key(digest: &str) -> PyResult<String> {
     Ok(dataset::manifest_key(&digest))
 }
 
-/// Key of the object that maps a name to a dataset. For an empty name, the folder of all these objects.
+/// Key of the object that maps a name to a dataset. For an empty name, the folder that holds all such objects.
 #[pyfunction]
 pub fn name_key(name: &str) -> PyResult<String> {
     if !name.is_empty() && !dataset::is_name(name) {
@@ -94,7 +94,7 @@ impl PyManifest {
         self.0.row_group
     }
 
-    /// Key of the object with the labels.
+    /// Key of the object that holds the labels.
     #[getter]
     fn labels_key(&self) -> &str {
         &self.0.labels.key
@@ -137,7 +137,7 @@ impl PyManifest {
         Some(PyFormat(stored))
     }
 
-    /// Of the columns with these keys, chooses those that serve `format` for the most images from `start` on, up to
+    /// Of the columns with these keys, chooses those that serve `format` for the most images from `start` up to
     /// `end`. Returns their stored format, how many of the images they hold, and for each row group the key of the object
     /// and its images (from, to). `None` if no columns serve the format.
     fn choose_columns(&self, keys: Vec<String>, format: &PyFormat, start: u32, end: u32) -> Option<Chosen> {

@@ -5,7 +5,7 @@ IMGCALC_TEST_BASE    the folder of a base with two datasets: `small`, which cons
                      has no columns. `small` has columns of 1x1-b8: undivided ones for all images, and ones with
                      factor 20 for all but the last 30 images
 IMGCALC_TEST_FILES   a folder with some of the images as .ic files in IMGCALC_TEST_FORMAT
-IMGCALC_TEST_PROGRAM the program `imgcalc`, beside `imgcalc-worker`
+IMGCALC_TEST_PROGRAM the program `imgcalc`, next to `imgcalc-worker`
 IMGCALC_TEST_PLACE   s3://place, an empty location in an object store; the AWS_* variables configure access to it
 """
 
@@ -82,7 +82,7 @@ def encoded():
     return pairs, prepared("IMGCALC_TEST_FORMAT")
 
 
-# A build of a few seconds.
+# A build that takes a few seconds.
 SPEC = {
     "name": "notebook",
     "dataset": "small",
@@ -104,12 +104,12 @@ def client(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def build(client, base):
-    """A finished build in a copy of the base, since it makes columns."""
+    """A finished build. It runs in a copy of the base, because it creates columns."""
     shutil.copytree(base, client.folder / "base")
     return client.submit({**SPEC, "base": str(client.folder / "base")}).wait(progress=False)
 
 
-# Text in the examples of README.md, and what the tests replace it with.
+# Text in the examples in README.md, and what the tests replace it with.
 HERE = {
     "file:///data/imgcalc": os.environ.get("IMGCALC_TEST_BASE", ""),
     '"photos"': '"small"',
@@ -122,7 +122,7 @@ HERE = {
 
 
 def run_examples(chosen, **names) -> dict:
-    """Runs the chosen Python examples of README.md one after the other. Returns all names that they define."""
+    """Runs the chosen Python examples from README.md in order. Returns all names that they define."""
     readme = Path(__file__).parents[1].joinpath("README.md").read_text(encoding="utf-8")
     examples = [example for example in re.findall(r"```python\n(.*?)```", readme, re.DOTALL) if chosen(example)]
     assert examples

@@ -1,4 +1,4 @@
-"""Computes planes from pixels with SciPy's DCT, as a reference for the arrays of the package."""
+"""Computes planes from pixels with SciPy's DCT, as a reference for the package's arrays."""
 
 import numpy as np
 from scipy.fft import dctn

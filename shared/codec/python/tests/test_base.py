@@ -1,4 +1,4 @@
-"""A base is found however it is written. The rules themselves are tested in `shared/src/location.rs`."""
+"""A base is found however its location is written. The rules themselves are tested in `shared/src/location.rs`."""
 
 import os
 import pickle

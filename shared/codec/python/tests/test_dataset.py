@@ -1,4 +1,4 @@
-"""Compares columns made by a worker with SciPy's DCT of the images."""
+"""Compares columns created by a worker with SciPy's DCT of the images."""
 
 import pickle
 import shutil
@@ -200,7 +200,7 @@ def test_the_smallest_suitable_columns_are_read(damaged):
     larger = imgcalc.Format(f"1x1-b8-k{stored.keep + 1}-q20")
     shutil.copytree(folder, folder.with_name(str(larger)))
     assert imgcalc.Dataset(damaged, "small", format=FORMAT).stored == stored
-    # A column object under the key of another one must be rejected.
+    # A column object stored under another object's key must be rejected.
     impostor = imgcalc.Dataset(damaged, "small", format=larger)
     assert impostor.stored == larger
     with pytest.raises(imgcalc.DataError, match=f"{larger}/rg-00000 .*not those of this dataset"):

@@ -1,4 +1,4 @@
-"""Exports are read back by the trackers' own packages. A second export adds nothing."""
+"""Reads exports back with the trackers' own packages, and checks that a second export adds nothing."""
 
 import json
 import os
@@ -69,8 +69,8 @@ def test_mlflow_has_one_run_for_each_training(build, twice, tmp_path):
 
 
 def wandb_records(path):
-    """The records of a run, decoded by W&B's own classes. The file is laid out like LevelDB's logs: blocks of 32 KiB with
-    pieces of records, and a header of 7 bytes before each piece and at the start of the file."""
+    """The records of a run, decoded by W&B's own classes. The file is laid out like LevelDB's logs: 32 KiB blocks of
+    record fragments, with a 7-byte header before each fragment and at the start of the file."""
     from wandb.proto.wandb_internal_pb2 import Record
 
     data, at, record = path.read_bytes(), 7, b""
@@ -81,7 +81,7 @@ def wandb_records(path):
         length, kind = struct.unpack_from("<HB", data, at + 4)
         record += data[at + 7 : at + 7 + length]
         at += 7 + length
-        # A whole record, or its last piece.
+        # A whole record, or its last fragment.
         if kind in (1, 4):
             yield Record.FromString(record)
             record = b""

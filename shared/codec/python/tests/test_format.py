@@ -1,4 +1,4 @@
-"""Tests formats, and whether the type stubs match the native module."""
+"""Tests formats, and checks that the type stubs match the native module."""
 
 import ast
 import pickle

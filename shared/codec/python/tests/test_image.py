@@ -58,7 +58,7 @@ def test_an_image_with_all_coefficients_is_almost_unchanged():
         back = imgcalc.decode_image(imgcalc.encode(image, "1x1-b8-k15-q1"))
         assert back.dtype == np.uint8 and back.shape == image.shape
         assert np.abs(back.astype(int) - image).max() <= 4
-        # The order of the pixels in memory must not matter.
+        # The memory layout of the pixels must not matter.
         assert imgcalc.encode(np.asfortranarray(image), "1x1-b8-k3-q1") == imgcalc.encode(image, "1x1-b8-k3-q1")
 
 

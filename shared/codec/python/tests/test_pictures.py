@@ -1,4 +1,4 @@
-"""Compares small pictures with the averages of the pixels."""
+"""Compares small pictures with block averages of the original pixels."""
 
 import numpy as np
 import pytest

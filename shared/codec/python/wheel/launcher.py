@@ -1,12 +1,12 @@
 #!python
-"""Starts the program in `imgcalc/bin` that has the name of this command. `make wheel` adds a copy of this file per program."""
+"""Starts the program in `imgcalc/bin` with the same name as this command. `make wheel` adds one copy per program."""
 
 import importlib.metadata
 import importlib.util
 import os
 import sys
 
-# The worker is linked against this version; other versions have other symbols.
+# The worker is linked against this version; other versions export different symbols.
 TORCH = "@TORCH@"
 
 
@@ -23,7 +23,7 @@ if name == "imgcalc-worker":
     installed = importlib.metadata.version("torch") if torch else "none"
     if installed.split("+")[0] != TORCH:
         sys.exit(f"error: imgcalc-worker needs torch {TORCH}, but {installed} is installed; run `pip install torch=={TORCH}`")
-# The worker finds torch beside its own package. In a virtual environment with system packages, torch may be elsewhere.
+# The worker looks for torch next to its own package, but in a venv that uses system packages, torch may be elsewhere.
 if torch and os.path.dirname(torch) != os.path.dirname(own):
     folders = [os.path.join(torch, "lib"), os.environ.get("LD_LIBRARY_PATH")]
     os.environ["LD_LIBRARY_PATH"] = ":".join(filter(None, folders))
@@ -32,7 +32,7 @@ if name == "imgcalc-host" and runtime and not any(argument.startswith("--onnxrun
     library = next(file for file in os.listdir(libraries) if file.startswith("libonnxruntime.so"))
     arguments = ["--onnxruntime", os.path.join(libraries, library), *arguments]
 if name == "imgcalc":
-    # `imgcalc` starts workers through this file, too, so that the version of torch is checked.
+    # `imgcalc` starts workers through this launcher too, so that the torch version is checked.
     worker = os.path.join(os.path.dirname(os.path.abspath(sys.argv[0])), "imgcalc-worker")
     os.environ.setdefault("IMGCALC_WORKER", worker)
 program = os.path.join(own, "bin", name)

@@ -1,13 +1,13 @@
 #!/bin/sh
-# Builds the Python package with the programs in it:
+# Builds the Python package with the programs included:
 #
-#   wheel.sh PROGRAMS OUT    takes the programs from the folder PROGRAMS, and writes the wheel into the folder OUT
+#   wheel.sh PROGRAMS OUT    takes the programs from the folder PROGRAMS and writes the wheel to the folder OUT
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../../.." && pwd)
 . "$root/worker/setup/pip.sh"
-[ $# = 2 ] || fail "name a folder with programs and one for the wheel, for example: wheel.sh target/release target/wheel"
+[ $# = 2 ] || fail "specify a programs folder and an output folder, for example: wheel.sh target/release target/wheel"
 programs=$(cd "$1" && pwd)
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
@@ -37,11 +37,11 @@ for program in imgcalc imgcalc-worker imgcalc-host; do
     sed "s/@TORCH@/$torch/" "$here/launcher.py" >"$scripts/$program"
     chmod +x "$scripts/$program"
 done
-# The folder of torch, which is next to that of this package.
+# The torch package is installed next to this one.
 patchelf --set-rpath '$ORIGIN/../../torch/lib' "$content/imgcalc/bin/imgcalc-worker"
 python3 -m wheel pack --dest-dir "$folder" "$content" >/dev/null
-# Names the wheel after the oldest systems on which it runs.
+# Tags the wheel with the oldest platform that it runs on.
 rm -f "$out"/imgcalc-*.whl
 python3 -m auditwheel repair --exclude 'libtorch*' --exclude libc10.so --wheel-dir "$out" "$folder"/imgcalc-*.whl \
-    >"$folder/log" 2>&1 || fail "auditwheel refuses the package: $(cat "$folder/log")"
+    >"$folder/log" 2>&1 || fail "auditwheel rejected the package: $(cat "$folder/log")"
 echo "$out"/imgcalc-*.whl

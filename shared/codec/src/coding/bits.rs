@@ -1,4 +1,4 @@
-//! Integers of a fixed width, packed so that one instruction packs or unpacks eight of them.
+//! Fixed-width integers, packed so that one instruction packs or unpacks eight of them.
 //!
 //! A block holds 128 numbers of `width` bits in `16 · width` bytes. It has eight lanes. Lane l contains the
 //! numbers l, l + 8, l + 16 … in consecutive 16-bit words, starting at the lowest bit. Word w of lane l is

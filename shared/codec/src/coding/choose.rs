@@ -1,6 +1,6 @@
-//! Chooses the coding of a run: the one with the lowest cost, estimated on a sample. The cost is the size in
-//! bits plus 0.04 bits per nanosecond of decoding time. The constants `…_COST` in the other modules are
-//! based on this price too.
+//! Chooses the coding of a run: the one with the lowest cost, estimated from a sample. The cost is the size in
+//! bits plus 0.04 bits per nanosecond of decoding time. The `…_COST` constants in the other modules
+//! use the same rate.
 
 use super::classes::{self, Classes, UNIT_MAX, UNITS};
 use super::{Coding, frame, packed, stream};
@@ -8,7 +8,7 @@ use super::{Coding, frame, packed, stream};
 /// Approximate number of values in the sample.
 const SAMPLE_VALUES: usize = 16_384;
 const CLASSES: [usize; 5] = [2, 3, 4, 6, 8];
-/// Number of classes with which all unit sizes are compared.
+/// Number of classes used when comparing unit sizes.
 const CLASSES_FIRST: usize = 4;
 /// Frames decode at about half the speed of streams, so a frame must be smaller by this factor.
 const FRAME_FACTOR: f64 = 1.1;
@@ -54,7 +54,7 @@ enum Choice {
     Classes { unit: usize, count: usize },
 }
 
-/// Takes whole units of the largest size at even intervals.
+/// Takes whole units of the largest size at regular intervals.
 fn sample(values: &[i16]) -> Vec<i16> {
     let step = values.len().div_ceil(SAMPLE_VALUES);
     values.chunks(UNIT_MAX).step_by(step).flatten().copied().collect()

@@ -1,6 +1,6 @@
 //! Coding in classes. Units of consecutive values are sorted into classes by magnitude, and each class is a
-//! separate stream. Smooth areas such as sky therefore do not pay for detailed ones. Units that contain only
-//! zeros are class 0 and take no space.
+//! separate stream. Detailed areas then do not inflate the cost of smooth ones such as sky. Units that
+//! contain only zeros belong to class 0 and take no space.
 //!
 //! ```text
 //! u16     values per unit: 16, 32, 64, 128 or 256
@@ -30,7 +30,7 @@ pub(super) struct Classes {
 
 impl Classes {
     /// Divides the values into at most `count` classes by the sum of magnitudes in each unit. Class 0
-    /// contains the units with only zeros; the other classes contain about equal numbers of units.
+    /// contains the units with only zeros; the other classes contain roughly equal numbers of units.
     pub(super) fn by_size(values: &[i16], unit: usize, count: usize) -> Classes {
         let sizes: Vec<u32> = values
             .chunks(unit)
@@ -94,18 +94,18 @@ impl Classes {
     }
 }
 
-/// Estimated cost of a single stream with all values, in the same unit as [`Classes::cost`].
+/// Estimated cost of a single stream with all values, on the same scale as [`Classes::cost`].
 pub(super) fn single_stream_cost(values: &[i16], ratio: f64) -> f64 {
     let mut tally = Tally::EMPTY;
     tally.add(values);
     tally.cost(ratio)
 }
 
-/// Cost in bits of a unit that is not zero, in addition to its values.
+/// Cost in bits of a non-zero unit, in addition to its values.
 const UNIT_COST: f64 = 0.4;
 /// Fixed cost of a stream in bits: its header and states, and the time to build its dictionary.
 const STREAM_COST: f64 = 200.0;
-/// Cost in bits of a symbol of the alphabet.
+/// Cost in bits of each symbol in the alphabet.
 const SYMBOL_COST: f64 = 8.0;
 
 /// Frequency of each symbol in a stream.
@@ -130,7 +130,7 @@ impl Tally {
         }
     }
 
-    /// Cost in bits of all symbols, based on their entropy, and of everything stored with them.
+    /// Cost in bits of all symbols (estimated from their entropy) and of everything stored with them.
     fn cost(&self, ratio: f64) -> f64 {
         let total = f64::from(self.counts.iter().sum::<u32>());
         if total == 0.0 {

@@ -1,9 +1,9 @@
-//! Values as a Zstandard frame, for data that repeats.
+//! Values as a Zstandard frame, for repetitive data.
 //!
 //! ```text
-//! u8      bytes of a value, 1 or 2
-//!         one Zstandard frame that declares its content size; it contains the zigzag of the values: first the low
-//!         bytes of all, then, if a value has two, the high bytes of all
+//! u8      bytes per value, 1 or 2
+//!         one Zstandard frame that declares its content size; it contains the zigzag-encoded values: first all
+//!         the low bytes, then, for two-byte values, all the high bytes
 //! ```
 
 use super::CodingError;
@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use zstd::bulk::Decompressor;
 use zstd::zstd_safe;
 
-/// Higher levels are slower and save little on numbers.
+/// Higher levels are slower and save little on numeric data.
 const LEVEL: i32 = 9;
 const LEVEL_TRIAL: i32 = 1;
 

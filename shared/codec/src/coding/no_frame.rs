@@ -1,4 +1,4 @@
-//! Replaces module `frame` in browsers, which have no Zstandard: no run is encoded as a frame, and frames cannot be decoded.
+//! Replaces the `frame` module in browsers, where Zstandard is unavailable: frames are never written and cannot be decoded.
 
 use super::{Coding, CodingError};
 use crate::sealed::Fields;

@@ -1,9 +1,9 @@
-//! Integers of variable length, and the zigzag mapping of signed integers to small unsigned ones.
+//! Variable-length integers, and the zigzag mapping of signed integers to small unsigned ones.
 
 use super::CodingError;
 use crate::sealed::Fields;
 
-/// Reads a number of at most 35 bits: seven bits per byte, lowest first. The top bit is set in every byte
+/// Reads a number of at most 35 bits: seven bits per byte, least significant first. The top bit is set in every byte
 /// except the last.
 pub(super) fn take(fields: &mut Fields) -> Result<usize, CodingError> {
     let mut number = 0u64;

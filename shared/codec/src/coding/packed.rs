@@ -1,8 +1,8 @@
-//! Values packed with a common width: for values without any pattern.
+//! Values packed at a fixed width, for data without any pattern.
 //!
 //! ```text
-//! u8      bits of a value, 0 to 16
-//!         the zigzag of each value, packed (module bits)
+//! u8      bits per value, 0 to 16
+//!         the zigzag-encoded values, packed (module bits)
 //! ```
 
 use super::CodingError;

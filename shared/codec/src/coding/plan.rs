@@ -1,4 +1,4 @@
-//! The encoder's part of a dictionary: finds the alphabet and the threshold that code a stream in the fewest bits.
+//! The encoder side of a dictionary: finds the alphabet and the threshold that code a stream in the fewest bits.
 
 use super::words::{Alphabet, CODE_MAX, Dictionary, OTHER, SLOT_BITS, WORDS_MAX, likelihood};
 
@@ -6,9 +6,9 @@ use super::words::{Alphabet, CODE_MAX, Dictionary, OTHER, SLOT_BITS, WORDS_MAX, 
 const WORD_COST: f64 = 0.05;
 /// Cost in bits of a symbol outside the alphabet, in addition to its word.
 const OTHER_COST: f64 = 8.0;
-/// Symbols that occur less often than once in this many symbols are left out of the alphabet. Both limits are tried.
+/// Symbols that occur less than once in this many are left out of the alphabet. Both limits are tried.
 const RARE: [u32; 2] = [64, 512];
-/// Thresholds to try: a node is divided if its likelihood is at least this many 65,536ths.
+/// Thresholds to try: a node is split if its likelihood is at least this many 65,536ths.
 const THRESHOLDS: [u16; 5] = [16_384, 6_144, 3_072, 1_536, 512];
 
 /// How to code a stream.
@@ -51,7 +51,7 @@ impl Plan {
             .expect("the largest threshold never creates too many words")
     }
 
-    /// The number of a word that takes the fewest bits.
+    /// The index of the word that takes the fewest bits.
     pub(super) fn likeliest(&self) -> u8 {
         let words = &self.dictionary.words[..self.dictionary.count];
         (0..words.len()).max_by_key(|&at| words[at].slots).unwrap_or(0) as u8
@@ -86,7 +86,7 @@ fn alphabet(counts: &[u32; 256], rare: u32) -> Alphabet {
     symbols
 }
 
-/// The code whose likelihood is closest to this share, on a logarithmic scale.
+/// The code whose likelihood is closest to `count / total`, on a logarithmic scale.
 fn code(count: u32, total: u32) -> u8 {
     let share = ((u64::from(count) << 16) / u64::from(total.max(1))) as u32;
     let distance = |code: &u8| {
@@ -121,7 +121,7 @@ pub(super) struct Tree {
     /// Position of each symbol within a node. The index is the symbol as an unsigned byte.
     places: [u8; 256],
     width: usize,
-    /// For each node and symbol the next node, or a word: [`Tree::WORD`] plus its number.
+    /// For each node and symbol, either the next node or a word ([`Tree::WORD`] plus its index).
     next: Vec<u16>,
 }
 
@@ -130,7 +130,7 @@ impl Tree {
 
     pub(super) fn of(plan: &Plan) -> Tree {
         let symbols = &plan.alphabet;
-        // Unknown symbols have the position of `OTHER`, which comes first if it is in the alphabet.
+        // Unknown symbols map to the position of `OTHER`, which comes first if it is in the alphabet.
         let mut places = [0; 256];
         for (place, &(symbol, _)) in symbols.iter().enumerate() {
             places[usize::from(symbol as u8)] = place as u8;
@@ -156,7 +156,7 @@ impl Tree {
         Tree { places, width, next }
     }
 
-    /// Moves from a node along a symbol and returns the next node. At the end of a word, appends the word and
+    /// Follows the edge for a symbol and returns the next node. At the end of a word, appends the word and
     /// returns to the root, 0.
     pub(super) fn step(&self, node: u16, symbol: i8, words: &mut Vec<u8>) -> u16 {
         let next =

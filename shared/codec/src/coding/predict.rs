@@ -35,7 +35,7 @@ pub(super) fn sums(values: &mut [i16], shape: Shape) {
     }
 }
 
-/// Whether differences are smaller than the values, judged by a sample of whole planes.
+/// Whether the differences are smaller than the values, judging by a sample of whole planes.
 pub(super) fn pays(values: &[i16], shape: Shape) -> bool {
     const SAMPLE_VALUES: usize = 16_384;
     if shape.row < 2 || values.is_empty() {

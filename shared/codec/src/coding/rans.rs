@@ -1,12 +1,12 @@
 //! The entropy coder for words: range asymmetric numeral systems (Duda, arXiv:1311.2540) with 32-bit states
-//! that are refilled with 16 bits at a time. Successive words use different states, so that a processor can work on all
-//! of them at once.
+//! that are refilled 16 bits at a time. Successive words use different states, so that a processor can work on
+//! them in parallel.
 
 use super::CodingError;
 use super::words::{Dictionary, SLOT_BITS, SLOTS, WORD_SYMBOLS};
 
 pub(super) const LANES_MAX: usize = 8;
-/// Lower bound of a state between two words.
+/// Lower bound of a state between words.
 const STATE_MIN: u32 = 1 << 16;
 
 /// Encodes words, given in decoding order, as the initial states and the 16-bit numbers with which the
@@ -59,8 +59,8 @@ impl<'a> Decoder<'a> {
         self.lanes * WORD_SYMBOLS
     }
 
-    /// Decodes whole turns to `out[from..]` until at least `target` is reached, and returns the end position.
-    /// This is below `target` + [`Decoder::slack`], and `out` must be at least that long.
+    /// Decodes whole turns into `out[from..]` until at least `target` is reached, and returns the end position.
+    /// That position is below `target` + [`Decoder::slack`], and `out` must be at least that long.
     pub(super) fn fill(
         &mut self,
         dictionary: &Dictionary,
@@ -95,8 +95,8 @@ impl<'a> Decoder<'a> {
         let mut position = from;
         let mut at = self.at;
         while position < target {
-            // After the end of the input, zeros are read. A damaged stream thus gives wrong symbols, but
-            // never an access out of bounds.
+            // Reads past the end of the input return zeros, so a damaged stream yields wrong symbols but
+            // never causes an out-of-bounds access.
             let mut last = [[0; 2]; LANES];
             let window = match self.input.get(at..).and_then(|rest| rest.first_chunk::<LANES>()) {
                 Some(window) => window,

@@ -1,18 +1,18 @@
 //! A stream: values of similar magnitude, coded with one dictionary of words.
 //!
 //! Each value is split into a symbol, `value >> shift`, and its low bits. The symbols are coded as words. The
-//! low bits are practically random, so they are packed separately. Symbols outside the alphabet are stored literally.
+//! low bits are practically random, so they are packed separately. Symbols outside the alphabet are stored as literals.
 //!
 //! ```text
 //! u8      lanes (1 << bits 0-1), shift (bits 2-5), whether there are other symbols (bit 6)
 //! u16     threshold of the dictionary
 //! u8      likelihood code of OTHER         } if there are other symbols
 //! number  length of their values in bytes  }
-//!         the values: zigzag, as numbers   }
-//! i8, u8  first symbol of the alphabet, and its distance to the last one
+//!         the values, as zigzag numbers    }
+//! i8, u8  first symbol of the alphabet, and its distance from the last one
 //! u8 …    likelihood code of each symbol from the first to the last, 255 if it is not in the alphabet
-//!         low bits, `shift` of each value, packed (module bits), if shift > 0
-//! number  how many 16-bit numbers refill the states
+//!         the low `shift` bits of each value, packed (module bits), if shift > 0
+//! number  count of the 16-bit numbers that refill the states
 //! u32 …   the states, one per lane
 //! u16 …   the numbers that refill them
 //! ```
@@ -29,7 +29,7 @@ use multiversion::multiversion;
 /// Likelihood code of a symbol that is not in the alphabet.
 const ABSENT: u8 = 255;
 const SHIFT_MAX: u32 = 12;
-/// Number of symbols that are searched for [`OTHER`] at a time.
+/// Number of symbols scanned for [`OTHER`] at a time.
 const OTHERS_AT_ONCE: usize = 32;
 
 pub(super) fn encode(values: &[i16], out: &mut Vec<u8>) {
@@ -116,7 +116,7 @@ pub(super) struct StreamBuffers {
     low: Vec<u16>,
 }
 
-/// Decoder of a stream.
+/// Decoder for a stream.
 #[derive(Debug)]
 pub(super) struct Stream<'a, 'r> {
     buffers: &'r mut StreamBuffers,
@@ -125,7 +125,7 @@ pub(super) struct Stream<'a, 'r> {
     others: Fields<'a>,
     shift: u32,
     packed: &'a [u8],
-    /// Number of symbols and of low bits that are decoded but not yet returned.
+    /// Number of symbols and of low bits that have been decoded but not yet returned.
     symbols_ready: usize,
     low_ready: usize,
 }
@@ -216,7 +216,7 @@ impl<'a, 'r> Stream<'a, 'r> {
                 }
             }
         }
-        // Values that were decoded in advance belong to the next call.
+        // Values that were decoded ahead are kept for the next call.
         let buffers = &mut *self.buffers;
         buffers.symbols.copy_within(values..self.symbols_ready, 0);
         self.symbols_ready -= values;
@@ -266,7 +266,7 @@ impl<'a, 'r> Stream<'a, 'r> {
     }
 }
 
-/// Writes symbols as values to the positions of their units. The AVX2 version converts sixteen at a time.
+/// Converts symbols to values and writes them to their units' positions. The AVX2 version converts sixteen at a time.
 #[multiversion(targets("x86_64+avx2+bmi2"))]
 fn place(unit: usize, units: &[u16], page: &mut [i16], symbols: &[i8]) {
     for (&nth, symbols) in units.iter().zip(symbols.chunks_exact(unit)) {

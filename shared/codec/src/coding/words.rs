@@ -10,9 +10,9 @@ use super::CodingError;
 
 /// Maximum length of a word in symbols.
 pub(super) const WORD_SYMBOLS: usize = 8;
-/// Maximum number of words in a dictionary: the number of a word is one byte.
+/// Maximum number of words in a dictionary: a word's index must fit in one byte.
 pub(super) const WORDS_MAX: usize = 256;
-/// Binary logarithm of the number of slots, which the words of a dictionary share in proportion to their likelihood.
+/// Base-2 logarithm of the number of slots, which the words of a dictionary share in proportion to their likelihood.
 pub(super) const SLOT_BITS: u32 = 12;
 pub(super) const SLOTS: usize = 1 << SLOT_BITS;
 /// Stands for every symbol that is not in the alphabet, and always ends its word. The actual value is stored separately.
@@ -25,7 +25,7 @@ pub(super) type Alphabet = Vec<(i8, u8)>;
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(16))]
 pub(super) struct Word {
-    /// Symbols of the word. Those after `length` have no meaning.
+    /// Symbols of the word. Entries beyond `length` are unused.
     pub(super) symbols: [i8; WORD_SYMBOLS],
     pub(super) slots: u16,
     pub(super) first: u16,
@@ -50,7 +50,7 @@ impl Default for Dictionary {
     }
 }
 
-/// Likelihood of code c in 65,536ths, 2^(−c/8), before all likelihoods are scaled to a sum of 1.
+/// Likelihood of code c in 65,536ths, 2^(−c/8), before all likelihoods are normalised to sum to 1.
 pub(super) fn likelihood(code: u8) -> u32 {
     // round(65536 · 2^(−f/8)) for f = 0…7
     const EIGHTHS: [u32; 8] = [65_536, 60_097, 55_109, 50_535, 46_341, 42_495, 38_968, 35_734];
@@ -61,7 +61,7 @@ pub(super) fn likelihood(code: u8) -> u32 {
 pub(super) const CODE_MAX: u8 = 127;
 
 impl Dictionary {
-    /// Builds the tree by dividing all nodes whose likelihood is at least `threshold` / 65,536. Returns the
+    /// Builds the tree by splitting all nodes whose likelihood is at least `threshold` / 65,536. Returns the
     /// likelihood of each word in units of 2⁻²⁴.
     pub(super) fn grow(
         &mut self,

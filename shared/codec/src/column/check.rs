@@ -1,4 +1,4 @@
-//! Finds all faults in an object. A reader stops at the first one.
+//! Finds all faults in an object. A normal read, by contrast, stops at the first one.
 
 use super::{ColumnError, Footer, MAGIC};
 use crate::coding::{CodingError, PIECE_VALUES, RunDecoder, Workspace};
@@ -8,7 +8,7 @@ use crate::sealed::{BadBytes, Fields, checksum};
 const AT_ONCE: usize = 64 * PIECE_VALUES;
 
 impl Footer {
-    /// Checks a complete object. Returns an error if its start is wrong, and one per damaged chunk
+    /// Checks a complete object. Returns one error if its head is wrong, plus one per damaged chunk
     /// in prefix order. The list is empty if the object is intact.
     pub fn faults(&self, object: &[u8]) -> Vec<ColumnError> {
         let mut faults = Vec::new();

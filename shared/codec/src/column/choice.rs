@@ -7,20 +7,20 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Objects that are all stored in one format, which serves the requested one.
+/// A set of objects, all stored in the same format, that can serve the requested format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Choice {
     /// The format in which they are stored.
     pub stored: Format,
-    /// The images in each object, by row group. Several objects of a row group may be needed for its requested images.
+    /// The images in each object, by row group. The requested images of one row group may span several objects.
     pub objects: BTreeMap<u32, Vec<Range<u32>>>,
     /// How many of the requested images they hold, counted up to the first one that is missing.
     pub images: u64,
 }
 
 impl Choice {
-    /// Chooses among the objects with these keys those that serve the most images of these ranges. If several stored
-    /// formats serve the same number, takes the one with the fewest bytes: divided values, then the smallest keep.
+    /// Of the objects with these keys, chooses those that cover the most images in these ranges. If several stored
+    /// formats tie, prefers the most compact: first one with divided values, then the one with the smallest keep.
     pub fn new<'a>(
         manifest: &Manifest,
         keys: impl IntoIterator<Item = &'a str>,
@@ -54,7 +54,7 @@ impl Choice {
         })
     }
 
-    /// The object that holds these images, which lie in one row group.
+    /// The object that holds these images, which must all be in one row group.
     pub fn object(&self, manifest: &Manifest, images: &Range<u32>) -> Option<&Range<u32>> {
         let objects = self.objects.get(&(images.start / manifest.row_group))?;
         objects
@@ -62,8 +62,8 @@ impl Choice {
             .find(|object| object.start <= images.start && images.end <= object.end)
     }
 
-    /// Adds the object that holds the most images from the start of a run; of several, the shortest. Returns whether it
-    /// holds the whole run.
+    /// Adds the object that holds the most images from the start of a run (the shortest object, if there is a tie). Returns
+    /// whether it holds the whole run.
     fn add(
         &mut self,
         manifest: &Manifest,
@@ -89,7 +89,7 @@ impl Choice {
 }
 
 #[cfg(test)]
-#[allow(clippy::single_range_in_vec_init)] // Lists with a single range are intended.
+#[allow(clippy::single_range_in_vec_init)] // The single-range lists are intentional.
 mod tests {
     use super::*;
     use crate::column::key_of;

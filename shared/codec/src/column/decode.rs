@@ -1,6 +1,6 @@
 //! Verifies a prefix and decodes it: either chunk by chunk, as stored, or image by image.
 //!
-//! Each chunk of a prefix contains values of all images. Module `images` extracts whole images.
+//! Each chunk of a prefix contains values from every image. The `images` module extracts whole images.
 
 mod images;
 
@@ -10,7 +10,7 @@ use crate::sealed::{BadBytes, Fields, checksum};
 use crate::{CodecError, Places, Quantiser};
 use std::ops::Range;
 
-/// Default limit for the number of values in the buffers: 64 MiB.
+/// Default limit on the number of values in the buffers (64 MiB).
 const VALUES_MAX: usize = 1 << 25;
 
 /// Buffers for decoding, reusable for the next object.
@@ -21,7 +21,7 @@ pub struct Decoding {
     workspaces: Vec<Workspace>,
     /// Values of many images, chunk after chunk.
     batch: Vec<i16>,
-    /// Values of a few images, copied together.
+    /// Values of a few images, gathered in one place.
     gathered: Vec<i16>,
 }
 
@@ -34,7 +34,7 @@ pub struct ChunkFacts {
     pub channel: u16,
     /// Position of the chunk in the object.
     pub bytes: Range<u64>,
-    /// Number of values of all images together.
+    /// Total number of values across all images.
     pub values: usize,
     /// The coding that the encoder chose for this chunk.
     pub coding: Coding,
@@ -43,8 +43,8 @@ pub struct ChunkFacts {
 }
 
 impl Decoding {
-    /// Limits the buffers to about this many values, but at least one batch of images. Extracting images from
-    /// an object with more values is slower.
+    /// Limits the buffers to about this many values, but never to less than one batch of images. Extracting
+    /// images from an object with more values is slower.
     pub fn with_values_max(values: usize) -> Decoding {
         Decoding {
             values_max: values,
@@ -62,12 +62,12 @@ impl Default for Decoding {
 }
 
 impl Footer {
-    /// Decodes all values for this keep and factor in the order of the chunks: for each anti-diagonal and
+    /// Decodes all values for this keep and factor in chunk order: for each anti-diagonal and
     /// channel, image after image. A GPU can rearrange them from there.
     ///
-    /// `prefix` is the range returned by [`Footer::prefix`], or a longer one of the same object. The length
-    /// of `out` must be the exact number of values. Reuse its memory: this makes decoding several times as
-    /// fast, because the operating system takes longer to provide new pages than it takes to fill them.
+    /// `prefix` is the range returned by [`Footer::prefix`], or a longer prefix of the same object. The length
+    /// of `out` must be the exact number of values. Reusing its memory makes decoding several times
+    /// faster, because the operating system takes longer to provide new pages than the decoder takes to fill them.
     pub fn chunks_into(
         &self,
         prefix: &[u8],
@@ -99,7 +99,7 @@ impl Footer {
 
     /// Decodes the values of all images for this keep and factor, image after image, each in storage order.
     ///
-    /// `prefix` is the range returned by [`Footer::prefix`], or a longer one of the same object.
+    /// `prefix` is the range returned by [`Footer::prefix`], or a longer prefix of the same object.
     pub fn decode(&self, prefix: &[u8], keep: u16, quant: u16) -> Result<Vec<i16>, ColumnError> {
         let image_values = self.layout.values(keep.min(self.header.keep));
         let mut values = vec![0; image_values * self.header.images as usize];
@@ -117,9 +117,9 @@ impl Footer {
         Ok(values)
     }
 
-    /// Decodes all images to the input of a net: images × channels × height × width, with zeros outside the triangle.
+    /// Decodes all images into input for a net: images × channels × height × width, with zeros outside the triangle.
     ///
-    /// `prefix` is the range returned by [`Footer::prefix`], or a longer one of the same object.
+    /// `prefix` is the range returned by [`Footer::prefix`], or a longer prefix of the same object.
     pub fn planes(&self, prefix: &[u8], keep: u16, quant: u16) -> Result<Vec<i16>, ColumnError> {
         self.checked(keep, quant)?;
         let image_values = self.layout.plane_values(keep);
@@ -129,7 +129,7 @@ impl Footer {
         Ok(planes)
     }
 
-    /// Like [`Footer::planes`], for a range of the object's images. `out` must have exactly their size and is
+    /// Like [`Footer::planes`], for a range of the object's images. `out` must be exactly the right size and is
     /// overwritten completely.
     pub fn planes_into(
         &self,

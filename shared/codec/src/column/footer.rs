@@ -15,7 +15,7 @@ pub struct Footer {
     pub(super) chunks: Vec<Chunk>,
 }
 
-/// A chunk as described in the table. Its anti-diagonal and channel follow from its position there.
+/// A chunk as described in the table. Its anti-diagonal and channel follow from its position in the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Chunk {
     pub bytes: Range<u64>,
@@ -49,7 +49,7 @@ impl Footer {
         self.layout
     }
 
-    /// The byte range with all values up to this keep. It always starts at 0.
+    /// The byte range containing all values up to this keep. It always starts at 0.
     pub fn prefix(&self, keep: u16) -> Result<Range<u64>, ColumnError> {
         if keep == 0 || keep > self.header.keep {
             return Err(ColumnError::Keep {
@@ -86,11 +86,11 @@ impl Footer {
         let mut at = Magic::BYTES as u64;
         for (diagonal, _) in layout.runs(header.keep) {
             let (bytes, checksum) = (fields.u32()?, fields.u64()?);
-            // The header was checked: all chunks together have at most 2³⁰ values.
+            // The header has been checked, so all chunks together have at most 2³⁰ values.
             let values = layout.run_values(diagonal) * header.images as usize;
             if bytes as usize > coding::run_bytes_max(values) {
                 return Err(ColumnError::Footer(
-                    "a chunk has more bytes than its values can take up",
+                    "a chunk has more bytes than its values could possibly need",
                 ));
             }
             let start = at;

@@ -5,12 +5,12 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use std::ops::Range;
 
-/// Key of the columns of a whole row group. `stored` has the keep and the quantisation factor with which they are stored.
+/// Key of the columns of a whole row group. `stored` gives the keep and quantisation factor they are stored with.
 pub fn key(dataset: &Digest, stored: Format, group: u32) -> String {
     format!("{}/{stored}/rg-{group:05}", folder(dataset))
 }
 
-/// Key of the columns of these images, which lie in one row group. If they are only a part of it, the key names them.
+/// Key of the columns of these images, all in one row group. For a partial row group, the key includes the range.
 pub fn key_of(manifest: &Manifest, stored: Format, images: &Range<u32>) -> String {
     let group = images.start / manifest.row_group;
     let whole = key(&manifest.digest, stored, group);

@@ -1,4 +1,4 @@
-//! The bytes of a column object. All integers are little-endian.
+//! The byte layout of a column object. All integers are little-endian.
 //!
 //! ```text
 //! head      "imgcalc-column" u16 version            16 bytes
@@ -14,12 +14,12 @@
 //!           u32 chunks                               4
 //!           for each chunk, in the order above      12
 //!             u32 bytes, u64 xxh3-64 of the bytes
-//! trailer   u32 bytes of the footer                  4
+//! trailer   u32 footer length in bytes               4
 //!           u64 xxh3-64 of the footer                8
 //!           "imgcalc-column" u16 version            16
 //! ```
 //!
-//! The prefix of a keep reaches from offset 0 to the end of its last chunk; there are no gaps between chunks.
+//! The prefix for a keep extends from offset 0 to the end of its last chunk; there are no gaps between chunks.
 //! Within a chunk, the values of an image are contiguous and in storage order.
 
 use super::{ColumnError, Header, MAGIC};

@@ -1,11 +1,11 @@
-//! Decodes files to the input of a net, one after the other.
+//! Decodes files, one after the other, into input for a net.
 
 use super::{EncodedError, Head};
 use crate::coding::{RunDecoder, Shape, Workspace};
 use crate::{Layout, Places};
 use imgcalc_shared::format::{Format, Size};
 
-/// Decodes files to planes. It keeps its buffers and the tables for the last format and size: for small
+/// Decodes files to planes. It keeps its buffers and the tables for the most recent format and size: for small
 /// formats, creating them takes longer than decoding.
 #[derive(Debug, Default)]
 pub struct PlanesDecoder {
@@ -15,7 +15,7 @@ pub struct PlanesDecoder {
     places: Option<(Layout, u16, Places)>,
 }
 
-/// One image as the input of a net. The values are in a buffer of the decoder.
+/// One image as input for a net. The values are borrowed from the decoder's buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planes<'d> {
     /// Format of the file. The values are still divided by its factor.

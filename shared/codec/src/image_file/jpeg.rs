@@ -15,7 +15,7 @@ pub(super) fn is_jpeg(file: &[u8]) -> bool {
     file.starts_with(&[0xFF, 0xD8, 0xFF])
 }
 
-/// A JPEG file without what follows its first picture, such as a video. `None` for other and truncated files.
+/// Strips anything after a JPEG file's first picture, such as a video. `None` if the file is truncated or not a JPEG.
 pub fn first_picture(mut file: Vec<u8>) -> Option<Vec<u8>> {
     let end = is_jpeg(&file).then(|| Markers::read(&file).end).flatten()?;
     file.truncate(end);
@@ -55,9 +55,9 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
         false => decoder.decode().map_err(|error| error.to_string())?,
     };
     if samples.len() != width * height * usize::from(channels) {
-        return Err("its channels do not fit together; save it as RGB or grey".into());
+        return Err("its channels are inconsistent; save it as RGB or grey".into());
     }
-    // A damaged EXIF block says nothing about the pixels.
+    // A damaged EXIF block does not mean that the pixels are damaged.
     let orientation = decoder.exif().and_then(|exif| Orientation::from_exif_chunk(exif));
     Ok(Source {
         picture: Picture {
@@ -82,7 +82,7 @@ struct Markers {
     channels: Vec<u8>,
     /// Whether each scan contains whole channels, not only some of their coefficients or bits.
     sequential: bool,
-    /// Number of channels in the first scan; 0 before it.
+    /// Number of channels in the first scan; 0 until that scan is reached.
     scanned: u8,
     /// Position after the end marker.
     end: Option<usize>,
@@ -99,15 +99,15 @@ impl Markers {
                 None => break,
                 // Any number of fill bytes may precede a marker.
                 Some(0xFF) => {}
-                // In a scan, each FF byte of data is followed by 00. The other codes are markers without content.
+                // In a scan, each FF byte of data is followed by 00. The other codes are markers without a payload.
                 Some(0x00 | 0x01 | 0xD0..=0xD8) => at += 1,
                 Some(0xD9) => {
                     found.end = Some(at + 1);
                     break;
                 }
                 Some(&kind) => match content(&file[at + 1..]) {
-                    // Between scans there are only tables, comments and application data. Anything else is damage
-                    // in a scan, which decoders tolerate.
+                    // Between scans there are only tables, comments and application data. Anything else is corruption
+                    // within a scan, which decoders tolerate.
                     Some(content)
                         if found.scanned == 0 || matches!(kind, 0xC4 | 0xDA..=0xDD | 0xE0..=0xEF | 0xFE) =>
                     {
@@ -121,7 +121,7 @@ impl Markers {
         found
     }
 
-    /// `position` is that of the content in the file.
+    /// `position` is the offset of `content` in the file.
     fn take(&mut self, kind: u8, content: &[u8], position: usize) {
         match kind {
             0xDA if self.scanned == 0 => {
@@ -147,17 +147,17 @@ impl Markers {
         self.sequential && self.channels.len() == 3 && usize::from(self.scanned) < 3
     }
 
-    /// The code that Adobe's marker needs, and its position, if the decoder would otherwise see different colours
-    /// than libjpeg and nearly every other program.
+    /// The code that Adobe's marker needs, and its position, if the decoder would otherwise interpret the colours
+    /// differently from libjpeg and nearly every other program.
     ///
-    /// Only markers say what the channels are, and they may be missing, unknown or contradictory. The
+    /// Only the markers identify the channels, and they may be missing, unknown or contradictory. The
     /// code is 0 for RGB or four inks, 1 for YCbCr, and 2 for YCbCr and black. Inks are always stored inverted.
     fn needed_colour_code(&self) -> Result<Option<(usize, u8)>, String> {
         let refuse = |why: String| Err(format!("{why}; save it as RGB or grey"));
         let code = self.adobe.map(|(_, code)| code);
         let needed = match (&self.channels[..], code) {
             (b"RGB", code) if self.jfif || code.is_some_and(|code| code != 0) => {
-                return refuse("its markers contradict each other about its colours".into());
+                return refuse("its markers disagree about its colours".into());
             }
             ([_, _, _], Some(0)) if self.jfif => 1,
             ([_, _, _], Some(3..)) => 1,
@@ -169,7 +169,7 @@ impl Markers {
     }
 }
 
-/// The content of a marker, without the length before it. That length includes its own two bytes.
+/// The content of a marker, without its length prefix. That length includes its own two bytes.
 fn content(rest: &[u8]) -> Option<&[u8]> {
     let (length, rest) = rest.split_first_chunk()?;
     rest.get(..usize::from(u16::from_be_bytes(*length)).checked_sub(2)?)

@@ -4,8 +4,8 @@ use crate::Picture;
 use image::DynamicImage;
 use imgcalc_shared::format::Size;
 
-/// The picture with 8 bits per sample on white, and whether `image` has 16 bits per pixel but uses only 8, 10 or
-/// 12.
+/// Returns the picture with 8 bits per sample on a white background, and whether `image` has 16 bits per pixel
+/// but uses only 8, 10 or 12.
 pub(super) fn eight_bits(image: DynamicImage) -> (Picture, bool) {
     let size = Size {
         height: image.height(),
@@ -32,7 +32,7 @@ pub(super) fn eight_bits(image: DynamicImage) -> (Picture, bool) {
     (picture, few_bits)
 }
 
-/// Creates a picture from pixels with red, green, blue and opacity, as a browser's canvas provides them.
+/// Creates a picture from RGBA pixels, as provided by a browser canvas.
 pub fn opaque(rgba: &[u8], size: Size) -> Picture {
     Picture {
         size,
@@ -41,8 +41,8 @@ pub fn opaque(rgba: &[u8], size: Size) -> Picture {
     }
 }
 
-/// Scanners and detectors store 10 or 12 bits in 16. Read as 16 bits, their images would be almost black.
-/// So the range is that of the fewest bits, out of 8, 10, 12 and 16, that hold the largest level.
+/// Scanners and detectors store 10 or 12 bits in 16-bit samples. Read as 16-bit, their images would be almost
+/// black, so the bit depth is taken to be the smallest of 8, 10, 12 and 16 that can hold the largest level.
 fn grey(levels: &[u16]) -> (Vec<u8>, bool) {
     let largest = levels.iter().copied().max().unwrap_or(0);
     let white = [255, 1023, 4095].into_iter().find(|&white| largest <= white);
@@ -52,7 +52,7 @@ fn grey(levels: &[u16]) -> (Vec<u8>, bool) {
     (levels.iter().map(level).collect(), few_bits)
 }
 
-/// Puts pixels on a white background. The last of their N samples is the opacity.
+/// Puts pixels on a white background. The last of each pixel's N samples is its alpha.
 fn on_white<const N: usize>(samples: &[u8]) -> Vec<u8> {
     let pixels = samples.as_chunks::<N>().0;
     let mut opaque = Vec::with_capacity(pixels.len() * (N - 1));

@@ -16,7 +16,7 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     }
     let format = image::guess_format(file).map_err(|_| "it is not an image")?;
     let bytes = match format {
-        // The decoder insists on an end chunk, although all pixels may be there.
+        // The decoder insists on an end chunk, even if all the pixels are present.
         ImageFormat::Png if !file.ends_with(PNG_END) => Cow::Owned([file, PNG_END].concat()),
         ImageFormat::Tiff if starts_with_thumbnail(file) => {
             return Err(
@@ -37,7 +37,7 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     let mut decoder = reader.into_decoder().map_err(reason)?;
     let (width, height) = decoder.dimensions();
     let alone = admit(width, height)?;
-    // A damaged EXIF block says nothing about the pixels.
+    // A damaged EXIF block does not mean that the pixels are damaged.
     let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
     let image = DynamicImage::from_decoder(decoder).map_err(reason)?;
     let (picture, few_bits) = levels::eight_bits(image);
@@ -50,7 +50,7 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     })
 }
 
-/// Whether a TIFF file says that its first picture is a smaller version of another one.
+/// Whether a TIFF file marks its first picture as a smaller version of another one.
 fn starts_with_thumbnail(file: &[u8]) -> bool {
     let kind = tiff::decoder::Decoder::new(Cursor::new(file))
         .and_then(|mut file| file.find_tag_unsigned::<u32>(Tag::NewSubfileType));
@@ -60,7 +60,7 @@ fn starts_with_thumbnail(file: &[u8]) -> bool {
 fn reason(error: ImageError) -> String {
     match error {
         ImageError::Unsupported(_) => format!("{error}; convert it to JPEG or PNG"),
-        // The decoders pass on this error of their reader.
+        // The decoders pass on this error from their reader.
         _ if error.to_string().contains("failed to fill whole buffer") => "it is truncated".into(),
         _ => error.to_string(),
     }

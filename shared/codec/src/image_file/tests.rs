@@ -38,7 +38,7 @@ fn channels_in_separate_scans_keep_their_colours() {
         let mut file = Vec::new();
         let mut encoder = jpeg_encoder::Encoder::new(&mut file, 95);
         encoder.set_sampling_factor(jpeg_encoder::SamplingFactor::F_2_2);
-        // With optimised tables, this encoder writes a scan for each channel.
+        // With optimised tables, this encoder writes one scan per channel.
         encoder.set_optimized_huffman_tables(separate);
         encoder
             .encode(&picture.samples, 56, 40, jpeg_encoder::ColorType::Rgb)

@@ -1,6 +1,6 @@
-//! Kinds of files that are often found among images but cannot be read.
+//! File types that are often found among images but cannot be read.
 
-/// Position and value of the bytes that identify a kind, its name, and whether image programs convert it.
+/// For each file type: the offset and value of its magic bytes, its name, and whether image tools can convert it.
 const KINDS: [(usize, &[u8], &str, bool); 19] = [
     (4, b"ftypavif", "an AVIF file", true),
     (4, b"ftypavis", "an AVIF file", true),
@@ -23,7 +23,7 @@ const KINDS: [(usize, &[u8], &str, bool); 19] = [
     (8, b"AVI LIST", "a video", false),
 ];
 
-/// Why a file of such a kind is not read, and what to do. `None` for other files.
+/// Why a file of one of these types cannot be read, and what to do about it. `None` for other files.
 pub(super) fn reason(file: &[u8]) -> Option<String> {
     let (_, _, kind, converts) = KINDS.iter().find(|(position, bytes, ..)| {
         let rest = file.get(*position..);

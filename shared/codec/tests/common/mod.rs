@@ -1,4 +1,4 @@
-//! Functions that several test programs of this crate use.
+//! Helpers shared by this crate's test programs.
 #![allow(dead_code, reason = "no test program uses all of them")]
 
 use imgcalc_codec::Picture;
@@ -24,7 +24,7 @@ impl Numbers {
     }
 }
 
-/// A picture with smooth parts and noise, so that small and large coefficients of both signs appear.
+/// A picture with smooth areas and noise, so that small and large coefficients of both signs appear.
 pub fn picture(height: u32, width: u32, channels: u16, seed: u64) -> Picture {
     let mut numbers = Numbers(seed);
     let mut samples = Vec::new();

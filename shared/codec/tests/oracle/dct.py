@@ -11,7 +11,7 @@ import sys
 import numpy as np
 from scipy.fft import dctn
 
-# The matrix of JFIF in its exact form, Cb = (B - Y) / 1.772 and Cr = (R - Y) / 1.402, as rows.
+# The JFIF matrix in its exact form, Cb = (B - Y) / 1.772 and Cr = (R - Y) / 1.402, as rows.
 LUMA = np.array([0.299, 0.587, 0.114])
 JFIF = np.stack([LUMA, (np.eye(3)[2] - LUMA) / 1.772, (np.eye(3)[0] - LUMA) / 1.402])
 

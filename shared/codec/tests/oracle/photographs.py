@@ -1,4 +1,4 @@
-"""Cuts random blocks out of the two photographs that scikit-learn contains for its examples.
+"""Cuts random blocks out of the two sample photographs that ship with scikit-learn.
 
 usage: photographs.py SEED [BLOCK CHANNELS COUNT]... > pixels
 

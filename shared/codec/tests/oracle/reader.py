@@ -1,7 +1,7 @@
 """A slow and simple reader, written from FORMAT.md alone. It shares no code with the program.
 
-Reads a column object or an .ic file from stdin and writes its values to stdout as little-endian i16: those of a column
-in the order of its chunks, those of an image in storage order.
+Reads a column object or an .ic file from stdin and writes its values to stdout as little-endian i16: in chunk order
+for a column, in storage order for an image.
 """
 
 import struct

@@ -1,9 +1,9 @@
 //! The functions that `index.js` calls.
 //!
-//! It writes an image and the name of a format into a buffer. `encode` replaces them with the `.ic` file, or the reason why
-//! there is none.
+//! The caller writes an image and a format name into a buffer. `encode` replaces them with the `.ic` file, or with an
+//! error message.
 
-#![expect(unsafe_code, reason = "JavaScript finds functions only by a fixed name")]
+#![expect(unsafe_code, reason = "JavaScript needs unmangled function names")]
 
 use imgcalc_codec::{encoded, image_file};
 use imgcalc_shared::format::{Format, Size};
@@ -15,7 +15,7 @@ fn buffer() -> MutexGuard<'static, Vec<u8>> {
     BUFFER.lock().expect("there is only one thread")
 }
 
-/// Makes a new buffer of this length.
+/// Allocates a new buffer of this length.
 #[unsafe(no_mangle)]
 pub extern "C" fn resize(length: usize) {
     *buffer() = vec![0; length];
@@ -32,8 +32,8 @@ pub extern "C" fn length() -> usize {
     buffer().len()
 }
 
-/// The image is in the first bytes of the buffer: the content of a file, or RGBA pixels if `rows` is not 0. The format
-/// follows. Returns whether there is an `.ic` file.
+/// The buffer starts with the image: the contents of a file, or RGBA pixels if `rows` is not 0. The format name
+/// follows. Returns whether encoding succeeded.
 #[unsafe(no_mangle)]
 pub extern "C" fn encode(
     bytes: usize,

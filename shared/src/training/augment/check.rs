@@ -4,7 +4,7 @@ use super::{Augment, Grid};
 use crate::field::{FieldError, ensure};
 use crate::format::{Format, Sampling, Size};
 
-/// Properties of the images that the checks need.
+/// The image properties that the checks need.
 struct Images {
     /// Used in messages: `format 1x1-b8-k8-q20` or `training on pixels`.
     what: String,
@@ -66,7 +66,7 @@ impl Augment {
         })
     }
 
-    /// This augmentation as it works in this format: strengths that amount to less than one block become 0.
+    /// The effective augmentation in this format: strengths that amount to less than one block become 0.
     pub fn in_format(self, format: Format, size: Size) -> Augment {
         let (plane, side) = (format.plane(size), u32::from(format.side()));
         let grid = Grid {

@@ -2,8 +2,8 @@
 
 use super::Augment;
 
-/// Maximum number of crop sizes in one training. Each size has its own operator, whose memory grows with the
-/// square of a side.
+/// Maximum number of crop sizes in one training. Each size has its own operator, whose memory grows with the square of
+/// the side length.
 pub const CROP_SIZES_MAX: usize = 16;
 
 /// Tolerance for decimal fractions that miss a whole number of blocks by a rounding error.
@@ -19,8 +19,8 @@ pub struct Grid {
 }
 
 impl Grid {
-    /// All possible sizes of a crop, the whole image last. The longer side has from one block up to all of
-    /// them; the shorter side is as close to proportional as whole blocks allow.
+    /// All possible sizes of a crop, the whole image last. The longer side ranges from one block to its full length;
+    /// the shorter side is as close to proportional as whole blocks allow.
     fn crops(self) -> impl DoubleEndedIterator<Item = Grid> {
         let (long, short) = (self.rows.max(self.columns), self.rows.min(self.columns));
         let other = move |blocks: u32| {
@@ -39,7 +39,7 @@ impl Grid {
         })
     }
 
-    /// Share of the area of `whole` that this part covers.
+    /// Share of the area of `whole` that this grid covers.
     fn share_of(self, whole: Grid) -> f64 {
         let area = |grid: Grid| f64::from(grid.rows) * f64::from(grid.columns);
         area(self) / area(whole)

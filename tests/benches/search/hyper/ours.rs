@@ -15,11 +15,11 @@ struct Simulation<'a> {
     search: Search,
     history: History,
     now: u32,
-    /// Running parts of trials, by the time at which they end.
+    /// Running legs, keyed by their end time.
     running: BTreeMap<(u32, TrialId), Leg>,
     /// Position of saved weights on the curve of their point, by trial and epoch.
     places: BTreeMap<(TrialId, u32), f64>,
-    /// Epochs of all finished parts.
+    /// Total epochs of all finished legs.
     spent: u32,
     scores: Vec<Score>,
 }
@@ -85,7 +85,7 @@ impl Simulation<'_> {
         let place = match leg.copied {
             Some((source, at)) => {
                 let score = self.history.trial(source).and_then(|source| source.score_at(at));
-                first_at(&curve, score.expect("weights that are taken over have a score"))
+                first_at(&curve, score.expect("copied weights have a score"))
             }
             None if leg.after == 0 => 0.0,
             None => self.places[&(trial, leg.after)],

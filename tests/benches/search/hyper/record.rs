@@ -40,7 +40,7 @@ batch_size = { choice = [32, 128] }
 label_smoothing = { choice = [0.0, 0.2] }
 "#;
 
-/// The accuracy of epochs that are missing because the training failed: guessing among ten classes.
+/// The accuracy assumed for epochs that are missing because the training failed: a random guess among ten classes.
 const CHANCE: f64 = 0.1;
 
 #[derive(Deserialize)]
@@ -71,7 +71,7 @@ pub(super) fn record(builds: &Builds) -> anyhow::Result<()> {
     let (_, Status { search }) = builds.status("hyper-record", SPEC)?;
     anyhow::ensure!(
         search.is_over && !search.trials.is_empty(),
-        "the grid is not completely trained"
+        "the grid has not been fully trained"
     );
     let names = search.trials[0].point.0.keys().cloned();
     let epochs = (1..=9).map(|epoch| format!("epoch_{epoch}"));

@@ -5,14 +5,14 @@
 //! 32,0,0.004,0.5,0.00001,0.0885,…
 //! ```
 //!
-//! Interpolation is linear along each range, or in the logarithm if the range is logarithmic. Choices are not
-//! interpolated. The best point is therefore a point of the grid.
+//! Interpolation is linear along each range, or log-linear if the range is logarithmic. Choices are not
+//! interpolated. The best point is therefore a grid point.
 
 use anyhow::{Context, ensure};
 use imgcalc_planning::search::{Domain, Epochs, Parameters, Point, Value};
 use std::path::PathBuf;
 
-/// The searched space. The grid covers all of it.
+/// The search space. The grid covers all of it.
 const SPACE: &str = "learning_rate = { log = [0.004, 4.0] }\nmomentum = { linear = [0.5, 0.98] }\n\
     weight_decay = { log = [1e-5, 1e-1] }\nbatch_size = { choice = [32, 128] }\n\
     label_smoothing = { linear = [0.0, 0.2] }";
@@ -25,11 +25,11 @@ pub(super) fn path() -> PathBuf {
 pub(super) struct Surrogate {
     pub(super) parameters: Parameters,
     pub(super) epochs: Epochs,
-    /// The best accuracy at the end of a whole training.
+    /// The best accuracy at the end of a full training.
     pub(super) best: f64,
     /// The positions of the grid along each axis, in ascending order.
     axes: Vec<Vec<f64>>,
-    /// One curve per point of the grid; the last axis varies fastest.
+    /// One curve per grid point; the last axis varies fastest.
     curves: Vec<Vec<f64>>,
 }
 
@@ -38,7 +38,7 @@ impl Surrogate {
     pub(super) fn read() -> anyhow::Result<Surrogate> {
         let parameters: Parameters = toml::from_str(SPACE)?;
         let text = std::fs::read_to_string(path())
-            .with_context(|| format!("cannot read {}; RECORD=1 makes it", path().display()))?;
+            .with_context(|| format!("cannot read {}; RECORD=1 creates it", path().display()))?;
         let dimensions = parameters.0.len();
         let row = |line: &str| -> anyhow::Result<(Vec<f64>, Vec<f64>)> {
             let mut place: Vec<f64> = line.split(',').map(str::parse).collect::<Result<_, _>>()?;
@@ -69,7 +69,7 @@ impl Surrogate {
         let points: usize = axes.iter().map(Vec::len).product();
         ensure!(
             points == rows.len(),
-            "{} lacks a point of its grid",
+            "{} is missing a grid point",
             path().display()
         );
         let curves: Vec<Vec<f64>> = rows.into_iter().map(|(_, curve)| curve).collect();

@@ -28,6 +28,6 @@ if __name__ == "__main__":
     settings = {"ADDRESS": "127.0.0.1", "PORT": port, "TIMEOUT": str(LIMIT_MS), "LOG_LEVEL": "error"}
     os.environ |= {f"MOSEC_{name}": value for name, value in settings.items()}
     server = mosec.Server()
-    # 1 ms is the shortest time that it waits for a batch.
+    # 1 ms is the shortest time that mosec can wait for a batch.
     server.append_worker(Worker, max_batch_size=int(batch), max_wait_time=1)
     server.run()

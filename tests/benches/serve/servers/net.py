@@ -16,7 +16,7 @@ class Net:
         self.shape = self.session.get_inputs()[0].shape[1:]
 
     def read(self, image):
-        """The integers of an image, which a request contains as they are or as a JPEG file."""
+        """The integers of an image, which a request carries either raw or as a JPEG file."""
         if simplejpeg.is_jpeg(image):
             return simplejpeg.decode_jpeg(image, colorspace="GRAY").reshape(self.shape).astype(np.int16)
         return np.frombuffer(image, np.int16).reshape(self.shape)

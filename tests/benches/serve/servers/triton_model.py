@@ -1,4 +1,4 @@
-"""Runs a net in Triton's backend for Python."""
+"""Runs a net in Triton's Python backend."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-"""Serves a net with Triton: triton_server.py NET PORT BATCH. What Triton needs is written into the current folder."""
+"""Serves a net with Triton: triton_server.py NET PORT BATCH. Writes Triton's files to the current folder."""
 
 import os
 import shutil
@@ -6,7 +6,7 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
-# Triton batches the waiting requests. With limits for its queue, this version sometimes pauses for 500 ms.
+# Triton batches the waiting requests. With queue limits set, this version sometimes pauses for 500 ms.
 CONFIG = f"""
 backend: "python"
 max_batch_size: {sys.argv[3]}

@@ -26,7 +26,7 @@ READERS = {}
 
 
 def store(column, chunks, triangles, images, folder):
-    """Stores values with every peer and checks that they can be read back. Returns the peers with their bytes."""
+    """Stores values with every peer and checks that they can be read back. Returns each peer's size in bytes."""
     values, ends = np.fromfile(column, np.int16), np.cumsum(chunks)
     shutil.rmtree(folder, ignore_errors=True)
     answer = []
@@ -53,7 +53,7 @@ def check(name, values):
 
 
 def read(name):
-    """Returns the CPU time to read the values that a peer stored last, with warm memory and caches."""
+    """Returns the CPU time to read the values that a peer stored most recently, with warm memory and caches."""
     READERS[name]()
     spent = time.process_time()
     READERS[name]()

@@ -83,7 +83,7 @@ print("done", flush=True)
 
 
 def decode_all(folder, cores):
-    """Returns the wall time to read and decode all JPEG files of a folder on all cores."""
+    """Returns the wall time to read and decode all JPEG files in a folder on all cores."""
     files = sorted(map(str, Path(folder).rglob("*.jpg")))
     workers = []
     for nth, core in enumerate(cores):

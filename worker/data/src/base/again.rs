@@ -1,6 +1,6 @@
-//! A second layer of retries. The store's client already retries single requests. This layer repeats a whole
-//! operation where the client cannot know that a retry is safe: an answer that is cut off, a conditional
-//! write whose answer was lost, an upload that could not be completed.
+//! A second layer of retries. The store's client already retries individual requests. This layer repeats a whole
+//! operation where the client cannot know that a retry is safe: a truncated response, a conditional write whose
+//! response was lost, or an upload that could not be completed.
 
 use super::limits::Limits;
 use super::reason::Reason;
@@ -8,7 +8,7 @@ use backon::{ExponentialBuilder, Retryable};
 use std::time::Instant;
 
 /// Retries until the operation succeeds, the error is permanent, or a limit is reached. A try that fails
-/// after `retries_total_max` is the last one, but its requests may take that long again.
+/// after `retries_total_max` is the last one, but its own requests may be retried for that long again.
 pub(super) async fn persist<T, F: Future<Output = object_store::Result<T>>>(
     limits: &Limits,
     operation: impl FnMut() -> F,

@@ -1,4 +1,4 @@
-//! Finds out whether a store supports conditional puts, before work that depends on them.
+//! Checks whether a store supports conditional puts before any work that depends on them starts.
 
 use super::reason::{Kind, Reason};
 use super::{Base, path};
@@ -8,9 +8,9 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::Ordering::Relaxed;
 
 impl Base {
-    /// Fails if the store refuses or ignores the condition that an object must not exist yet. Without it, of two
-    /// imports that use one name at the same time, the later one would silently replace the earlier. Tries it out
-    /// on an object of its own, once per handle.
+    /// Fails if the store refuses or ignores the condition that an object must not exist yet. Without that condition,
+    /// if two imports used the same name concurrently, the later one would silently replace the earlier one. The check
+    /// uses a probe object and runs once per handle.
     pub fn check_conditions(&self) -> Result<(), Failure> {
         if !self.is_remote() || self.inner.conditions_seen.load(Relaxed) {
             return Ok(());
@@ -43,9 +43,9 @@ impl Base {
             }
         };
         Err(Failure::storage(format!(
-            "the store of {} cannot hold a base: when it is asked to write an object only if there is none yet \
-             (a conditional put, If-None-Match), {why}; use a store that supports this, such as Amazon S3, MinIO or \
-             Cloudflare R2 in a current version",
+            "the store at {} cannot hold a base: when asked to write an object only if it does not exist yet \
+             (a conditional put, If-None-Match), {why}; use a store that supports this, such as Amazon S3, \
+             Cloudflare R2 or a recent version of MinIO",
             self.url()
         )))
     }

@@ -1,5 +1,5 @@
-//! The HTTP client of a store. It explains every failed request, logs that a store does not answer, and decides
-//! for how long retries make sense.
+//! The HTTP client for a store. It explains every failed request, logs a warning when the store is not responding, and
+//! decides how long to keep retrying.
 
 use super::explain::Route;
 use super::limits::Limits;
@@ -15,13 +15,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use url::Url;
 
-/// Uploads may be this slow, in bytes per second, before the store counts as silent.
+/// The slowest upload rate, in bytes per second, that is tolerated before the store is considered unresponsive.
 const SLOW_UPLOAD: usize = 256 << 10;
 
 /// Minimum time between two warnings about the same store.
 const LOG_PAUSE: Duration = Duration::from_secs(30);
 
-/// What all requests to a store share.
+/// State shared by all requests to a store.
 #[derive(Clone, Debug)]
 pub(super) struct Contact(Arc<Inner>);
 
@@ -38,7 +38,7 @@ struct Inner {
 struct State {
     /// Whether any request has succeeded, which means that the settings are probably right.
     worked: bool,
-    /// Since when there has been no answer, or only transient errors.
+    /// The start of the current period with no response, or with only transient errors.
     silent_since: Option<Instant>,
     logged_at: Option<Instant>,
 }
@@ -69,8 +69,8 @@ impl Contact {
         state.silent_since = None;
     }
 
-    /// Notes that a request sent at `sent_at` has failed or has not been answered so far, and logs it after a
-    /// while. A transient reason becomes a permanent one if the store has not worked within a reasonable time.
+    /// Records that a request sent at `sent_at` has failed or is still unanswered, and logs it after a
+    /// while. A transient reason becomes a permanent one if no request to the store has succeeded within a reasonable time.
     fn failed(&self, sent_at: Instant, mut reason: Reason) -> Reason {
         let limits = &self.0.limits;
         let mut state = self.state();
@@ -117,7 +117,7 @@ impl HttpService for Client {
 impl Client {
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let Inner { route, limits, .. } = &*self.contact.0;
-        // An answer to POST may report an error although its status is 200.
+        // The response to a POST may report an error even though its status is 200.
         let is_post = request.method() == http::Method::POST;
         let upload = Duration::from_secs((request.body().content_length() / SLOW_UPLOAD) as u64);
         let uri = request.uri().clone();
@@ -153,7 +153,7 @@ impl Client {
         if may_redirect && reason.kind == Kind::Refused && !self.contact.state().worked {
             reason = redirected(&uri, limits).await.unwrap_or(reason);
         }
-        // An upload that the store does not know must start again, which its client cannot do.
+        // An upload that the store does not recognise must be restarted, which the store's client cannot do.
         let kind = match head.status.as_u16() {
             404 => HttpErrorKind::Unknown,
             _ => HttpErrorKind::Request,
@@ -173,8 +173,8 @@ impl Client {
     }
 }
 
-/// Explains a refusal after a redirect, for example to the same address with encryption. The HTTP client follows it,
-/// but leaves the signature behind.
+/// Explains a refusal after a redirect, for example from HTTP to HTTPS. The HTTP client follows the redirect, but drops
+/// the signature.
 async fn redirected(uri: &http::Uri, limits: &Limits) -> Option<Reason> {
     let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
     let client = client.timeout(limits.connect_max).build().ok()?;

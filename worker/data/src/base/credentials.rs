@@ -1,5 +1,5 @@
-//! Credentials from a metadata or token service, for settings that contain none. Its errors are kept apart
-//! from those of a store that does not answer, so that missing credentials do not cause minutes of retries.
+//! Credentials from a metadata or token service, used when the settings contain none. Errors from this service are
+//! distinguished from those of an unresponsive store, so that missing credentials do not cause minutes of retries.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -11,11 +11,11 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(super) struct MarkingProvider {
     pub provider: AwsCredentialProvider,
-    /// The settings that name the service. `None` for the metadata service of this machine.
+    /// The settings that specify the service. `None` for this machine's metadata service.
     pub from: Option<String>,
 }
 
-/// A request error that is due to missing credentials has this among its causes.
+/// Appears in the cause chain of any request error that is due to missing credentials.
 #[derive(Debug, thiserror::Error)]
 #[error("no credentials: {error}")]
 pub(super) struct NoCredentials {

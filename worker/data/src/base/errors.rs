@@ -1,4 +1,4 @@
-//! Turns errors of the store into failures that name the base and the key.
+//! Turns errors from the store into failures that name the base and the key.
 
 use super::Base;
 use super::reason::{Kind, Reason, cause};

@@ -8,7 +8,7 @@ use object_store::client::HttpError;
 use rustls::{CertificateError, Error as TlsError};
 use std::time::{Duration, SystemTime};
 
-/// Codes with which stores report transient errors, whatever the HTTP status.
+/// Error codes that indicate a transient error, regardless of the HTTP status.
 const TRANSIENT: [&str; 7] = [
     "InternalError",
     "NoSuchUpload",
@@ -19,15 +19,15 @@ const TRANSIENT: [&str; 7] = [
     "503 SlowDown",
 ];
 
-/// If this machine's clock is off by at least this much, it is named as the cause of a refusal. Most stores accept up to
+/// If this machine's clock is off by at least this much, it is reported as the cause of a refusal. Most stores accept up to
 /// 15 minutes.
 const SKEW_MIN: Duration = Duration::from_secs(5 * 60);
 
-/// What explanations need to know about the route to a store.
+/// The details of the route to a store that are needed to explain errors.
 #[derive(Debug)]
 pub(super) struct Route {
     pub address: String,
-    /// The host of the address.
+    /// The host part of the address.
     pub host: String,
     pub proxy: Option<Proxy>,
     /// The settings that hold the credentials.
@@ -35,7 +35,7 @@ pub(super) struct Route {
 }
 
 impl Route {
-    /// Explains a request that got no answer.
+    /// Explains a request that got no response.
     pub(super) fn no_answer(&self, error: &HttpError) -> Reason {
         if let Some(error) = cause::<TlsError>(error) {
             return self.no_tls(error);
@@ -49,7 +49,7 @@ impl Route {
         reason
     }
 
-    /// Explains a request that has not been answered so far.
+    /// Explains a request that is still waiting for a response.
     pub(super) fn silence(&self) -> Reason {
         let text = match &self.proxy {
             Some(proxy) => format!("no answer from {proxy}"),
@@ -64,16 +64,16 @@ impl Route {
             TlsError::InvalidCertificate(error) => {
                 let advice = match error {
                     CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                        "renew it, or set this machine's clock"
+                        "renew it, or correct this machine's clock"
                     }
                     CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                        "set this machine's clock"
+                        "correct this machine's clock"
                     }
                     CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                         "set AWS_ENDPOINT to a name that the certificate contains"
                     }
                     _ => {
-                        "if it is signed by a CA of your own, set AWS_CA_BUNDLE to a file with that CA's certificate"
+                        "if it is signed by your own CA, set AWS_CA_BUNDLE to a file with that CA's certificate"
                     }
                 };
                 (
@@ -93,8 +93,8 @@ impl Route {
         Reason::new(Kind::Permanent, text + &self.through_proxy(), advice)
     }
 
-    /// Explains an answer that reports an error. `None` if it reports none, or if the store's client needs the
-    /// status: for a missing or changed object, and for one that exists already.
+    /// Explains a response that reports an error. `None` if it reports none, or if the store's client needs the
+    /// status: for a missing or changed object, and for one that already exists.
     pub(super) fn answer(&self, answer: &Parts, body: &str) -> Option<Reason> {
         let status = answer.status;
         let (code, message) = (element(body, "Code"), element(body, "Message"));
@@ -105,7 +105,7 @@ impl Route {
         }
         let details = [&code, &message].into_iter().filter(|part| !part.is_empty());
         let details: String = details.map(|part| format!(", {part}")).collect();
-        let text = format!("it answers {status}{details}{}", self.through_proxy());
+        let text = format!("it responded with {status}{details}{}", self.through_proxy());
         let (kind, advice) = match (status.as_u16(), code.as_str()) {
             (_, "NoSuchBucket") => {
                 let advice = "check the URL and AWS_ENDPOINT, or create the bucket first";
@@ -119,7 +119,7 @@ impl Route {
             ),
             _ if is_page => {
                 let text = format!(
-                    "{} answers {status} with a web page{}",
+                    "{} returned {status} with a web page{}",
                     self.address,
                     self.through_proxy()
                 );
@@ -138,7 +138,7 @@ impl Route {
             | (_, "ExpiredToken" | "InvalidToken" | "InvalidAccessKeyId" | "SignatureDoesNotMatch") => {
                 (Kind::Refused, self.refused(&code, answer))
             }
-            (507, _) => (Kind::Permanent, "make room in the store".into()),
+            (507, _) => (Kind::Permanent, "free some space in the store".into()),
             _ => (Kind::Permanent, String::new()),
         };
         Some(Reason {
@@ -155,19 +155,19 @@ impl Route {
         let skew = skew(answer);
         if code == "RequestTimeTooSkewed" || skew.is_some() {
             let skew = skew.unwrap_or_else(|| "differs too much from the store's".into());
-            return format!("this machine's clock {skew}: set it, for example with NTP");
+            return format!("this machine's clock {skew}: correct it, for example with NTP");
         }
         match code {
             "ExpiredToken" | "InvalidToken" => format!("get new credentials for {from}"),
             "InvalidAccessKeyId" => {
-                format!("the store does not know this key: check {from}, and AWS_ENDPOINT")
+                format!("the store does not know this key: check {from} and AWS_ENDPOINT")
             }
             "SignatureDoesNotMatch" => format!("the secret does not belong to the key: check {from}"),
             _ => format!("check {from}, and the permissions in the store"),
         }
     }
 
-    /// What to check if there is no answer, or a transient error.
+    /// What to check if there is no response, or a transient error.
     fn check(&self) -> String {
         match &self.proxy {
             Some(proxy) => format!("check the store and the proxy, or {}", self.without(proxy)),
@@ -195,14 +195,14 @@ fn header<'a>(answer: &'a Parts, name: &str) -> &'a str {
     value.unwrap_or_default()
 }
 
-/// Whether an answer is meant for people. The content type does not tell: some stores send errors as `text/html`.
+/// Whether a response is a web page. The content type is not a reliable guide: some stores send errors as `text/html`.
 fn is_page(body: &str) -> bool {
     let start: String = body.trim_start().chars().take(14).collect();
     let start = start.to_ascii_lowercase();
     start.starts_with("<!doctype html") || start.starts_with("<html")
 }
 
-/// What to change if a place is in another region or at another address.
+/// What to change if an S3 bucket is in another region or at another address.
 fn elsewhere(answer: &Parts, body: &str) -> String {
     let region = match header(answer, "x-amz-bucket-region") {
         "" => element(body, "Region"),
@@ -215,7 +215,7 @@ fn elsewhere(answer: &Parts, body: &str) -> String {
     }
 }
 
-/// By how much this machine's clock is wrong, if that explains a refusal.
+/// How far off this machine's clock is, if that explains a refusal.
 fn skew(answer: &Parts) -> Option<String> {
     let store_time = httpdate::parse_http_date(header(answer, "date")).ok()?;
     let now = SystemTime::now();

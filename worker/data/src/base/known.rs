@@ -5,14 +5,14 @@ use imgcalc_codec::column::Footer;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Estimated memory, in bytes, above which everything is forgotten: enough for the footers of a few thousand
+/// Estimated memory use, in bytes, above which everything is forgotten: enough for the footers of a few thousand
 /// row groups.
 const BYTES_MAX: usize = 64 << 20;
-/// Estimated memory, in bytes, of one object without a footer, and of one entry in a footer's chunk table.
+/// Estimated size, in bytes, of one object without a footer, and of one entry in a footer's chunk table.
 const OBJECT_BYTES: usize = 512;
 const CHUNK_BYTES: usize = 48;
 
-/// Distinguishes the contents that one key has over time.
+/// Distinguishes successive versions of the object under one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Identity {
     pub length: u64,

@@ -13,20 +13,20 @@ const CREDENTIALS_TOTAL_MAX: Duration = Duration::from_secs(5);
 pub struct Limits {
     /// Time limit for establishing a connection.
     pub connect_max: Duration,
-    /// Time limit for one request, including its body. No request moves more than
+    /// Time limit for one request, including its body. No request transfers more than
     /// [`Limits::request_bytes_max`], so one timeout fits all.
     pub request_max: Duration,
     /// Transient errors are retried until this much time has passed since the first try. Must stay below 5
     /// minutes, because retried requests are not signed again.
     pub retries_total_max: Duration,
     pub retries_max: usize,
-    /// Like [`Limits::retries_total_max`], until the store has worked once. Before that, the settings may be
+    /// Like [`Limits::retries_total_max`], but applies until the first request succeeds. Before that, the settings may be
     /// wrong.
     pub first_contact_max: Duration,
-    /// After this time without an answer, a warning is logged.
+    /// After this long without a response, a warning is logged.
     pub silence_max: Duration,
-    /// Back-off before the first retry. Each further one is up to twice as long, with jitter. A `Retry-After`
-    /// from the store is ignored: the growing back-off soon gives it enough time.
+    /// Back-off before the first retry. Each subsequent back-off is up to twice as long, with jitter. A `Retry-After`
+    /// from the store is ignored: the growing back-off soon gives the store enough time.
     pub back_off_first: Duration,
     /// Longest back-off between two tries.
     pub back_off_max: Duration,
@@ -34,7 +34,7 @@ pub struct Limits {
     pub request_bytes_max: u64,
     /// S3 requires at least 5 MiB per piece and at most 10,000 pieces: 78 GiB in pieces of 8 MiB.
     pub piece_bytes: u64,
-    /// Pieces of one object that are transferred in parallel.
+    /// Number of pieces of one object that are transferred in parallel.
     pub pieces_at_once: usize,
 }
 

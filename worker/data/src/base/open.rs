@@ -73,7 +73,7 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
 fn folder(path: &Path, text: &str, make: bool) -> Result<LocalFileSystem, String> {
     if let Some(meant) = taken_literally(text, path) {
         return Err(format!(
-            "it means the folder {}; for the folder {}, write that path alone, or {}",
+            "it refers to the folder {}; if you meant {}, use that plain path or {}",
             path.display(),
             meant.display(),
             Location::Local(meant.into())
@@ -82,7 +82,7 @@ fn folder(path: &Path, text: &str, make: bool) -> Result<LocalFileSystem, String
     if make {
         create_folder(path).map_err(|error| error.to_string())?;
     }
-    // Also fails on a folder that may not be listed.
+    // Also fails if there is no permission to list the folder.
     std::fs::read_dir(path).map_err(|error| match error.kind() {
         ErrorKind::NotFound => "there is no such folder on this machine; is its disk mounted?".to_string(),
         _ => format!("{} cannot be read: {error}", path.display()),
@@ -100,7 +100,7 @@ fn taken_literally<'a>(text: &'a str, path: &Path) -> Option<&'a Path> {
         .then_some(literal)
 }
 
-/// The text without user, password, query and fragment, even if it is not a valid URL.
+/// The text without the user name, password, query and fragment, even if it is not a valid URL.
 fn without_secret(text: &str) -> String {
     let text = text.split(['?', '#']).next().unwrap_or_default();
     let Some((scheme, rest)) = text.split_once("://") else {

@@ -1,4 +1,4 @@
-//! Reads a profile from the files of Amazon's tools, `~/.aws/credentials` and `~/.aws/config`.
+//! Reads a profile from the files that Amazon's tools use, `~/.aws/credentials` and `~/.aws/config`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,7 +17,7 @@ pub(super) const FILES: [(&str, &str); 2] = [
 pub(super) struct Profiles(BTreeMap<String, BTreeMap<String, String>>);
 
 impl Profiles {
-    /// Reads the files that exist. Entries of earlier files take precedence.
+    /// Reads the files that exist. Entries in earlier files take precedence.
     pub(super) fn read<'a>(files: impl Iterator<Item = &'a str>) -> Result<Profiles, String> {
         let mut profiles = Profiles::default();
         for file in files.filter(|file| Path::new(file).exists()) {
@@ -64,7 +64,7 @@ fn profile(section: &str) -> Option<String> {
 }
 
 fn entry(line: &str) -> Option<(String, String)> {
-    // Indented lines belong to a setting of one service, and `#` or `;` starts a comment.
+    // Indented lines belong to a service-specific setting, and `#` or `;` starts a comment.
     if line.starts_with([' ', '\t', '#', ';']) {
         return None;
     }

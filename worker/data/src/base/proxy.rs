@@ -1,11 +1,11 @@
-//! Finds the HTTP proxy on the way to a store, so that errors can name it.
+//! Finds the HTTP proxy that is used to reach a store, so that errors can name it.
 
 use super::settings::Settings;
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 use std::fmt;
 
-/// Other programs' variables for proxies.
+/// The standard proxy variables, which other programs also use.
 pub(super) const VARIABLES: [&str; 8] = [
     "HTTP_PROXY",
     "http_proxy",
@@ -20,14 +20,14 @@ pub(super) const VARIABLES: [&str; 8] = [
 /// A proxy. Shown without its credentials.
 #[derive(Clone)]
 pub(super) struct Proxy {
-    /// With credentials, if it has any.
+    /// Includes the credentials, if any.
     pub url: String,
     shown: String,
     variable: &'static str,
 }
 
 impl Proxy {
-    /// The proxy for an address, by the same rules as the HTTP client's. The client ignores a proxy that it
+    /// The proxy for an address, chosen by the same rules that the HTTP client uses. The client ignores a proxy that it
     /// cannot use; here, such a proxy is an error.
     pub(super) fn find(settings: &Settings, address: &Uri) -> Result<Option<Proxy>, String> {
         let [
@@ -73,12 +73,12 @@ impl Proxy {
                 variable,
             })),
             _ => Err(format!(
-                "{variable} does not name a proxy that can be used: write http://HOST:PORT"
+                "{variable} does not specify a usable proxy: write http://HOST:PORT"
             )),
         }
     }
 
-    /// The variable for exceptions.
+    /// The variable that lists the hosts that bypass the proxy.
     pub(super) fn exceptions(&self) -> &'static str {
         match self.variable {
             "AWS_PROXY_URL" => "AWS_PROXY_EXCLUDES",

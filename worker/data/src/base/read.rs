@@ -16,12 +16,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 impl Base {
     pub fn get(&self, key: &str) -> Result<Bytes, Failure> {
-        self.read(key, None)?.map_err(|_| {
-            Failure::application("a read without an expected length failed because of the length")
-        })
+        self.read(key, None)?
+            .map_err(|_| Failure::application("a read without an expected length reported a length mismatch"))
     }
 
-    /// Reads the bytes `range` of an object. Fails if the object is shorter.
+    /// Reads the byte range `range` of an object. Fails if the object is shorter.
     pub fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, Failure> {
         if range.is_empty() {
             return Ok(Bytes::new());
@@ -30,7 +29,7 @@ impl Base {
         let bytes = self
             .wait(async || self.range(&path, range.clone(), None).await)
             .map_err(|error| self.failed_range(key, range.clone(), error))?;
-        // For a range that reaches beyond the end, a store returns only the bytes that exist.
+        // For a range that extends beyond the end, a store returns only the bytes that exist.
         if bytes.len() as u64 != range.end - range.start {
             return Err(self.truncated(key, self.size(key)?, range.end));
         }
@@ -75,7 +74,7 @@ impl Base {
             .map_err(|error| self.failed_range(key, 0..1, error))
     }
 
-    /// Reads the bytes `range` of an object that still has this identity. `None` if the object has changed.
+    /// Reads the byte range `range` of an object if it still has this identity. `None` if the object has changed.
     pub(crate) fn read_known(
         &self,
         key: &str,
@@ -129,20 +128,20 @@ impl Base {
         self.head(key)?.ok_or_else(|| self.missing(key))
     }
 
-    /// Keys and lengths of the objects below a folder, sorted by key.
+    /// Keys and lengths of the objects under a folder, sorted by key.
     pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, Failure> {
         let objects = self.list_identities(prefix)?.into_iter();
         Ok(objects.map(|(key, identity)| (key, identity.length)).collect())
     }
 
-    /// Keys of the objects below a folder, without the folder, in order.
+    /// Keys of the objects under a folder, sorted and without the folder prefix.
     pub(crate) fn names(&self, folder: &str) -> Result<Vec<String>, Failure> {
         let keys = self.list(folder)?;
         let name = |key: &str| key.strip_prefix(folder)?.strip_prefix('/').map(str::to_string);
         Ok(keys.iter().filter_map(|(key, _)| name(key)).collect())
     }
 
-    /// Keys and identities of the objects below a folder, sorted by key.
+    /// Keys and identities of the objects under a folder, sorted by key.
     pub(crate) fn list_identities(&self, prefix: &str) -> Result<Vec<(String, Identity)>, Failure> {
         let path = path(prefix)?;
         let list = async || {

@@ -18,7 +18,7 @@ pub(super) struct Reason {
     pub text: String,
     /// What to check or change. May be empty.
     pub advice: String,
-    /// Whether the store gave no reason, as in every answer to HEAD.
+    /// Whether the store gave no reason, as in any response to a HEAD request.
     pub unexplained: bool,
 }
 
@@ -26,12 +26,12 @@ pub(super) struct Reason {
 pub(super) enum Kind {
     NoObject,
     NoPlace,
-    /// The store does not know the caller or denies access.
+    /// The store does not recognise the caller or denies access.
     Refused,
     /// A retry may help: the network failed, the store is overloaded or restarting, or another writer
     /// interfered.
     Transient,
-    /// Transient for a store that worked before; otherwise, its name is probably misspelt.
+    /// Transient if the store has responded before; otherwise, the host name is probably misspelt.
     UnknownHost,
     /// Anything else. A retry would not help.
     Permanent,
@@ -74,9 +74,9 @@ impl Reason {
         }
         let kind = match error {
             StoreError::NotFound { .. } => Kind::NoObject,
-            // The object was replaced while its pieces were read, or another writer was writing it.
+            // The object was replaced while its pieces were being read, or another writer was writing it.
             StoreError::Precondition { .. } | StoreError::AlreadyExists { .. } => Kind::Transient,
-            // The answer began, but its end did not arrive.
+            // The response was cut off partway through.
             _ if cause::<HttpError>(error).is_some() => Kind::Transient,
             _ => Kind::Permanent,
         };
@@ -93,7 +93,7 @@ pub(super) fn causes<'a>(
     error: &'a (dyn Error + 'static),
 ) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| {
-        // An I/O error hides the error that it wraps, and names only the causes of that one.
+        // An I/O error hides the error that it wraps, and reports only that error's causes.
         let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         wrapped
             .map(|error| error as &(dyn Error + 'static))
@@ -111,7 +111,7 @@ pub(super) fn innermost(error: &(dyn Error + 'static)) -> String {
     causes(error).last().map(ToString::to_string).unwrap_or_default()
 }
 
-/// The text of an XML element in S3's answer. The rest of the answer is not shown, because it may reveal how
+/// The text of an XML element in an S3 response. The rest of the response is not shown, because it may reveal how
 /// a request was signed.
 pub(super) fn element(body: &str, name: &str) -> String {
     let inner = || {

@@ -40,7 +40,7 @@ pub(super) fn store(
     if let Some(endpoint) = &settings.endpoint {
         builder = builder.with_endpoint(trimmed(endpoint));
     }
-    // Objects are deleted one by one, which more stores support than deleting many at once.
+    // Objects are deleted one by one, because not all stores support bulk deletion.
     builder = builder.with_bucket_name(place).with_disable_bulk_delete(true);
     let wrong = |error: object_store::Error| match culprit(&settings) {
         Some(name) => format!("the value of {name} is invalid: {error}"),
@@ -61,14 +61,14 @@ pub(super) fn store(
         ),
     };
     let uri = address.parse::<Uri>();
-    let uri = uri.map_err(|error| format!("{address} is not an address: {error}"))?;
+    let uri = uri.map_err(|error| format!("{address} is not a valid address: {error}"))?;
     let route = Route {
         host: uri.host().unwrap_or_default().into(),
         proxy: Proxy::find(&settings, &uri)?,
         address,
         credentials: match &settings.credentials {
             Some(from) => from.clone(),
-            None => "the role of this machine".into(),
+            None => "this machine's role".into(),
         },
     };
     if let Some(proxy) = &route.proxy {
@@ -90,7 +90,7 @@ pub(super) fn store(
 /// The first part of the URL, which S3 calls a bucket.
 fn place(url: &Url) -> Result<&str, String> {
     if url.port().is_some() {
-        return Err("put the address of the store into AWS_ENDPOINT, and write s3://bucket/prefix".into());
+        return Err("put the address of the store in AWS_ENDPOINT, and write s3://bucket/prefix".into());
     }
     let place = url.host_str().unwrap_or_default();
     // It becomes part of the address of every request.
@@ -101,7 +101,7 @@ fn place(url: &Url) -> Result<&str, String> {
     {
         true => Ok(place),
         false => Err(format!(
-            "{place:?} is not the name of an S3 bucket: use letters, digits, `-`, `_` and `.`"
+            "{place:?} is not a valid S3 bucket name: use letters, digits, `-`, `_` and `.`"
         )),
     }
 }
@@ -112,7 +112,7 @@ fn trusting(mut client: ClientOptions, file: &str) -> Result<ClientOptions, Stri
     let mut trusted = 0;
     for certificate in certificates {
         let certificate = certificate.map_err(|error| error.to_string())?;
-        // The bundles of operating systems contain a few old certificates that TLS libraries do not read.
+        // System CA bundles contain a few old certificates that TLS libraries cannot parse.
         if RootCertStore::empty().add(certificate.clone()).is_ok() {
             let certificate = Certificate::from_der(&certificate).map_err(|error| error.to_string())?;
             client = client.with_root_certificate(certificate);
@@ -125,7 +125,7 @@ fn trusting(mut client: ClientOptions, file: &str) -> Result<ClientOptions, Stri
     }
 }
 
-/// The setting that the store's client refuses. Its errors do not name it.
+/// The setting that the store's client rejects. The client's own errors do not name it.
 fn culprit(settings: &Settings) -> Option<&str> {
     let credentials = AwsCredential {
         key_id: String::new(),

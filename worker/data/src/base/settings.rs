@@ -10,16 +10,16 @@ use url::Url;
 /// Name and value of an environment variable.
 pub(super) type Setting = (String, String);
 
-/// The variables for the store's address. The first one that is set counts, as in Amazon's own tools.
+/// The variables for the store's address. The first one that is set is used, as in Amazon's own tools.
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 
 const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-/// The variables of a key and its secret.
+/// The variables for an access key and its secret.
 pub(super) const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 const TOKEN: &str = "AWS_SESSION_TOKEN";
 
-/// Settings that give credentials only together.
+/// Pairs of settings that provide credentials only if both are set.
 const PAIRS: [[&str; 2]; 3] = [
     KEYS,
     ["AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"],
@@ -42,7 +42,7 @@ const ADDRESSES: [&str; 4] = [
     "AWS_PROXY_URL",
 ];
 
-/// Entries of a profile and the variables that they stand for.
+/// Profile entries and the corresponding variables.
 const ENTRIES: [(&str, &str); 6] = [
     ("aws_access_key_id", KEYS[0]),
     ("aws_secret_access_key", KEYS[1]),
@@ -52,12 +52,12 @@ const ENTRIES: [(&str, &str); 6] = [
     ("ca_bundle", "AWS_CA_BUNDLE"),
 ];
 
-/// Entries of profiles whose credentials only Amazon's tools can get.
+/// Profile entries for credentials that only Amazon's tools can obtain.
 const INDIRECT: [&str; 4] = ["credential_process", "role_arn", "sso_session", "sso_start_url"];
 
 pub(super) fn from_env() -> Vec<Setting> {
     let variables = std::env::vars_os().map(|(name, value)| {
-        // The check refuses what cannot be converted.
+        // Values that are not valid UTF-8 are rejected later, by the check.
         (
             name.to_string_lossy().into_owned(),
             value.to_string_lossy().into_owned(),
@@ -79,7 +79,7 @@ pub(super) fn from_env() -> Vec<Setting> {
 
 /// Valid settings. Errors never contain a secret.
 pub(super) struct Settings {
-    /// By variable. No value is empty.
+    /// Keyed by variable name. No value is empty.
     values: BTreeMap<String, String>,
     /// Where the credentials come from, as shown in messages. `None` if only the machine's metadata service
     /// can provide them.
@@ -95,7 +95,7 @@ impl Settings {
             credentials: None,
             endpoint: None,
         };
-        // In env files, a variable without a value is one that is not set.
+        // In env files, a variable with an empty value counts as unset.
         settings.values.retain(|_, value| !value.trim().is_empty());
         for (name, value) in &settings.values {
             check_text(name, value)?;
@@ -117,7 +117,7 @@ impl Settings {
         self.values.get(name).map(String::as_str)
     }
 
-    /// The settings that the store's client knows.
+    /// The settings that the store's client recognises.
     pub(super) fn known(&self) -> impl Iterator<Item = (AmazonS3ConfigKey, &str, &str)> {
         let known = self
             .values
@@ -167,7 +167,7 @@ impl Settings {
                 return Ok(None);
             }
             let known = match profiles.names() {
-                names if names.is_empty() => "there is no profile".to_string(),
+                names if names.is_empty() => "there are no profiles".to_string(),
                 names => format!("{} hold {}", files.join(" and "), names.join(", ")),
             };
             return Err(format!(
@@ -216,7 +216,7 @@ impl Settings {
             };
             Some(format!("{set} is set, but {missing} is not: set both or neither"))
         };
-        // Keys take precedence over everything else, so a missing one is not replaced by another source.
+        // Keys take precedence over everything else, so there is no fallback if one of the two is missing.
         if let Some(error) = half(&KEYS) {
             return Err(error);
         }
@@ -256,12 +256,15 @@ impl Settings {
         let url = address(name, value)?;
         if url.scheme() == "http" && !http_allowed {
             return Err(format!(
-                "{}, an address without encryption: write https://, or allow it with AWS_ALLOW_HTTP=true",
+                "{}, which is not encrypted: use https://, or allow it with AWS_ALLOW_HTTP=true",
                 shown(name, value)
             ));
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(format!("{}: end it before the `?` or `#`", shown(name, value)));
+            return Err(format!(
+                "{}: keep only the part before the `?` or `#`",
+                shown(name, value)
+            ));
         }
         if !url.username().is_empty() || url.password().is_some() {
             return Err(format!(
@@ -304,7 +307,7 @@ fn key(name: &str) -> Option<AmazonS3ConfigKey> {
     name.to_ascii_lowercase().parse().ok()
 }
 
-/// Fails if a value cannot be what the user meant. Values of other programs' variables are not checked.
+/// Fails if a value cannot be what the user meant. Variables that belong to other programs are not checked.
 fn check_text(name: &str, value: &str) -> Result<(), String> {
     // A path may contain anything, and a certificate has several lines.
     if key(name).is_none() || name.ends_with("_FILE") || name.ends_with("_CERTIFICATE") {
@@ -318,7 +321,7 @@ fn check_text(name: &str, value: &str) -> Result<(), String> {
         .iter()
         .any(|&quote| value.starts_with(quote) && value.ends_with(quote))
     {
-        return wrong("remove the quotes, which some readers of env files keep");
+        return wrong("remove the quotes, which some programs keep when they read env files");
     }
     if !value.chars().all(|c| c.is_ascii_graphic() || c == ' ') {
         return wrong("only ASCII characters can be sent to a store");
@@ -338,7 +341,7 @@ pub(super) fn address(name: &str, value: &str) -> Result<Url, String> {
     }
     let invalid = |error: String| {
         wrong(format!(
-            "it is not a valid address ({error}); write it like https://host:9000"
+            "it is not a valid address ({error}); use the form https://host:9000"
         ))
     };
     let url = Url::parse(value).map_err(|error| invalid(error.to_string()))?;
@@ -353,7 +356,7 @@ pub(super) fn trimmed(url: &Url) -> String {
     url.as_str().trim_end_matches('/').to_string()
 }
 
-/// Names a setting with its value, unless that is secret.
+/// Shows a setting with its value, unless the value is secret.
 fn shown(name: &str, value: &str) -> String {
     if name.contains("KEY") || (name.contains("TOKEN") && !name.ends_with("_FILE")) {
         return format!("the value of {name} is invalid");

@@ -1,4 +1,4 @@
-//! Lists a whole base, and deletes objects unless they have been written again since.
+//! Lists a whole base, and deletes objects unless they have been rewritten since the listing.
 
 use super::reason::{Kind, Reason};
 use super::{Base, path};
@@ -11,9 +11,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Number of objects that are deleted at the same time.
 const AT_ONCE: usize = 16;
-/// Number of objects that are tried again together if the connection is lost.
+/// Number of objects that are retried together if the connection is lost.
 const STEP: usize = 1000;
-/// An object that is older may be about to be deleted as unused. Whoever needs it writes it again.
+/// An object older than this may be about to be deleted as unused, so any process that needs it rewrites it.
 const YOUNG: Duration = Duration::from_secs(3600);
 
 /// An object in the listing of a base.
@@ -21,7 +21,7 @@ const YOUNG: Duration = Duration::from_secs(3600);
 pub struct Object {
     pub key: String,
     pub bytes: u64,
-    /// Time of the last write according to the store, milliseconds since 1970.
+    /// Time of the last write according to the store, in milliseconds since 1970.
     pub modified_ms: u64,
 }
 
@@ -46,7 +46,7 @@ impl Base {
         Ok(objects)
     }
 
-    /// Deletes objects in order, several at once, except those that have been written again since they were listed.
+    /// Deletes objects in order, several at a time, except those that have been rewritten since they were listed.
     pub fn sweep(&self, objects: &[&Object]) -> Result<(), Failure> {
         let (files, objects): (Vec<&Object>, Vec<&Object>) =
             objects.iter().partition(|object| is_unfinished(&object.key));
@@ -81,7 +81,7 @@ impl Base {
 
     async fn delete_unchanged(&self, path: &Path, object: &Object) -> object_store::Result<()> {
         let deleted = match self.store().head(path).await {
-            // A store may cut the time to whole seconds here, but not in listings.
+            // A store may truncate the time to whole seconds here, but not in listings.
             Ok(meta) if modified_ms(&meta) > object.modified_ms => Ok(()),
             Ok(_) => self.store().delete(path).await,
             Err(error) => Err(error),
@@ -92,7 +92,7 @@ impl Base {
         }
     }
 
-    /// Whether an object exists and was written so recently that nobody deletes it as unused.
+    /// Whether an object exists and was written too recently to be deleted as unused.
     pub(super) fn is_young(&self, key: &str) -> Result<bool, Failure> {
         let path = path(key)?;
         let look = async || {
@@ -107,14 +107,14 @@ impl Base {
     }
 }
 
-/// Whether a key belongs to a file that `LocalFileSystem` has not finished writing: `<key>#<number>`. Such a file stays
+/// Whether a key belongs to a file that `LocalFileSystem` has not finished writing: `<key>#<number>`. Such a file remains
 /// if the process is killed, and the store does not list it.
 pub(crate) fn is_unfinished(key: &str) -> bool {
     let number = key.rsplit_once('#').map(|(_, number)| number);
     number.is_some_and(|number| !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Adds the unfinished files below a folder. What disappears meanwhile is left out.
+/// Adds the unfinished files below a folder. Files that disappear during the scan are skipped.
 fn unfinished(root: &std::path::Path, folder: &std::path::Path, objects: &mut Vec<Object>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();

@@ -69,7 +69,7 @@ fn a_url_with_an_unencoded_percent_sign_is_refused_with_the_right_one() {
     assert!(!folder.path().join("50 off").exists());
     Base::open(&right).unwrap();
     assert!(folder.path().join("50%20off/base").is_dir());
-    // Once both exist, the URL is not in doubt.
+    // Once both exist, the URL is taken at face value.
     Base::open(&format!("{start}/50 off/base")).unwrap();
     Base::open(&format!("file://{start}/50%20off/base")).unwrap();
 }

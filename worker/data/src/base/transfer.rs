@@ -1,5 +1,5 @@
-//! Transfers objects and ranges, in pieces if they are too large for one request. A reader sees a whole
-//! object or none.
+//! Transfers objects and ranges, in pieces if they are too large for one request. Readers never see a
+//! partly written object.
 
 use super::known::Identity;
 use super::limits::Limits;
@@ -96,17 +96,17 @@ pub(super) async fn write(store: &dyn ObjectStore, path: &Path, bytes: Bytes, li
         Err(error) => Err(error),
     };
     if done.is_err() {
-        // Aborting fails if only the answer to the completion was lost, or if the store is unreachable. In
-        // the second case, a lifecycle rule of the store must remove the pieces.
+        // Aborting fails if the upload completed but the response was lost, or if the store is unreachable. In
+        // the second case, a lifecycle rule in the store must remove the pieces.
         let aborted = tokio::time::timeout(limits.request_max, upload.abort()).await;
         if !matches!(aborted, Ok(Ok(()))) {
-            tracing::info!(key = path.as_ref(), "pieces of an upload may stay in the base");
+            tracing::info!(key = path.as_ref(), "pieces of an upload may remain in the base");
         }
     }
     done
 }
 
-/// Reads pieces of one version of an object: the tag makes the store refuse those of a newer one.
+/// Reads pieces of one version of an object: the tag makes the store refuse to serve a newer version.
 async fn read_pieces(
     store: &dyn ObjectStore,
     path: &Path,

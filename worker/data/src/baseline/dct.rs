@@ -4,7 +4,7 @@
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
 
-/// Position of each coefficient in its block, in the order of the file.
+/// Position of each coefficient in its block, in file order.
 const ZIGZAG: [u8; 64] = [
     0, 1, 8, 16, 9, 2, 3, 10, 17, 24, 32, 25, 18, 11, 4, 5, 12, 19, 26, 33, 40, 48, 41, 34, 27, 20, 13, 6, 7,
     14, 21, 28, 35, 42, 49, 56, 57, 50, 43, 36, 29, 22, 15, 23, 30, 37, 44, 51, 58, 59, 52, 45, 38, 31, 39,
@@ -14,8 +14,8 @@ const ZIGZAG: [u8; 64] = [
 /// Codes up to this length are looked up in one step. Longer ones are rare.
 const QUICK_BITS: usize = 9;
 
-/// Planes of an image of whole blocks: one for each channel, with coefficient (i, j) of a block in row i and column j of its
-/// square. A subsampled colour block covers several squares and is repeated in each.
+/// The planes of an image made up of whole blocks: one per channel, with coefficient (i, j) of a block in row i and
+/// column j of the block's square. A subsampled chroma block covers several squares and is repeated in each.
 pub fn read(file: &[u8], size: Size, channels: u16) -> Result<Vec<i16>, Failure> {
     parse(file, size, channels).ok_or_else(|| {
         Failure::bad_data("the coefficients of a baseline's JPEG file cannot be read: it is damaged")
@@ -25,7 +25,7 @@ pub fn read(file: &[u8], size: Size, channels: u16) -> Result<Vec<i16>, Failure>
 fn parse(file: &[u8], size: Size, channels: u16) -> Option<Vec<i16>> {
     let mut rest = file.strip_prefix(&[0xFF, 0xD8])?;
     let mut factors = [[0; 64]; 4];
-    // First the four tables for constant coefficients, then those for the others.
+    // First the four tables for DC coefficients, then the four for AC coefficients.
     let mut tables: [Option<Huffman>; 8] = Default::default();
     let mut components = Vec::new();
     loop {
@@ -70,7 +70,7 @@ fn parse(file: &[u8], size: Size, channels: u16) -> Option<Vec<i16>> {
                 }
                 return scan(rest, size, &components, &factors, &tables);
             }
-            // Other codings, and restart markers.
+            // Other coding modes, and restart markers.
             0xC2..=0xCF | 0xDD => return None,
             _ => {}
         }
@@ -83,12 +83,12 @@ struct Component {
     blocks: [usize; 2],
     /// Index of its quantisation factors.
     factors: usize,
-    /// Indices of its two tables of codes.
+    /// Indices of its two Huffman tables.
     tables: [usize; 2],
 }
 
 impl Component {
-    /// `fields` are its id, its numbers of blocks and the index of its factors.
+    /// `fields` are its id, its block counts and the index of its factors.
     fn new(fields: &[u8]) -> Component {
         Component {
             blocks: [fields[1] & 15, fields[1] >> 4].map(|count| usize::from(count.max(1))),
@@ -147,14 +147,14 @@ fn scan(
 struct Huffman {
     /// Indexed by the next bits: symbol and length of the code that they start with. The length is 0 if the code is longer.
     quick: [(u8, u8); 1 << QUICK_BITS],
-    /// For each length of a code: the first number above all such codes, and the difference between the position of a symbol and
-    /// its code.
+    /// For each code length: the first number above all codes of that length, and the difference between a symbol's
+    /// position and its code.
     lengths: [(u32, i32); 17],
     symbols: Vec<u8>,
 }
 
 impl Huffman {
-    /// `counts` are the numbers of codes with 1 to 16 bits.
+    /// `counts` holds the number of codes of each length, from 1 to 16 bits.
     fn new(counts: &[u8; 16], symbols: &[u8]) -> Option<Huffman> {
         let mut table = Huffman {
             quick: [(0, 0); 1 << QUICK_BITS],
@@ -184,7 +184,7 @@ impl Huffman {
 /// The bits of a scan.
 struct Bits<'a> {
     rest: &'a [u8],
-    /// The next bits, highest first.
+    /// The next bits, most significant first.
     next: u64,
     held: u32,
     /// Number of zeros that were added after the end of the scan.
@@ -201,7 +201,7 @@ impl<'a> Bits<'a> {
         }
     }
 
-    /// Reads ahead until at least 32 bits are held, enough for a code and the number after it.
+    /// Reads ahead until at least 32 bits are buffered, enough for a code and the number after it.
     fn fill(&mut self) {
         if self.held >= 32 {
             return;
@@ -247,7 +247,7 @@ impl<'a> Bits<'a> {
         table.symbols.get(usize::try_from(position).ok()?).copied()
     }
 
-    /// A number of this many bits, at most 15. The lower half of the range stands for negative numbers.
+    /// Reads a number of `length` bits (at most 15). The lower half of the range represents negative numbers.
     fn number(&mut self, length: u8) -> i32 {
         if length == 0 {
             return 0;
@@ -260,7 +260,7 @@ impl<'a> Bits<'a> {
         }
     }
 
-    /// The coefficients of a block. `constant` is the constant coefficient of the previous block, without its factor.
+    /// The coefficients of a block. `constant` is the previous block's DC coefficient, still quantised.
     fn block(
         &mut self,
         dc: &Huffman,
@@ -287,7 +287,7 @@ impl<'a> Bits<'a> {
         Some(block)
     }
 
-    /// Whether all bits that were read are in the file.
+    /// Whether all bits that were read came from the file.
     fn are_complete(&self) -> bool {
         self.invented <= self.held
     }

@@ -20,7 +20,7 @@ pub fn write(images: &[Picture]) -> io::Result<Vec<u8>> {
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(&array)?;
     let packed = encoder.finish()?;
-    // Version 2.0, no flags, DEFLATE, midnight of the first day that a zip file can store.
+    // Version 2.0, no flags, DEFLATE, midnight on the earliest date that a zip file can store.
     let mut entry = vec![20, 0, 0, 0, 8, 0, 0, 0, 0x21, 0];
     for number in [checksum(&array) as usize, packed.len(), array.len(), NAME.len()] {
         entry.extend_from_slice(&(number as u32).to_le_bytes());
@@ -32,10 +32,10 @@ pub fn write(images: &[Picture]) -> io::Result<Vec<u8>> {
     Ok([file, directory, end].concat())
 }
 
-/// The levels of all images in a file that [`write`] made; `None` if it is damaged.
+/// The samples of all images in a file produced by [`write`]; `None` if it is damaged.
 pub fn read(file: &[u8]) -> Option<Vec<u8>> {
     let number = |at: usize| Some(u32::from_le_bytes(*file.get(at..)?.first_chunk()?));
-    // The end of the file says where the directory is. The directory has the checksum and lengths.
+    // The end of the file points to the directory, which holds the checksum and lengths.
     let directory = number(file.len().checked_sub(6)?)? as usize;
     let [sum, packed, size] = [16, 20, 24].map(|field| number(directory + field));
     let packed = file.get(30 + NAME.len()..)?.get(..packed? as usize)?;

@@ -1,4 +1,4 @@
-//! Image files as records of a TFRecord file, as TensorFlow's scripts for ImageNet write them.
+//! Image files as records in a TFRecord file, as written by TensorFlow's ImageNet scripts.
 //!
 //! ```text
 //! length    u64 bytes of the record   8
@@ -81,7 +81,7 @@ pub fn read(mut file: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(images)
 }
 
-/// CRC-32C, masked as TensorFlow does it, because a record may contain checksums.
+/// CRC-32C, masked as in TensorFlow, because a record may contain checksums.
 fn checksum(bytes: &[u8]) -> [u8; 4] {
     let sum = crc32_iscsi(bytes).rotate_right(15);
     sum.wrapping_add(0xA282_EAD8).to_le_bytes()

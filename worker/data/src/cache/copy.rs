@@ -1,5 +1,5 @@
-//! One file of the cache: the beginning of an object, and its footer if it has one. The footer describes the
-//! beginning.
+//! One cache file: a prefix of an object, and the object's footer if it has one. The footer describes the
+//! prefix.
 //!
 //! ```text
 //! head      "imgcalc-cached" u16 version               16 bytes
@@ -43,7 +43,7 @@ pub(super) enum Fault {
     Bytes(#[from] BadBytes),
     #[error("it is a copy of something else")]
     Name,
-    #[error("it has {found} bytes, but its head says otherwise")]
+    #[error("it has {found} bytes, which does not match its header")]
     Length { found: u64 },
     #[error(transparent)]
     Io(#[from] io::Error),

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// An unfinished file older than this is taken for one that a dead process left behind.
+/// An unfinished file older than this is assumed to have been left behind by a dead process.
 const UNFINISHED_MAX: Duration = Duration::from_secs(3600);
 /// When the folder is full, an additional 1/16 of the limit is freed, so that the folder need not be scanned
 /// for every file.
@@ -20,7 +20,7 @@ const SHARED_BY: u64 = 8;
 pub(super) struct Room {
     folder: PathBuf,
     bytes_max: u64,
-    /// Bytes that this process is writing at the moment.
+    /// Bytes that this process is currently writing.
     pending: AtomicU64,
     /// Bytes that this process may still write before it scans the folder again.
     allowed: Mutex<u64>,
@@ -74,7 +74,7 @@ impl Room {
         reserved
     }
 
-    /// Removes files until `needed` more bytes fit. Returns the total bytes of the remaining files.
+    /// Removes files until `needed` more bytes fit. Returns the total size of the remaining files.
     fn evict(&self, needed: u64) -> u64 {
         let mut found = self.look();
         let mut total: u64 = found.iter().map(|file| file.bytes).sum();

@@ -22,14 +22,14 @@ fn found(cache: &Cache, name: &Name, bytes: usize) -> Option<Vec<u8>> {
     Some(cache.find(name)?.prefix(bytes as u64)?.to_vec())
 }
 
-/// Total bytes of the finished files, and the number of all files.
+/// Total size of the finished files, and the total number of files.
 fn usage(folder: &Path) -> (u64, usize) {
     let files = fs::read_dir(folder).unwrap().flatten();
     let files: Vec<_> = files.map(|file| (file.path(), file.metadata())).collect();
     let finished = files
         .iter()
         .filter(|(path, _)| path.extension().unwrap() == FINISHED);
-    // A file may be evicted while it is being looked at.
+    // A file may be evicted while it is being examined.
     let bytes = finished.filter_map(|(_, meta)| Some(meta.as_ref().ok()?.len()));
     (bytes.sum(), files.len())
 }
@@ -41,7 +41,11 @@ fn a_longer_prefix_serves_a_shorter_one_and_replaces_it() {
     let whole = content(2 * PAGE + 77);
     assert!(cache.find(&name(1)).is_none());
     cache.put(&name(1), &whole[..PAGE + 5], b"tail");
-    assert_eq!(found(&cache, &name(1), PAGE + 6), None, "the copy is shorter");
+    assert_eq!(
+        found(&cache, &name(1), PAGE + 6),
+        None,
+        "the copy should be too short"
+    );
     cache.put(&name(1), &whole, b"tail");
     cache.put(&name(1), &whole[..10], b"tail");
     for bytes in [0, 1, PAGE - 1, PAGE, PAGE + 1, whole.len()] {
@@ -139,7 +143,7 @@ fn the_least_recently_used_files_are_evicted_first_and_the_limit_holds() {
     assert!(stay.ends_with(&[9, 10, 11, 12]), "{stay:?}");
     cache.put(&name(99), &content(bound as usize), b"");
     assert!(cache.find(&name(99)).is_none(), "larger than the whole cache");
-    assert!(cache.find(&name(0)).is_some(), "nothing is evicted for it");
+    assert!(cache.find(&name(0)).is_some(), "nothing should be evicted for it");
 }
 
 #[test]
@@ -171,7 +175,7 @@ fn caches_that_share_a_folder_read_whole_copies_and_stay_within_the_limit() {
     let (_, count) = usage(folder.path());
     let finished = fs::read_dir(folder.path()).unwrap().flatten();
     let finished = finished.filter(|file| file.path().extension().unwrap() == FINISHED);
-    assert_eq!(finished.count(), count, "no unfinished file remains");
+    assert_eq!(finished.count(), count, "no unfinished file should remain");
 }
 
 #[test]
@@ -223,7 +227,7 @@ fn a_folder_that_cannot_be_used_is_named() {
     fs::write(&file, b"").unwrap();
     let error = Cache::open(&file, 1 << 30).unwrap_err().to_string();
     assert!(
-        error.contains(file.to_str().unwrap()) && error.contains("give one on a local disk"),
+        error.contains(file.to_str().unwrap()) && error.contains("choose one on a local disk"),
         "{error}"
     );
 }

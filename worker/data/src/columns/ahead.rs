@@ -1,4 +1,4 @@
-//! Read-ahead: while one row group is decoded, the next ones are read, within limits.
+//! Read-ahead: while one row group is being decoded, the next ones are read, within limits.
 
 use futures::executor::block_on;
 use imgcalc_shared::task::Failure;
@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// Maximum number of row groups that are read while all cores decode others.
+/// Maximum number of row groups that are read while all cores are decoding others.
 const READS_MAX: usize = 8;
 /// Maximum size in bytes of the row groups that are being read, or have been read but not yet decoded. A larger row
 /// group is processed alone.
@@ -28,7 +28,7 @@ pub(super) struct Gate {
 }
 
 /// Calls `work` for all jobs, several at a time, and starts them in order. After an error, no further job
-/// starts. If several jobs fail, the error of the first one in order is returned.
+/// starts. If several jobs fail, the error from the earliest job in the list is returned.
 pub(super) fn each<J: Send>(
     jobs: Vec<J>,
     work: impl Fn(J, &Gates) -> Result<(), Failure> + Sync,
@@ -75,7 +75,7 @@ impl Gate {
         Gate { total, free }
     }
 
-    /// Waits until `amount` is free, or everything if the total is less. Dropping the permit returns it.
+    /// Waits until `amount` (capped at the total) is free. Dropping the permit releases it.
     pub(super) fn pass(&self, amount: u64) -> SemaphorePermit<'_> {
         let amount = u32::try_from(amount).unwrap_or(u32::MAX).min(self.total);
         block_on(self.free.acquire_many(amount)).expect("a gate is never closed")

@@ -1,4 +1,4 @@
-//! Computes the coefficients of many pictures for several families at once.
+//! Computes the coefficients of many pictures for several families in one pass.
 
 use imgcalc_codec::{CodecError, Layout, Picture, Transforms};
 use imgcalc_shared::dataset::Manifest;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// may exceed it.
 const BYTES_MAX: usize = 1 << 30;
 
-/// Computes the coefficients of pictures of one shape on all cores. Returns for each family the values of
+/// Computes the coefficients of pictures of one shape on all cores. Returns, for each family, the values of
 /// each picture, in storage order and up to the family's keep.
 pub fn coefficients(
     pictures: &[Picture],
@@ -36,8 +36,8 @@ pub fn coefficients(
     Ok(of_families)
 }
 
-/// The families of these formats, each with its largest keep, in batches whose coefficients of one row group
-/// are in memory together.
+/// The families of these formats, each with its largest keep, in batches. A batch's coefficients for one
+/// row group are held in memory together.
 pub(super) fn batches(formats: &[Format], manifest: &Manifest) -> Vec<Vec<(Family, u16)>> {
     let mut keeps: BTreeMap<Family, u16> = BTreeMap::new();
     for format in formats {

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-/// The wanted images of one object, and where their values go.
+/// The requested images in one object, and where their values go.
 type Wanted<'a> = Vec<(Range<u32>, &'a mut [i16])>;
 
-/// Loads a run of images in a format from the columns that were chosen for it. The order is images × channels ×
+/// Loads a run of images from the columns that were chosen for this format. The order is images × channels ×
 /// rows × columns, with zeros outside the triangle.
 pub fn load_planes(
     base: &Base,
@@ -29,8 +29,8 @@ pub fn load_planes(
 }
 
 /// Like [`load_planes`], for several runs, each with its own result. One contiguous range of each row group
-/// is read once, however many of its images are wanted, and so is the object's footer if it is not known yet. The next row
-/// groups are read while one is decoded.
+/// is read once, however many of its images are needed, as is the object's footer if it is not yet known. While one
+/// row group is being decoded, the next ones are read.
 pub fn load_parts<const N: usize>(
     base: &Base,
     manifest: &Manifest,
@@ -71,12 +71,12 @@ pub fn load_runs(
     Ok(planes)
 }
 
-/// Number of values of one image as planes.
+/// Number of values in the planes of one image.
 fn image_values(manifest: &Manifest, format: Format) -> Result<usize, Failure> {
     Ok(layout(manifest, format)?.plane_values(format.keep()))
 }
 
-/// Fills the memory of each run, which must have exactly the right length.
+/// Fills each run's buffer, which must have exactly the right length.
 fn fill<'a>(
     base: &Base,
     manifest: &Manifest,
@@ -92,7 +92,7 @@ fn fill<'a>(
             let object = columns.object(manifest, &part).ok_or_else(|| {
                 let (Range { start, end }, stored) = (&part, columns.stored);
                 Failure::application(format!(
-                    "no columns {stored} were chosen for the images {start}..{end}"
+                    "no columns {stored} were chosen for images {start}..{end}"
                 ))
             })?;
             let (out, after) = rest.split_at_mut(part.len() * image_values);
@@ -101,7 +101,7 @@ fn fill<'a>(
             rest = after;
         }
     }
-    // One buffer for each concurrent decoding. They are reused instead of allocated again.
+    // One buffer for each concurrent decode. Buffers are reused rather than reallocated.
     let buffers: Mutex<Vec<Decoding>> = Mutex::default();
     let free = || buffers.lock().unwrap_or_else(PoisonError::into_inner);
     let decode = |((start, end), mut wanted): ((u32, u32), Wanted), gates: &Gates| {

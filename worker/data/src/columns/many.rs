@@ -1,4 +1,4 @@
-//! Makes the columns of several formats at once: the pixels of a row group are read once for all formats, and
+//! Makes the columns of several formats together: the pixels of a row group are read once for all formats, and
 //! transformed once for all formats of a family.
 
 use super::coefficients::{batches, coefficients};
@@ -24,9 +24,9 @@ pub struct Made {
 
 /// Makes the missing columns of these formats, one object per range of images. Calls `made` for each object, including
 /// those that already exist. Calls `stop` before each row group and fails as pre-empted if it returns true;
-/// finished columns stay and serve the next attempt.
+/// finished columns are kept for the next attempt.
 ///
-/// While some families are transformed, the previous ones are encoded and written. Memory holds the pixels of
+/// While some families are being transformed, the previous ones are encoded and written. Memory holds the pixels of
 /// one row group and the coefficients of two batches of families.
 pub fn make_all(
     base: &Base,
@@ -76,7 +76,7 @@ pub fn make_all(
 struct Job {
     images: Range<u32>,
     format: Format,
-    /// One vector per image, with coefficients up to the format's keep or further.
+    /// One vector per image, with coefficients up to the format's keep or beyond.
     coefficients: Arc<Vec<Vec<i16>>>,
 }
 
@@ -94,7 +94,7 @@ impl Job {
     }
 }
 
-/// The existing objects of each format and row group.
+/// The existing objects for each format and row group.
 type Existing = HashMap<(Format, u32), Vec<StoredGroup>>;
 
 fn existing(base: &Base, manifest: &Manifest) -> Result<Existing, Failure> {
@@ -108,7 +108,7 @@ fn existing(base: &Base, manifest: &Manifest) -> Result<Existing, Failure> {
     Ok(existing)
 }
 
-/// The formats whose columns of these images are missing or damaged. Calls `made` for the others.
+/// The formats whose columns for these images are missing or damaged. Calls `made` for the others.
 fn missing(
     base: &Base,
     manifest: &Manifest,
@@ -143,7 +143,7 @@ fn missing(
     Ok(missing)
 }
 
-/// Transforms the images and passes the results to the writing threads.
+/// Transforms the images and passes the results to the writer threads.
 fn transform(
     base: &Base,
     manifest: &Manifest,
@@ -164,7 +164,7 @@ fn transform(
                     coefficients: Arc::clone(&coefficients),
                 };
                 jobs.send(job)
-                    .map_err(|_| Failure::application("all threads that write columns have ended"))?;
+                    .map_err(|_| Failure::application("all threads that write columns have exited"))?;
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Reads one column object with as few requests as possible: its end once, which describes everything else,
-//! then one range for each keep.
+//! Reads one column object with as few requests as possible: one for its tail, which describes everything
+//! else, then one range request for each keep.
 
 use super::ahead::Gates;
 use super::{Base, Header, check_header, damaged};
@@ -11,7 +11,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 
-/// Maximum number of tries to read an object that is replaced during each one.
+/// Maximum number of tries when an object keeps being replaced while it is being read.
 const TRIES_MAX: usize = 5;
 /// Objects up to this length in bytes are read in one request if all of their columns are needed.
 const AT_ONCE_BYTES_MAX: u64 = 64 << 10;
@@ -24,11 +24,11 @@ pub(super) struct Object<'a> {
     pub(super) expected: &'a Header,
 }
 
-/// A prefix in memory, and the object's end, which describes it.
+/// A prefix in memory, and the object's tail, which describes it.
 struct Read<'a> {
     tail: Arc<Tail>,
     prefix: Bytes,
-    /// Whether everything was read just now, not remembered from an earlier read or cached.
+    /// Whether everything was read just now, rather than remembered from an earlier read or taken from the cache.
     fresh: bool,
     cached: bool,
     _memory: SemaphorePermit<'a>,
@@ -102,10 +102,10 @@ impl Object<'_> {
             // The object has just been replaced.
             remember = false;
         }
-        Err(self.damaged(&"something replaces them each time they are read; stop it, then try again"))
+        Err(self.damaged(&"another process keeps replacing them during reads; stop it, then try again"))
     }
 
-    /// The end of the object as last seen, from memory or from the cache.
+    /// The tail of the object as last seen, from memory or from the cache.
     fn remembered(&self) -> Option<(Identity, Arc<Tail>)> {
         let (identity, tail) = self.base.known().get(self.key)?;
         if let Some(tail) = tail {
@@ -119,7 +119,7 @@ impl Object<'_> {
         Some((identity, tail))
     }
 
-    /// Reads the end of the object as it is now. Also returns the whole object if `keep` needs all of it and it
+    /// Reads the current tail of the object. Also returns the whole object if `keep` needs all of it and it
     /// is known to be small.
     fn read_end(&self, keep: u16) -> Result<(Identity, Arc<Tail>, Option<Bytes>), Failure> {
         let own = self.expected.tail_bytes();

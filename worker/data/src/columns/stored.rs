@@ -15,13 +15,13 @@ use std::ops::Range;
 pub struct Stored {
     /// The densest format that they serve.
     pub format: Format,
-    /// The existing row groups or parts of them, in order. A build on a subset of the images needs only some.
+    /// The existing full or partial row groups, in order. A build on a subset of the images needs only some of them.
     pub groups: Vec<StoredGroup>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredGroup {
-    /// All images of the row group, or those that a build needed.
+    /// All images in the row group, or those that a build needed.
     pub images: Range<u32>,
     pub key: String,
     pub bytes: u64,

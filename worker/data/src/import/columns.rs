@@ -10,7 +10,7 @@ use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::task::Failure;
 use std::collections::BTreeSet;
 
-/// Refuses formats that images of this shape cannot have, before anything is decoded.
+/// Refuses formats that do not fit images of this shape, before anything is decoded.
 pub(super) fn check(wanted: &[Format], size: Size, channels: u16) -> anyhow::Result<()> {
     for &format in wanted {
         let fits = || Layout::new(format.family(), size, channels)?.format(format.keep(), format.quant());

@@ -1,7 +1,7 @@
 //! Finds images with the same content.
 //!
 //! An import reads every file once, to decode it. To find copies without reading everything a second time,
-//! files are compared by length, then by a few bytes, and only what is still equal is read as a whole.
+//! files are compared by length, then by a few bytes, and only those that still match are read in full.
 
 use super::source::{Part, Source};
 use crate::observer::{Observer, Step};
@@ -16,7 +16,7 @@ const AT_ONCE: usize = 4096;
 /// A candidate: its part, and its index in that part.
 pub(super) type Id = (Part, u32);
 
-/// Finds the groups of two or more equal images among `images`. The order inside a group is that of `images`.
+/// Finds the groups of two or more identical images among `images`. Each group keeps the order of `images`.
 pub(super) fn find(
     source: &Source,
     images: Vec<Id>,

@@ -1,4 +1,4 @@
-//! Imports image files. Their folders give their classes and splits, or a table does.
+//! Imports image files. Their classes and splits come from their folders or from a table.
 
 use super::layout::{self, Layout, Place};
 use super::loaded::Loaded;
@@ -48,7 +48,7 @@ pub(super) fn open(root: &Path, written: Option<&Path>) -> anyhow::Result<Source
     let classes = in_order(classes);
     ensure!(
         classes.len() <= CLASSES_MAX,
-        "it has {} classes, but at most {CLASSES_MAX} are possible",
+        "it has {} classes, but at most {CLASSES_MAX} are allowed",
         classes.len()
     );
     notes.extend(note("classes whose names look alike", look_alikes(&classes)));
@@ -111,8 +111,8 @@ pub(super) fn open(root: &Path, written: Option<&Path>) -> anyhow::Result<Source
     })
 }
 
-/// Classes in the order of their labels: by name, or by number if all names are numbers. Then
-/// `10` comes after `9`, and folders that are named after labels keep them.
+/// Classes in the order of their labels: by name, or by number if all names are numbers. That way,
+/// `10` comes after `9`, and folders named after labels keep those labels.
 fn in_order(classes: BTreeSet<&str>) -> Vec<&str> {
     let mut classes = Vec::from_iter(classes);
     let is_number = |name: &&str| name.bytes().all(|byte| byte.is_ascii_digit());
@@ -129,10 +129,10 @@ fn in_order(classes: BTreeSet<&str>) -> Vec<&str> {
 /// How the folders were interpreted, where a user may not expect it.
 fn assumptions(scan: &Scan, layout: &Layout, meanings: &[Meaning]) -> Vec<Note> {
     let parts: BTreeSet<Part> = meanings.iter().flatten().map(|(part, _)| *part).collect();
-    // A folder for a split may hold only unusable images, such as test images without classes.
+    // A split folder may hold only unusable images, such as test images without classes.
     let used = |split: &&String| layout::split_of(split).is_some_and(|part| parts.contains(&part));
     let above = (!layout.above.is_empty()).then(|| layout.above.join("/"));
-    // Folders inside a class folder are not classes, with or without images.
+    // Folders inside a class folder are not classes, whether or not they hold images.
     let beside_classes = |folder: &&String| names(folder).len() <= layout.level + 1;
     let notes = [
         note("names with backslashes, read as folders", &scan.backslashes),
@@ -146,7 +146,7 @@ fn assumptions(scan: &Scan, layout: &Layout, meanings: &[Meaning]) -> Vec<Note> 
     notes.into_iter().flatten().collect()
 }
 
-/// The meaning of each image: by its folder or, if all images are in one class folder or none, by a table.
+/// The split and class of each image: from its folder or, if there is at most one class folder, from a table.
 fn meanings(
     scan: &Scan,
     places: &BTreeMap<&str, &Place>,
@@ -156,7 +156,7 @@ fn meanings(
     let in_split = |place: &Place| {
         place
             .part
-            .ok_or("its folder stands for no split, but others do".to_string())
+            .ok_or("its folder does not correspond to a split, but other folders do".to_string())
     };
     let by_folder = |file: &Found| -> Meaning {
         let place = place(file);
@@ -172,7 +172,7 @@ fn meanings(
     let tables = scan.tables.iter().map(|table| &table.name);
     if classes.len() > 1 {
         notes.extend(note(
-            "tables that are not read, because folders give the classes",
+            "tables that are not read, because the classes come from folders",
             tables,
         ));
         return Ok(meanings);
@@ -201,14 +201,14 @@ fn meanings(
     let advice = "make a folder for each class, or write a table labels.csv with the columns file and class";
     match classes.first() {
         Some(class) => bail!(
-            "all its images are of one class, {class:?}, so a net can learn nothing{unread}; import the folder that \
+            "all its images are in one class, {class:?}, so a net cannot learn anything{unread}; import the folder that \
              holds all class folders, {advice}"
         ),
         None => bail!("its images are not in class folders{unread}; {advice}"),
     }
 }
 
-/// Paths of the candidates, in their order.
+/// Paths of the candidates, in order.
 #[derive(Default)]
 struct Files([Vec<PathBuf>; 3]);
 
@@ -251,7 +251,7 @@ fn folder_of(name: &str) -> &str {
     name.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
-/// The names on the way to a folder.
+/// The components of a folder's path.
 fn names(folder: &str) -> Vec<&str> {
     folder.split('/').filter(|name| !name.is_empty()).collect()
 }

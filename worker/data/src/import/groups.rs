@@ -1,4 +1,4 @@
-//! Packs and writes a row group while the next one is decoded.
+//! Compresses and writes a row group while the next one is being decoded.
 
 use super::loaded::Remarks;
 use super::record::{LeftOut, Record, Records};
@@ -30,7 +30,7 @@ pub(super) struct Target<'a> {
     pub(super) first: u32,
 }
 
-/// The thread that writes. It holds one row group; the next one waits in the thread that filled it.
+/// The writer thread. It holds one row group; the next one waits in the thread that filled it.
 pub(super) struct GroupWriter<'scope> {
     groups: SyncSender<Group>,
     thread: ScopedJoinHandle<'scope, Result<Vec<ObjectRef>, Failure>>,
@@ -45,13 +45,13 @@ impl<'scope> GroupWriter<'scope> {
         }
     }
 
-    /// Passes on a row group as soon as the previous one is written. Returns false if writing failed;
+    /// Passes on a row group as soon as the previous one has been written. Returns false if writing failed;
     /// [`GroupWriter::end`] returns the error.
     pub(super) fn put(&self, group: Group) -> bool {
         self.groups.send(group).is_ok()
     }
 
-    /// Waits until everything is written. Returns the objects in order.
+    /// Waits until everything has been written. Returns the objects in order.
     pub(super) fn end(self) -> Result<Vec<ObjectRef>, Failure> {
         drop(self.groups);
         match self.thread.join() {

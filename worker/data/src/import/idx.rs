@@ -126,8 +126,8 @@ impl Idx {
         &self.pixels[part as usize][index as usize * area..][..area]
     }
 
-    /// Centres an image on zeros, the background of these datasets. An odd row or column is added below or to
-    /// the right.
+    /// Centres an image on zeros, the background of these datasets. If the padding is odd, the extra row or column
+    /// goes below or to the right.
     fn centred(&self, pixels: &[u8], size: Size) -> Vec<u8> {
         let Size { height, width } = self.size;
         let (top, left) = ((size.height - height) / 2, (size.width - width) / 2);

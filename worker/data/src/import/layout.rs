@@ -10,17 +10,17 @@
 use super::source::Part;
 use std::collections::BTreeSet;
 
-/// Words that say nothing about a split, such as `set` in `training_set`.
+/// Words that do not help to identify a split, such as `set` in `training_set`.
 const FILLERS: [&str; 10] = [
     "set", "data", "dataset", "image", "images", "img", "photos", "split", "label", "labels",
 ];
 
-/// The meaning of the folders that hold images themselves, in the order in which they were given.
+/// The meaning of the folders that directly contain images, in the order in which they were given.
 pub(super) struct Layout {
     pub(super) places: Vec<Place>,
     /// Names of the folders that stand for splits.
     pub(super) splits: BTreeSet<String>,
-    /// Names of the folders that hold all others and mean nothing.
+    /// Names of the folders that merely contain all the others.
     pub(super) above: Vec<String>,
     /// Number of folders above the class folders.
     pub(super) level: usize,
@@ -33,7 +33,7 @@ pub(super) struct Place {
     pub(super) class: Option<String>,
 }
 
-/// Interprets folders. Each is given by the names on the way to it.
+/// Interprets folders. Each is given as a list of path components.
 pub(super) fn of(folders: &[Vec<&str>]) -> Layout {
     let mut parts = vec![Some(Part::Main); folders.len()];
     let (mut splits, mut above) = (BTreeSet::new(), Vec::new());
@@ -81,7 +81,7 @@ pub(super) fn split_of(name: &str) -> Option<Part> {
     }
 }
 
-/// Whether the folders of a level are splits. If only one is named like a split, it may well be a class:
+/// Whether the folders at a level are splits. If only one is named like a split, it may well be a class:
 /// `car`, `plane`, `train`.
 fn are_splits(folders: &[Vec<&str>], level: usize) -> bool {
     let names = folders.iter().filter_map(|names| names.get(level));
@@ -90,7 +90,7 @@ fn are_splits(folders: &[Vec<&str>], level: usize) -> bool {
     known >= 2 && (found.contains(&Some(Part::Main)) || known == found.len())
 }
 
-/// Assigns the splits that the folders of a level stand for, and returns their names.
+/// Assigns the splits that the folders at a level stand for, and returns their names.
 fn assign(folders: &[Vec<&str>], level: usize, parts: &mut [Option<Part>]) -> BTreeSet<String> {
     let mut splits = BTreeSet::new();
     for (names, part) in folders.iter().zip(parts) {
@@ -100,7 +100,7 @@ fn assign(folders: &[Vec<&str>], level: usize, parts: &mut [Option<Part>]) -> BT
     splits
 }
 
-/// The name of the folder that all images to train on share at a level, if there are folders below it. The
+/// The name of the folder that all training images share at a level, if there are folders below it. The
 /// other splits must not have several folders at that level either.
 fn only_name<'n>(folders: &[Vec<&'n str>], level: usize, parts: &[Option<Part>]) -> Option<&'n str> {
     let names_of = |part: Part| -> BTreeSet<Option<&&'n str>> {
@@ -125,7 +125,7 @@ fn only_name<'n>(folders: &[Vec<&'n str>], level: usize, parts: &[Option<Part>])
 mod tests {
     use super::*;
 
-    /// The places of folders, written like `cat` or `v:cat`, and the names above the classes.
+    /// The split and class of each folder, written like `cat` or `v:cat`, and the names above the classes.
     fn places(folders: &str) -> (String, String) {
         let folders: Vec<Vec<&str>> = folders
             .split(' ')
@@ -174,10 +174,10 @@ mod tests {
             ("train/cat train/dog", "cat dog", "train"),
             ("train/cat train/dog val/cat extra", "cat dog v:cat ?:-", ""),
             ("val/cat test/cat", "v:cat t:cat", ""),
-            // Classes that have names like those of splits.
+            // Classes whose names look like split names.
             ("car plane train", "car plane train", ""),
             ("train-station test-tube", "train-station test-tube", ""),
-            // One class, with and without further folders.
+            // One class, with and without subfolders.
             ("cat", "cat", ""),
             ("cat cat/old", "cat cat", ""),
         ] {

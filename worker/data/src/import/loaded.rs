@@ -1,4 +1,4 @@
-//! An image as an import gets it from its source.
+//! An image as loaded from the source of an import.
 
 use crate::image_file;
 use crate::pixels::Image;
@@ -6,7 +6,7 @@ use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// An image is of one colour, or nearly so, if the levels of each channel differ by less than this.
+/// An image counts as a single colour if the levels of each channel differ by less than this.
 const LEVELS_MIN: u8 = 16;
 
 pub(super) struct Loaded {
@@ -28,7 +28,7 @@ impl Remark {
     /// What the images with this remark have in common.
     pub(super) fn what(self) -> &'static str {
         match self {
-            Remark::OneColour => "images of one colour, or nearly so",
+            Remark::OneColour => "images that are entirely or almost entirely one colour",
             Remark::FewBits => "16-bit images that use only 8, 10 or 12 bits, and were read as such",
         }
     }
@@ -54,7 +54,7 @@ impl Loaded {
     }
 }
 
-/// Stops at the first block of values that shows that the image is not of one colour.
+/// Stops at the first block of values that shows that the image is not a single colour.
 fn remarks(samples: &[u8], channels: u16) -> Vec<Remark> {
     /// A multiple of every number of channels, so each lane belongs to one channel.
     const LANES: usize = 48;

@@ -2,7 +2,7 @@
 
 use imgcalc_shared::dataset::Note;
 
-/// Maximum number of cases that a note names.
+/// Maximum number of cases that a note lists.
 const EXAMPLES_MAX: usize = 20;
 
 /// A note on these cases, unless there are none.

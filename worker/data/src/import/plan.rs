@@ -12,7 +12,7 @@ use imgcalc_shared::digest::Digest;
 use rayon::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// Minimum number of images of each class if there is a limit, as far as the limit and the class allow.
+/// Minimum number of images per class when a limit is set, as far as the limit and the size of the class allow.
 const CLASS_IMAGES_MIN: usize = 3;
 
 /// Candidates for the three splits, in the order in which they are imported.
@@ -20,7 +20,7 @@ pub(super) struct Plan {
     pub(super) splits: [Vec<u32>; 3],
     /// The part that the candidates of each split belong to.
     pub(super) parts: [Part; 3],
-    /// Candidates above the limit, by part and label. They replace unusable ones.
+    /// Candidates beyond the limit, by part and label. They replace unusable ones.
     pub(super) spare: BTreeMap<(Part, u16), Vec<u32>>,
     pub(super) notes: Vec<Note>,
 }
@@ -76,7 +76,7 @@ fn order(source: &Source, part: Part, seed: u64) -> Vec<u32> {
     order
 }
 
-/// Keeps at most `limit` candidates, in proportion to the sizes of the classes. The others become spare.
+/// Keeps at most `limit` candidates, in proportion to the sizes of the classes. The others become spares.
 fn choose(
     source: &Source,
     part: Part,
@@ -111,7 +111,7 @@ fn choose(
     order
 }
 
-/// The groups of equal images in each class. Images that exist in several classes are a class of their own.
+/// The groups of identical images in each class. Images that appear in several classes form a class of their own.
 fn classes(source: &Source, order: &[u32], copies: &[Vec<Id>]) -> Vec<Vec<Group>> {
     let of_main = |group: &Vec<Id>| -> Group {
         let ids = group.iter().filter(|(part, _)| *part == Part::Main);
@@ -141,7 +141,7 @@ fn classes(source: &Source, order: &[u32], copies: &[Vec<Id>]) -> Vec<Vec<Group>
 
 fn notes(source: &Source, copies: &[Vec<Id>]) -> Vec<Note> {
     let candidate = |(part, index): Id| source.candidate(part, index);
-    // Pairs of equal images. Programs add something to the name of a copy, so the original has the shortest.
+    // Pairs of identical images. Copies usually get a longer name, so the shortest name is taken to be the original.
     let pairs = copies.iter().flat_map(|group| {
         let mut group = group.clone();
         group.sort_by_key(|&id| (candidate(id).name.len(), &candidate(id).name));

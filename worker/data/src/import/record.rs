@@ -2,7 +2,7 @@
 //!
 //! For each row group whose pixels are in the base, there is one small sealed object. Its key contains the
 //! digest of everything the pixels depend on: the source's files as they are now, and the options. The same
-//! command finds these records and resumes after the last one; another command does not, nor does the same
+//! command finds these records and resumes after the last one; a different command does not, nor does the same
 //! one after the source has changed. The records are deleted when the dataset is complete. Each record is
 //! checked, and everything from the first invalid one on is imported again.
 
@@ -17,7 +17,7 @@ use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
 use serde::{Deserialize, Serialize};
 
-/// The folder with the records of all imports that are not finished.
+/// The folder with the records of all unfinished imports.
 pub(crate) const RECORDS: &str = "datasets/imports";
 
 const WHAT: &str = "imgcalc-import";
@@ -35,7 +35,7 @@ pub(super) struct Record {
     pub(super) last: bool,
     /// Candidates left out since the previous row group.
     pub(super) left_out: Vec<LeftOut>,
-    /// Images of the row group that deserve a remark.
+    /// Remarks on the images in the row group.
     pub(super) remarks: Remarks,
 }
 
@@ -108,7 +108,7 @@ impl Records {
             key = self.key(group),
             base = base.url(),
             why,
-            "a record of an interrupted import cannot be used: its row group and all later ones are imported again"
+            "a record of an interrupted import cannot be used: its row group and all later ones will be imported again"
         );
     }
 
@@ -133,7 +133,7 @@ impl Records {
         // The content is verified whenever it is read. Here it is enough that the object exists with the
         // right length.
         if object.key != format!("{}/{}", super::writer::PREFIX, object.digest) {
-            return Ok(Err(format!("{:?} is not a key of pixels", object.key)));
+            return Ok(Err(format!("{:?} is not the key of a pixel object", object.key)));
         }
         match base.head(&object.key)? {
             Some(bytes) if bytes == object.bytes => Ok(Ok(record)),

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// Maximum number of folders. Links can make a small tree look endless.
 const FOLDERS_MAX: usize = 1_000_000;
 
-/// Files and folders that operating systems and other programs leave beside images, in lower case.
+/// Files and folders that operating systems and other programs leave alongside images, in lower case.
 const CLUTTER: [&str; 8] = [
     "__macosx",
     "@eadir",
@@ -28,7 +28,7 @@ const CLUTTER: [&str; 8] = [
 
 /// A regular file, or a link to one.
 pub(super) struct Found {
-    /// The names on the way to it, joined by `/`.
+    /// The components of its path, joined by `/`.
     pub(super) name: String,
     pub(super) path: PathBuf,
     pub(super) bytes: u64,
@@ -69,7 +69,7 @@ impl Scan {
         Ok(scan)
     }
 
-    /// Searches a folder. `above` leads from the root to this folder.
+    /// Searches a folder. `above` holds the folders from the root down to this one.
     fn enter(&mut self, place: &Place, folder: &Path, above: &mut Vec<Identity>) -> anyhow::Result<()> {
         self.folders += 1;
         ensure!(
@@ -147,8 +147,8 @@ struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// The name of a file below the root. A backslash separates folders: Windows packs archives that way, and
-    /// some programs then unpack `cat\1.jpg` as the name of a file.
+    /// The name of a file below the root. A backslash separates folders: Windows creates archives that way, and
+    /// some programs then unpack `cat\1.jpg` as a single file name.
     fn name(&self, path: &Path) -> String {
         let below = path.strip_prefix(self.root).unwrap_or(path);
         let name = below.as_os_str().as_encoded_bytes();
@@ -168,7 +168,7 @@ fn is_base(folder: &Path) -> bool {
     datasets.join("objects").is_dir() || datasets.join("names").is_dir()
 }
 
-/// Whether a file is named like an image or starts like one. The decoder says why it cannot use some of them.
+/// Whether a file is named like an image or starts like one. If such a file is unusable, the decoder reports why.
 fn may_be_image(path: &Path) -> bool {
     if has_extension(path, &image_file::EXTENSIONS) {
         return true;
@@ -198,13 +198,13 @@ pub(super) fn changed(metadata: &Metadata) -> i128 {
     i128::from(metadata.mtime()) * 1_000_000_000 + i128::from(metadata.mtime_nsec())
 }
 
-/// A name that can be printed on a terminal. Characters that would control it, and bytes that are not UTF-8, are
+/// A name that can be printed on a terminal. Control characters, and bytes that are not UTF-8, are
 /// escaped.
 pub(super) fn printable(name: &[u8]) -> String {
     let mut shown = String::new();
     for chunk in name.utf8_chunks() {
         for c in chunk.valid().chars() {
-            // These ranges change the direction of writing.
+            // These ranges change the text direction.
             match c.is_control() || matches!(c, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}') {
                 true => shown.extend(c.escape_default()),
                 false => shown.push(c),
@@ -215,7 +215,7 @@ pub(super) fn printable(name: &[u8]) -> String {
     shown
 }
 
-/// The names that differ from another one only in case or in how Unicode writes the same letters.
+/// The names that differ from another one only in case or in Unicode normalisation.
 pub(super) fn look_alikes<'n>(names: &[&'n str]) -> Vec<&'n str> {
     let folded: Vec<String> = names.iter().map(|name| folded(name)).collect();
     let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
@@ -231,7 +231,7 @@ pub(super) fn look_alikes<'n>(names: &[&'n str]) -> Vec<&'n str> {
         .collect()
 }
 
-/// A form of a name for comparisons that ignore case and how Unicode writes the same letters.
+/// A form of a name for comparisons that ignore case and Unicode normalisation.
 pub(super) fn folded(name: &str) -> String {
     icu_normalizer::ComposingNormalizerBorrowed::new_nfc()
         .normalize(&name.to_lowercase())

@@ -62,7 +62,7 @@ pub(super) trait Pixels: Sync {
     /// A digest of the whole file or image. `None` if it cannot be read.
     fn content(&self, part: Part, index: u32) -> Option<Digest>;
 
-    /// A digest of a few bytes, which tells most different images of equal length apart.
+    /// A digest of a few bytes, enough to distinguish most images of equal length.
     fn sample(&self, part: Part, index: u32) -> Option<Digest> {
         self.content(part, index)
     }
@@ -85,7 +85,7 @@ impl Source {
             );
         }
         if let Some(prefix) = &options.prefix {
-            bail!("it holds no IDX files, so none begins with {prefix:?}");
+            bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
         }
         folder::open(path, written)
     }

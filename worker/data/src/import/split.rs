@@ -64,7 +64,7 @@ pub(super) type Group = Vec<u32>;
 /// Divides images into training, validation and test images, with these percentages for the last two.
 ///
 /// `classes` holds the groups of each class in random order. Every class keeps at least one group to train on,
-/// and those with three or more are also validated on, even if that takes more images than requested.
+/// and those with three or more also get validation images, even if that takes more images than requested.
 pub(super) fn divide(mut classes: Vec<Vec<Group>>, validation: u8, test: u8) -> [Vec<u32>; 3] {
     if classes.iter().all(|groups| groups.len() < 2) {
         // No class has an image to spare, so the classes themselves are divided.
@@ -72,7 +72,7 @@ pub(super) fn divide(mut classes: Vec<Vec<Group>>, validation: u8, test: u8) -> 
     }
     let all: usize = classes.iter().flatten().map(Vec::len).sum();
     let mut splits = <[Vec<u32>; 3]>::default();
-    // The largest group of each class stays for training.
+    // The largest group of each class is kept for training.
     for groups in &mut classes {
         let largest = (0..groups.len()).min_by_key(|&group| Reverse(groups[group].len()));
         splits[0].extend(largest.map(|group| groups.remove(group)).unwrap_or_default());
@@ -100,7 +100,8 @@ pub(super) fn divide(mut classes: Vec<Vec<Group>>, validation: u8, test: u8) -> 
     splits
 }
 
-/// Shares a number out: each gets its `least`, and the rest goes in proportion to `most - least`. No share exceeds `most`.
+/// Divides `all` into shares: each gets its `least`, and the rest is distributed in proportion to `most - least`. No share
+/// exceeds `most`.
 pub(super) fn shares(all: usize, least: &[usize], most: &[usize]) -> Vec<usize> {
     let spare: usize = most.iter().sum::<usize>() - least.iter().sum::<usize>();
     let rest = all.saturating_sub(least.iter().sum()).min(spare);
@@ -115,7 +116,7 @@ pub(super) fn shares(all: usize, least: &[usize], most: &[usize]) -> Vec<usize> 
     least.iter().zip(most).map(share).collect()
 }
 
-/// Removes groups from the end that have up to this many images in total, but at least one group if any are wanted.
+/// Removes groups from the end, up to `wanted` images in total, but at least one group unless `wanted` is 0.
 fn take(groups: &mut Vec<Group>, wanted: usize) -> Vec<u32> {
     let mut taken = Vec::new();
     for at in (0..groups.len()).rev() {
@@ -190,7 +191,7 @@ mod tests {
             divided(&[&[1], &[1, 1], &[1, 1, 1]], "80/20"),
             [[1, 0, 0], [2, 0, 0], [2, 1, 0]]
         );
-        // A class with one image is either trained on or validated on.
+        // A class with one image is used for either training or validation.
         let singles = divided(&[&[1][..]; 10], "80/20");
         assert_eq!(singles.iter().filter(|counts| **counts == [0, 1, 0]).count(), 2);
     }

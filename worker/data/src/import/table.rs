@@ -24,7 +24,7 @@ const HEADINGS: [&str; 8] = [
     "target",
 ];
 
-/// What the tables say about images.
+/// The image labels found in the tables.
 pub(super) struct Labels {
     /// The class of each image, or why it has none.
     pub(super) classes: Vec<Result<Label, String>>,
@@ -34,14 +34,14 @@ pub(super) struct Labels {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Label {
     pub(super) class: String,
-    /// The split that the name of the table states, as `val.csv` does.
+    /// The split implied by the table's name, as in `val.csv`.
     pub(super) part: Option<Part>,
 }
 
 /// A table that names images and their classes.
 struct Table {
     rows: Vec<(usize, String)>,
-    /// File names that no image has.
+    /// File names that match no image.
     missing: Vec<String>,
 }
 
@@ -64,7 +64,7 @@ pub(super) fn labels(tables: &[Found], images: &[(&str, Option<Part>)]) -> anyho
         };
         for (image, class) in table.rows {
             let before = found[image].as_ref();
-            // A cell without a class says nothing.
+            // An empty class cell is ignored.
             match before.filter(|(_, before)| !before.class.is_empty()) {
                 None => found[image] = Some((file.name.as_str(), Label { class, part })),
                 Some((_, before)) if class.is_empty() || before.class == class => {}
@@ -75,7 +75,7 @@ pub(super) fn labels(tables: &[Found], images: &[(&str, Option<Part>)]) -> anyho
                     );
                 }
                 Some((table, Label { class: before, .. })) => bail!(
-                    "{table} and {} differ: {} is {before} in one and {class} in the other; keep only one of them",
+                    "{table} and {} disagree: {} is {before} in one and {class} in the other; keep only one of them",
                     file.name,
                     images[image].0
                 ),
@@ -100,7 +100,7 @@ pub(super) fn labels(tables: &[Found], images: &[(&str, Option<Part>)]) -> anyho
             "tables that are not used",
             refused.iter().map(|why| format!("{why:#}")),
         ),
-        note("names in tables that no image has", missing),
+        note("names in tables that match no image", missing),
     ];
     Ok(Some(Labels {
         classes,
@@ -110,7 +110,7 @@ pub(super) fn labels(tables: &[Found], images: &[(&str, Option<Part>)]) -> anyho
 
 /// Reads a table. `None` if it names no image.
 fn read(file: &Found, index: &Index<'_>) -> anyhow::Result<Option<Table>> {
-    // Competitions add a table that shows how to submit results. Its classes are made up.
+    // Competition datasets include a table that shows how to submit results. Its classes are made up.
     if file.name.to_lowercase().contains("submission") {
         return Ok(None);
     }
@@ -170,7 +170,7 @@ fn rows(bytes: &[u8], separator: u8) -> Vec<StringRecord> {
         .collect()
 }
 
-/// The column with the classes: the only other one, or the one with a usual heading.
+/// The column with the classes: the only other one, or the one with a recognised heading.
 fn class_column(
     table: &str,
     rows: &[StringRecord],
@@ -250,7 +250,7 @@ impl<'a> Index<'a> {
             (column, found.len())
         };
         let counts = (0..columns).map(named).filter(|(_, named)| *named > 0);
-        // Of equally good columns, the first.
+        // On a tie, the first column wins.
         counts.rev().max_by_key(|(_, named)| *named)
     }
 }

@@ -16,9 +16,9 @@ use imgcalc_shared::format::Size;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// Maximum number of left-out images that the manifest names.
+/// Maximum number of left-out images that the manifest lists.
 const SKIPPED_NAMED_MAX: usize = 100;
-/// Maximum number of those with the same reason, so that rare reasons are named too.
+/// Maximum number of images listed with the same reason, so that rare reasons also appear.
 const SAME_REASON_NAMED_MAX: usize = 20;
 /// Maximum total size of the JPEG files that are kept, in bytes.
 const JPEG_BYTES_MAX: usize = 256 << 20;
@@ -70,7 +70,7 @@ impl<'a> Taker<'a> {
         Ok(taker)
     }
 
-    /// Applies the records of an earlier run as far as they are valid. Returns the row groups that need not
+    /// Applies the records of an earlier run up to the first invalid one. Returns the row groups that need not
     /// be made again.
     pub(super) fn resume(&mut self, base: &Base, records: &Records) -> anyhow::Result<Vec<ObjectRef>> {
         let mut groups = Vec::new();
@@ -215,7 +215,7 @@ impl<'a> Taker<'a> {
         Ok(manifest)
     }
 
-    /// Removes the classes that no image has, because nothing would train their outputs. Returns the others.
+    /// Removes the classes that have no images, because their outputs would never be trained. Returns the rest.
     fn keep_used_classes(&mut self) -> Vec<String> {
         let used = BTreeSet::from_iter(self.labels.iter().copied());
         let used = Vec::from_iter(used);
@@ -255,7 +255,7 @@ impl<'a> Taker<'a> {
     }
 }
 
-/// Names the classes that a split lacks, if it has images at all.
+/// Lists the classes that are missing from each non-empty split.
 fn missing_classes(classes: &[String], labels: &[u16], splits: Splits) -> Vec<Note> {
     let [train, validation, test] = {
         let (train, rest) = labels.split_at(splits.train as usize);

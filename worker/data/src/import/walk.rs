@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Candidates are processed split by split. After each split, its unusable candidates are replaced, if the
-/// plan has others of the same class that it does not need.
+/// plan has spare ones of the same class.
 #[derive(Clone)]
 pub(super) struct Walk<'a> {
     source: &'a Source,
@@ -53,7 +53,7 @@ impl<'a> Walk<'a> {
         Some((part, *rest.first()?))
     }
 
-    /// Candidates that follow, all of one part.
+    /// The upcoming candidates, all from the same part.
     pub(super) fn rest(&self) -> Option<(Part, &[u32])> {
         let part = *self.plan.parts.get(self.split)?;
         Some((part, &self.orders[self.split][self.at..]))
@@ -93,14 +93,14 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Number of candidates passed so far, and of all candidates, including the replacements found so far.
+    /// Number of candidates passed so far, and the total number, including the replacements found so far.
     pub(super) fn progress(&self) -> (u64, u64) {
         let orders = self.orders[self.split..].iter();
         let left = orders.map(|order| order.len()).sum::<usize>() - self.at;
         (self.passed, self.passed + left as u64)
     }
 
-    /// Moves on if the current split has nothing more to give.
+    /// Moves on if the current split is exhausted.
     fn settle(&mut self) {
         while self.split < 3 && self.at == self.orders[self.split].len() {
             self.at = 0;

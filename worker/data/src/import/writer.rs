@@ -1,6 +1,6 @@
-//! Decodes candidates on all cores, and writes each row group while the next one is decoded.
+//! Decodes candidates on all cores, and writes each row group while the next one is being decoded.
 //!
-//! Memory holds at most two row groups (one being filled, one being packed and written), [`AHEAD_BYTES_MAX`]
+//! Memory holds at most two row groups (one being filled, one being compressed and written), [`AHEAD_BYTES_MAX`]
 //! of further decoded images, and the images that the cores are decoding.
 
 use super::Options;
@@ -18,12 +18,12 @@ use anyhow::ensure;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, ROW_GROUP_IMAGES};
 use imgcalc_shared::format::Size;
 
-/// Maximum size in bytes of the decoded images that wait for an earlier one. One image per core may always
-/// wait.
+/// Maximum size in bytes of the decoded images that are waiting for an earlier one. One image per core is
+/// always allowed.
 const AHEAD_BYTES_MAX: usize = 64 << 20;
-/// Maximum number of decoded images that wait for an earlier one.
+/// Maximum number of decoded images that are waiting for an earlier one.
 const AHEAD_IMAGES_MAX: usize = 512;
-/// Key prefix of pixels, labels and kept files. Their digests follow it.
+/// Key prefix for pixels, labels and kept files. The rest of each key is the digest.
 pub(crate) const PREFIX: &str = "datasets/objects";
 
 pub(super) struct Written {
@@ -68,7 +68,7 @@ pub(super) fn write(
     let written = std::thread::scope(|scope| -> anyhow::Result<Vec<ObjectRef>> {
         let writer = GroupWriter::start(scope, target);
         let decoded = decoding.run(&mut taker, size, channels, &writer);
-        // Also after an error: row groups that the writer already has are finished first.
+        // Even after an error, the writer first finishes the row groups that it already has.
         let written = writer.end()?;
         decoded?;
         Ok(written)

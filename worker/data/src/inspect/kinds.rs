@@ -111,7 +111,7 @@ fn kept_files(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// The kind that the first line of a sealed value names. `None` for other objects.
+/// The kind given in the first line of a sealed value. `None` for other objects.
 fn sealed(bytes: &[u8]) -> Option<&str> {
     let line = bytes.get(..bytes.iter().take(256).position(|&byte| byte == b'\n')?)?;
     let what = std::str::from_utf8(line).ok()?.split(' ').next()?;

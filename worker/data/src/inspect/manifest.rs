@@ -44,7 +44,7 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> Result<Report, BadEnvelope> {
     Ok(report)
 }
 
-/// Reads and checks every object that a manifest names. Does nothing for other objects.
+/// Reads and checks every object that a manifest refers to. Does nothing for other objects.
 pub(super) fn check_objects(
     base: &Base,
     object: &[u8],

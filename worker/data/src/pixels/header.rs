@@ -99,8 +99,7 @@ impl Header {
         })
     }
 
-    /// Unpacks those images of one page that are in the range, after checking the page's checksum. `stored` holds the bytes of
-    /// the page.
+    /// Verifies a page's checksum and unpacks its images that are in the range. `stored` holds the bytes of the page.
     pub(super) fn unpack(
         &self,
         stored: &[u8],

@@ -1,7 +1,7 @@
-//! Orders pixels so that Zstandard makes photographs half as large as it would otherwise.
+//! Orders pixels so that Zstandard compresses photographs to half the size it would otherwise achieve.
 //!
-//! The channels follow one another: green, red minus green, blue minus green. From each row of them, the row
-//! above is subtracted. All differences are modulo 256.
+//! The channels follow one another: green, red minus green, blue minus green. Each row is stored as its difference
+//! from the row above. All differences are modulo 256.
 
 /// Appends the pixels of an image in this order.
 pub(super) fn append(samples: &[u8], width: usize, channels: u16, ordered: &mut Vec<u8>) {
@@ -15,7 +15,7 @@ pub(super) fn append(samples: &[u8], width: usize, channels: u16, ordered: &mut 
         ordered.extend_from_slice(samples);
     }
     for plane in ordered[start..].chunks_exact_mut(samples.len() / usize::from(channels)) {
-        // The last row first, because each needs the row above as it was.
+        // Start with the last row, because each row needs the original values of the row above.
         for row in (width..plane.len()).step_by(width).rev() {
             let (above, below) = plane.split_at_mut(row);
             for (value, above) in below[..width].iter_mut().zip(&above[row - width..]) {

@@ -33,14 +33,14 @@ pub(super) fn write(size: Size, channels: u16, images: &[Image]) -> Vec<u8> {
     page
 }
 
-/// Where an image of a page is.
+/// Where an image is stored in a page.
 enum Place<'a> {
     File(&'a [u8]),
-    /// Its number among the images that are stored as pixels.
+    /// Its index among the images that are stored as pixels.
     Pixels(usize),
 }
 
-/// Unpacks some images of a page of `count` images, or says what is wrong with it.
+/// Unpacks the wanted images from a page of `count` images, or reports what is wrong with the page.
 pub(super) fn read(
     page: &[u8],
     size: Size,
@@ -84,7 +84,7 @@ pub(super) fn read(
     wanted.par_iter().map(image).collect()
 }
 
-/// How many bytes the pixels of an image would take.
+/// How many bytes the pixels of an image would take when compressed.
 pub(super) fn packed_bytes(samples: &[u8], size: Size, channels: u16) -> usize {
     let mut ordered = Vec::with_capacity(samples.len());
     order::append(samples, size.width as usize, channels, &mut ordered);

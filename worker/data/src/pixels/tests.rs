@@ -9,7 +9,7 @@ const SIZE: Size = Size {
 };
 const BYTES: usize = 24 * 40 * 3;
 
-/// Images of both forms in irregular order, and their pixels one after the other.
+/// Images in an irregular mix of both forms, and their concatenated pixels.
 fn sample(count: usize) -> (Vec<u8>, Vec<u8>) {
     let (mut pixels, mut images) = (Vec::new(), Vec::new());
     for number in 0..count {
@@ -80,7 +80,7 @@ fn the_smaller_form_is_kept() {
     };
     let jpeg = file(ImageFormat::Jpeg);
     assert_eq!(kept(&jpeg, 64), Image::File(jpeg.clone()));
-    // What follows the picture is dropped.
+    // Trailing data after the picture is dropped.
     assert_eq!(
         kept(&[&jpeg[..], &[7; 9_999]].concat(), 64),
         Image::File(jpeg.clone())
@@ -131,7 +131,7 @@ fn every_truncation_and_every_flipped_bit_is_found_and_named() {
     assert!(read("x", &longer, 0..1).is_err());
 }
 
-/// With correct checksums, so that only the content of the page is wrong.
+/// The checksums are correct, so only the content of the page is wrong.
 #[test]
 fn pages_with_wrong_content_are_refused() {
     let lengths = |lengths: [u32; 2]| lengths.map(u32::to_le_bytes).concat();

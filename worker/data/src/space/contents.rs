@@ -1,4 +1,4 @@
-//! Everything in a base, with what its names, manifests and notes say.
+//! Everything in a base, including the contents of its names, manifests and notes.
 
 use super::key::Key;
 use super::notes::{self, Note};
@@ -29,14 +29,14 @@ pub struct Contents {
 
 #[derive(Debug)]
 pub(super) struct Dataset {
-    /// The name under which it was imported last.
+    /// The name under which it was last imported.
     pub(super) name: String,
     /// Keys of its pixels, labels and kept files; `None` if the manifest is damaged.
     pub(super) keys: Option<BTreeSet<String>>,
 }
 
 impl Contents {
-    /// Lists the base before it reads anything, so that what is written later is left alone.
+    /// Lists the base before it reads anything, so that objects written later are left alone.
     pub fn read(base: &Base) -> Result<Contents, Failure> {
         let mut contents = Contents {
             url: base.url().trim_end_matches('/').to_string(),
@@ -89,7 +89,7 @@ impl Contents {
         at.ok().map(|at| &self.objects[at])
     }
 
-    /// What no longer has a name once these names, given by their keys, are deleted.
+    /// The digests that are left without a name once these names, given by their keys, are deleted.
     pub fn unnamed(&self, without: &BTreeSet<String>) -> BTreeSet<Digest> {
         let (gone, rest): (Vec<_>, Vec<_>) = self.names.iter().partition(|(key, _)| without.contains(*key));
         let rest: BTreeSet<&Digest> = rest.into_iter().map(|(_, digest)| digest).collect();
@@ -97,7 +97,7 @@ impl Contents {
         unnamed.filter(|digest| !rest.contains(digest)).collect()
     }
 
-    /// The builds that use this dataset, script or file of weights of the base. `needs` is what the caller's ledger needs.
+    /// The builds that use this dataset, script or weights file in the base. `needs` is what the caller's ledger needs.
     pub fn users(&self, digest: &Digest, needs: Option<&Needs>) -> Vec<String> {
         let own = needs.map(|needs| *needs.tokens.start());
         let is_noted = |build: &BuildNeeds| {

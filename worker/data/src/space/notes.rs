@@ -1,4 +1,4 @@
-//! Notes that builds leave in the base, so that others who use the base keep what these builds need.
+//! Notes that builds leave in the base, so that other users of the base do not delete what these builds need.
 
 use super::BuildNeeds;
 use crate::Base;
@@ -16,14 +16,14 @@ pub(super) const FOLDER: &str = "builds";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Note {
-    /// The first fencing token of the ledger that has the build. It identifies the ledger.
+    /// The first fencing token of the ledger that owns the build. It identifies the ledger.
     pub ledger: u64,
-    /// Where that ledger is, as text for people to read.
+    /// Where that ledger is, as human-readable text.
     pub place: String,
     pub needs: BuildNeeds,
 }
 
-/// Leaves a note on a build in the base. An earlier one from the same ledger is replaced.
+/// Leaves a note about a build in the base. An earlier one from the same ledger is replaced.
 pub fn note(base: &Base, note: &Note) -> Result<(), Failure> {
     let key = format!("{FOLDER}/{}/{:x}", note.needs.build, note.ledger);
     base.put(&key, envelope::seal(WHAT, VERSION, note)).map(|_| ())

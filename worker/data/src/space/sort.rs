@@ -21,36 +21,36 @@ pub struct Case<'a> {
     pub needs: Option<&'a Needs>,
     /// Keys of names that are to be deleted.
     pub without: BTreeSet<String>,
-    /// What is to be deleted even if builds use it.
+    /// Digests to delete even if builds use them.
     pub given_up: BTreeSet<Digest>,
-    /// Places of ledgers that no longer exist.
+    /// Locations of ledgers that no longer exist.
     pub gone: BTreeSet<String>,
     /// Imports and replaced datasets from before this time are no longer needed. Milliseconds since 1970.
     pub recent_ms: u64,
 }
 
-/// Objects by what they are for.
+/// Objects grouped by purpose.
 pub type Sorted<'c> = BTreeMap<What, Vec<&'c Object>>;
 
-/// What is needed in a case.
+/// Determines which objects are needed in a given case.
 struct Sorter<'a> {
     contents: &'a Contents,
     case: &'a Case<'a>,
     /// The names in the base, by the digest they refer to.
     named: BTreeMap<Digest, &'a str>,
-    /// What builds use.
+    /// The digests that builds use.
     used: BTreeSet<Digest>,
-    /// What builds of other ledgers use. It is not known which columns they read.
+    /// The digests that builds in other ledgers use. It is not known which columns they read.
     used_elsewhere: BTreeSet<Digest>,
-    /// The places of other ledgers, by the start of their tokens.
+    /// The locations of other ledgers, by the start of their token range.
     places: BTreeMap<u64, &'a str>,
-    /// The name of the needed dataset that refers to a key.
+    /// For each key, the name of the needed dataset that refers to it.
     content: BTreeMap<&'a str, String>,
     /// Whether a needed dataset may refer to any key, because its manifest is damaged.
     content_unknown: bool,
     /// Whether a damaged name or note may refer to anything.
     names_unknown: bool,
-    /// Folders of imports that may still continue.
+    /// Folders of imports that may still be running or be resumed.
     imports: BTreeSet<&'a str>,
 }
 
@@ -64,7 +64,7 @@ impl Contents {
         sorted
     }
 
-    /// What is needed less in the case `after` than in the case `before`.
+    /// The objects that become idle or unused when the case changes from `before` to `after`.
     pub fn freed(&self, before: &Case, after: &Case) -> Sorted<'_> {
         let idleness = |what: &What| match what {
             What::Unused { .. } => 2,
@@ -184,7 +184,7 @@ impl<'a> Sorter<'a> {
         let dataset = self.contents.datasets.get(digest);
         self.name(digest)
             .or_else(|| {
-                // Somebody may still read a dataset whose name has just been given to another one.
+                // Someone may still be reading a dataset whose name has just been given to another one.
                 let key = name_key(&dataset?.name);
                 let recently = self.contents.find(&key)?.modified_ms >= self.case.recent_ms;
                 (recently && !self.case.without.contains(&key)).then(|| digest.short())

@@ -1,4 +1,4 @@
-//! What is needed, and by whom.
+//! Tests of which objects are needed, and by whom.
 
 use super::*;
 use crate::{Base, attempts, dataset, now_ms};
@@ -53,7 +53,7 @@ fn needs(build: &str, uses: &[Digest]) -> Needs {
     }
 }
 
-/// As if everything had been written long ago.
+/// A case in which everything was written long ago.
 fn old(needs: Option<&Needs>) -> Case<'_> {
     Case {
         needs,
@@ -87,12 +87,12 @@ fn a_replaced_dataset_is_unused_once_no_build_of_any_ledger_uses_it() {
         column::key(&first, "1x1-b8-k2-q50".parse().unwrap(), 0),
     ]);
     assert_eq!(unused(&base, &old(None)), only_first, "labels are shared");
-    // It has only just been replaced, so a program may still read it.
+    // It has only just been replaced, so a program may still be reading it.
     assert!(unused(&base, &Case::default()).is_empty());
     // The caller's ledger uses it.
     let own = needs("own", &[first]);
     assert!(unused(&base, &old(Some(&own))).is_empty());
-    // Another ledger uses it, and then no longer exists.
+    // Another ledger uses it, and later ceases to exist.
     let left = Note {
         ledger: 7,
         place: "host:/data".into(),
@@ -109,7 +109,7 @@ fn a_replaced_dataset_is_unused_once_no_build_of_any_ledger_uses_it() {
         ..old(None)
     };
     assert_eq!(unused(&base, &gone).len(), only_first.len() + 1, "with its note");
-    // A damaged name may be that of any dataset.
+    // A damaged name could refer to any dataset.
     base.put(&name_key("other"), b"damaged".to_vec()).unwrap();
     assert!(!unused(&base, &gone).contains(&manifest_key(&first)));
 }
@@ -130,7 +130,7 @@ fn removing_a_name_frees_what_only_its_dataset_uses() {
     );
     assert_eq!(contents.unnamed(&after.without), BTreeSet::from([pets]));
 
-    // The same dataset under a second name stays.
+    // A dataset that has a second name is kept.
     assert_eq!(dataset(&base, "again", 1, "a"), pets);
     let contents = Contents::read(&base).unwrap();
     assert!(contents.freed(&before, &after).is_empty() && contents.unnamed(&after.without).is_empty());
@@ -152,7 +152,7 @@ fn only_own_attempts_without_a_use_are_unused() {
         key(done, 101, "weights-x.safetensors"),
         key(open, 102, "checkpoint-1.safetensors"),
         key(open, 103, "weights-x.safetensors"),
-        // Of other ledgers.
+        // These belong to other ledgers.
         key(done, 99, "weights-x.safetensors"),
         key(removed, 111, "weights-x.safetensors"),
         "notes of a person.txt".into(),
@@ -179,7 +179,7 @@ fn only_own_attempts_without_a_use_are_unused() {
         (task(open), training(None)),
     ]);
     assert_eq!(unused(&base, &old(Some(&needs))), freed.into());
-    // While an import may still continue, its pixels stay.
+    // As long as an import may be resumed, its pixels are kept.
     let recent = unused(
         &base,
         &Case {
@@ -203,7 +203,7 @@ fn columns_are_idle_unless_a_build_or_another_ledger_may_read_them() {
         !keys(&sorted, |what| matches!(what, What::IdleColumns { .. })).is_empty()
     };
     let mut needs = needs("own", &[pets]);
-    assert!(!idle(&needs), "stored with a larger keep than it reads");
+    assert!(!idle(&needs), "stored with a larger keep than the build reads");
     needs.columns = BTreeMap::from([(pets, BTreeSet::from(["1x1-b8-k1-q20".parse().unwrap()]))]);
     assert!(idle(&needs));
     needs.busy.insert(pets);

@@ -1,4 +1,4 @@
-//! Length, values and codings of each anti-diagonal of stored columns.
+//! Size, values and codings of each anti-diagonal of stored columns.
 
 use crate::Base;
 use crate::columns::{self, Stored};
@@ -26,7 +26,7 @@ pub struct Diagonal {
     pub codings: BTreeMap<String, u64>,
 }
 
-/// Decodes the row groups one by one and adds up what they hold.
+/// Decodes the row groups one by one and accumulates their statistics.
 pub(super) fn of(
     base: &Base,
     manifest: &Manifest,

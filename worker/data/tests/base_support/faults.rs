@@ -1,4 +1,4 @@
-//! A proxy between a client and a store. It injects faults into some requests and records the answers to the
+//! A proxy between a client and a store. It injects faults into some requests and records the responses to the
 //! others. It serves one request per connection.
 
 use super::http::{body_start, closing, field, hand_over, request};
@@ -14,17 +14,17 @@ const POLL: Duration = Duration::from_millis(50);
 /// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The proxy answers with this status; the store receives nothing.
+    /// The proxy responds with this status; the store receives nothing.
     Status(u16),
     /// 503 with Retry-After; the store receives nothing.
     Overloaded,
-    /// The client never gets an answer; the store receives nothing.
+    /// The client never gets a response; the store receives nothing.
     Hang,
-    /// The connection closes at once; the store receives nothing.
+    /// The connection closes immediately; the store receives nothing.
     Close,
-    /// The store processes the request, but its answer ends in the middle of the body.
+    /// The store processes the request, but its response is cut off in the middle of the body.
     CutAnswer,
-    /// The store processes the request, but its answer never arrives.
+    /// The store processes the request, but its response never arrives.
     LoseAnswer,
 }
 
@@ -34,11 +34,11 @@ pub enum Plan {
     /// None.
     #[default]
     Calm,
-    /// This number of requests from now on.
+    /// The next n requests.
     Next(u32, Fault),
     /// All.
     Always(Fault),
-    /// All whose first line contains this text.
+    /// All requests whose first line contains this text.
     Matching(&'static str, Fault),
     /// A pseudo-random share of the requests, each with one of these faults.
     Share {
@@ -49,7 +49,7 @@ pub enum Plan {
     },
 }
 
-/// A request without a fault, and the size of its answer.
+/// A request without a fault, and the size of its response.
 #[derive(Clone, Debug)]
 pub struct Answered {
     /// For example `GET`.
@@ -58,11 +58,11 @@ pub struct Answered {
     pub path: String,
     /// The requested range without `bytes=`. `None` if the whole object was requested.
     pub range: Option<String>,
-    /// Length of the answer's body, as far as it was forwarded.
+    /// Number of bytes of the response body that were forwarded.
     pub bytes: usize,
 }
 
-/// The proxy. Dropping it also closes connections that hang.
+/// The proxy. Dropping it also closes any hanging connections.
 #[derive(Debug)]
 pub struct FaultProxy {
     address: String,
@@ -135,7 +135,7 @@ impl FaultProxy {
         std::mem::take(&mut self.shared.state().answered)
     }
 
-    /// Number of requests that got a fault so far.
+    /// Number of faults injected so far.
     pub fn spoiled(&self) -> u32 {
         self.shared.state().spoiled
     }
@@ -219,7 +219,7 @@ fn serve(shared: &Shared, mut client: TcpStream) -> io::Result<()> {
             store.read_to_end(&mut answer)?;
             if fault == Fault::CutAnswer {
                 let body = body_start(&answer).unwrap_or(0);
-                // If the answer has no body, half of its head is sent.
+                // If the response has no body, half of its head is sent.
                 let middle = if body == answer.len() {
                     body / 2
                 } else {
@@ -254,7 +254,7 @@ fn hang(shared: &Shared, client: &mut TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// The finalizer of splitmix64.
+/// The splitmix64 finaliser.
 fn mixed(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,5 +1,5 @@
-//! The part of HTTP that the proxy needs. Each connection carries one request, so an answer ends with its
-//! connection.
+//! The subset of HTTP that the proxy needs. Each connection carries one request, so a response ends when the
+//! connection closes.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -43,7 +43,7 @@ pub fn field<'a>(head: &'a str, wanted: &str) -> Option<&'a str> {
     })
 }
 
-/// The head, changed so that the store closes the connection after its answer.
+/// The head, changed so that the store closes the connection after responding.
 pub fn closing(head: &str) -> String {
     let lines = head.trim_end().split("\r\n");
     let kept = lines.filter(|line| !line.to_ascii_lowercase().starts_with("connection:"));
@@ -52,7 +52,7 @@ pub fn closing(head: &str) -> String {
     text
 }
 
-/// Forwards an answer as it arrives, and counts the bytes of its body.
+/// Forwards a response as it arrives, and counts the bytes of its body.
 pub fn hand_over(store: &mut TcpStream, client: &mut TcpStream, body_bytes: &mut usize) -> io::Result<()> {
     let mut head = Vec::new();
     let mut in_body = false;

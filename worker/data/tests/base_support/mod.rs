@@ -1,4 +1,4 @@
-//! Shared by the tests of bases: bases of all kinds, a real S3 server, and a proxy that injects faults.
+//! Helpers for the base tests: bases of all kinds, a real S3 server, and a proxy that injects faults.
 #![allow(dead_code)]
 
 pub mod faults;
@@ -12,13 +12,13 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Length of an object that is transferred in pieces with [`limits`].
+/// Length of an object that is transferred in pieces under [`limits`].
 pub const LARGE_BYTES: usize = 13 << 20;
 
 static SERVER: OnceLock<S3Server> = OnceLock::new();
 static COUNT: AtomicU32 = AtomicU32::new(0);
 
-/// The server that all tests of one binary share. It ends with the process.
+/// The server shared by all tests in one binary. It exits when the test process does.
 pub fn server() -> &'static S3Server {
     SERVER.get_or_init(S3Server::start)
 }
@@ -28,7 +28,7 @@ pub fn fresh_url() -> String {
     server().url(&format!("test {}/base", COUNT.fetch_add(1, Relaxed)))
 }
 
-/// The smallest pieces that S3 accepts, so that tests need no huge objects.
+/// The smallest pieces that S3 accepts, so that tests do not need huge objects.
 pub fn limits() -> Limits {
     Limits {
         request_bytes_max: 6 << 20,
@@ -38,7 +38,7 @@ pub fn limits() -> Limits {
 }
 
 /// Like [`limits`], but with a single retry after a short pause. The time limit stays long, because a slow
-/// machine may need it for one try.
+/// machine may need that long for a single request.
 pub fn impatient() -> Limits {
     Limits {
         retries_max: 1,
@@ -59,7 +59,7 @@ pub fn everywhere(check: impl Fn(&Base)) {
     }
 }
 
-/// Prints the server's last output if the test fails.
+/// Prints the server's most recent output if the test fails.
 pub struct ServerOutput;
 
 impl Drop for ServerOutput {

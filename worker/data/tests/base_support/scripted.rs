@@ -1,4 +1,4 @@
-//! A server that gives scripted answers, to imitate stores whose behaviour the real test server lacks.
+//! A server that gives scripted responses, to imitate store behaviour that the real test server cannot produce.
 
 use super::http::request;
 use std::io::Write;
@@ -6,7 +6,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-/// Runs until the process ends.
+/// Runs until the process exits.
 pub struct Scripted {
     /// The address on which it listens.
     pub address: String,
@@ -57,7 +57,7 @@ fn reply(client: &mut TcpStream, request: &str, answer: &str) -> std::io::Result
     client.shutdown(Shutdown::Both)
 }
 
-/// S3's answer to a request that it refuses.
+/// S3's response to a request that it refuses.
 pub fn refusal(status: &str, code: &str, more: &str) -> String {
     format!(
         "{status}\nContent-Type: application/xml\n\n<Error><Code>{code}</Code><Message>m</Message>{more}</Error>"

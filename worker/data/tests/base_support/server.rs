@@ -8,16 +8,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The S3 bucket that every server has from the start; called a place because `bucket` has another meaning here.
+/// The S3 bucket that every server has from the start. It is called a place because `bucket` has another meaning here.
 pub const PLACE: &str = "place";
 
 /// The server loads many modules before it listens, and the machine may be busy.
 const START_LIMIT: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(50);
-/// Number of lines at the end of the output that are shown.
+/// Number of trailing lines of output to show.
 const LINES_SHOWN: usize = 40;
 
-/// Ends when its stdin is closed, so it never outlives a test that was killed. Port 0 stands for any free
+/// Exits when its stdin is closed, so it never outlives a test that was killed. Port 0 stands for any free
 /// port. S3 checks a condition and writes in one step. Moto does not, so two writers could both create a key;
 /// the lock prevents that.
 const PROGRAM: &str = "
@@ -40,7 +40,7 @@ fn packages() -> Option<PathBuf> {
     folders.find(|folder| folder.join("moto").is_dir())
 }
 
-/// A running server. Dropping it ends the process.
+/// A running server. Dropping it kills the process.
 #[derive(Debug)]
 pub struct S3Server {
     child: Child,
@@ -55,7 +55,7 @@ impl S3Server {
     /// If the server is not set up or does not start.
     pub fn start() -> S3Server {
         let packages = packages().expect("the S3 server is not set up: run `make setup-test`");
-        // It has no name, so nothing remains of a server that is never dropped.
+        // The file has no name, so nothing is left behind even if the server is never dropped.
         let output = tempfile::tempfile().expect("a file for output");
         let shared = || output.try_clone().expect("a file handle can be shared");
         let mut child = Command::new("python3")
@@ -101,12 +101,12 @@ impl S3Server {
         env(&self.address())
     }
 
-    /// Creates a place.
+    /// Creates an S3 bucket.
     ///
     /// # Panics
     /// If the server refuses.
     pub fn make_place(&self, name: &str) {
-        let mut stream = TcpStream::connect(self.address()).expect("the S3 server listens");
+        let mut stream = TcpStream::connect(self.address()).expect("the S3 server is listening");
         let request = format!(
             "PUT /{name} HTTP/1.1\r\nHost: {}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n",
             self.address()
@@ -118,7 +118,7 @@ impl S3Server {
         stream.read_to_string(&mut answer).expect("the S3 server answers");
         assert!(
             answer.split(' ').nth(1) == Some("200"),
-            "the place {name} cannot be created: {answer}"
+            "cannot create the S3 bucket {name}: {answer}"
         );
     }
 
@@ -162,7 +162,7 @@ pub fn env(address: &str) -> Vec<(String, String)> {
 
 /// Everything that the server has printed.
 fn printed(output: &File) -> String {
-    // The server shares the file's offset, so it must not move.
+    // The server shares the file's offset, so reading must not move it.
     let mut bytes = vec![0; output.metadata().map_or(0, |file| file.len() as usize)];
     let length = output.read_at(&mut bytes, 0).unwrap_or(0);
     String::from_utf8_lossy(&bytes[..length]).into_owned()
@@ -170,7 +170,7 @@ fn printed(output: &File) -> String {
 
 fn port(printed: &str) -> Option<u16> {
     let (_, rest) = printed.split_once("Running on http://127.0.0.1:")?;
-    // An incomplete line may contain only a part of the port.
+    // An incomplete line may contain only part of the port number.
     let (line, _) = rest.split_once('\n')?;
     line.trim().parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Damaged objects are named, and damaged columns are made again.
+//! Errors name the damaged object, and damaged columns are rebuilt.
 
 use super::*;
 use std::fmt::Debug;
@@ -51,7 +51,7 @@ fn every_damaged_object_is_named() {
         for position in (0..good.len()).step_by(step) {
             let mut damaged = good.clone();
             damaged[position] ^= 1 << (position % 8);
-            // A digit of a digest may change its case without changing its value.
+            // A hex digit in a digest can change case without changing its value.
             if !damaged.eq_ignore_ascii_case(&good) {
                 expect_named(&base, key, damaged, read);
             }

@@ -1,4 +1,4 @@
-//! Shared by the tests of datasets: small sources, and imports of them.
+//! Helpers for the dataset tests: they create and import small sources.
 #![allow(dead_code)]
 
 use image::{GrayImage, ImageFormat, RgbImage};
@@ -9,7 +9,7 @@ use imgcalc_shared::format::{Format, Size};
 use std::io::Cursor;
 use std::path::Path;
 
-/// Imports a dataset with the name `tiny`. `change` adjusts the default options.
+/// Imports a dataset named `tiny`. `change` adjusts the default options.
 pub fn import(base: &Base, source: &Path, change: fn(&mut Options)) -> anyhow::Result<Manifest> {
     let mut options = Options {
         source: source.into(),
@@ -20,12 +20,12 @@ pub fn import(base: &Base, source: &Path, change: fn(&mut Options)) -> anyhow::R
     Ok(imgcalc_data::import(base, &options, &())?.manifest)
 }
 
-/// A size for the options of an import.
+/// A size for the import options.
 pub fn size(height: u32, width: u32) -> Option<Size> {
     Some(Size { height, width })
 }
 
-/// Formats for the options of an import.
+/// Formats for the import options.
 pub fn formats<const N: usize>(texts: [&str; N]) -> Vec<Format> {
     texts.map(|text| text.parse().unwrap()).into()
 }
@@ -105,7 +105,7 @@ pub fn idx_folder(folder: &Path, train: u32, test: u32) {
     }
 }
 
-/// The error of an import that must fail.
+/// The error from an import that is expected to fail.
 pub fn refusal(source: &Path, change: fn(&mut Options)) -> String {
     let base = Base::open("memory://").unwrap();
     let error = format!("{:#}", import(&base, source, change).unwrap_err());

@@ -1,6 +1,6 @@
-"""images.py FOLDER: writes image files of many kinds, and beside each what Pillow reads from it.
+"""images.py FOLDER: writes image files of many kinds, each with the pixels that Pillow decodes from it.
 
-NAME is the file, NAME.whole its pixels, and NAME.small the same scaled to 16 rows and 24 columns.
+NAME is the file, NAME.whole its pixels, and NAME.small those pixels scaled to 16 rows and 24 columns.
 Both hold height, width, then RGB. A file that Pillow refuses, or that is not meant to be read, has neither.
 """
 
@@ -34,7 +34,7 @@ def saved(image, kind, **options):
 
 
 def opaque(image):
-    """RGB on white and upright; 16-bit grey is scaled by the number of bits in use."""
+    """Converts to upright RGB on a white background; 16-bit grey is scaled by the number of bits in use."""
     image = ImageOps.exif_transpose(image)
     if image.mode.startswith("I"):
         levels = np.asarray(image).astype(float)
@@ -60,7 +60,7 @@ def put(name, file, read=True):
 
 
 def segments(jpeg, change):
-    """The same JPEG file with the content of each header segment replaced by `change(kind, content)`; None removes the segment."""
+    """Replaces the content of each JPEG header segment with `change(kind, content)`; None removes the segment."""
     parts, at = [jpeg[:2]], 2
     while jpeg[at + 1] != 0xDA:
         length = int.from_bytes(jpeg[at + 2 : at + 4])

@@ -2,9 +2,9 @@
 //!
 //! A DCT is linear. Scaling all coefficients scales the pixels, and adding a constant to every pixel changes
 //! only the constant coefficient: in a B × B block, by B times that constant. So, except for clamping to
-//! 0…255, brightness d equals adding d to red, green and blue, contrast f equals torchvision's
-//! `adjust_contrast`, and chroma g equals its `adjust_saturation`. Contrast blends an image with the mean of its
-//! luma, chroma with the luma itself. torchvision's luma weights equal those of JPEG's matrix to 3 digits. Chroma leaves
+//! 0…255, brightness d is equivalent to adding d to red, green and blue, contrast f to torchvision's
+//! `adjust_contrast`, and chroma g to its `adjust_saturation`. Contrast blends an image with the mean of its
+//! luma; chroma blends it with the luma itself. torchvision's luma weights match JPEG's to 3 digits. Chroma leaves
 //! luma unchanged, so it can be applied before or after contrast and brightness.
 
 use super::Layout;

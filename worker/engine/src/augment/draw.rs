@@ -6,25 +6,25 @@ use imgcalc_shared::training::{Augment, Grid};
 /// Distance from black to white in pixel values.
 const PIXEL_RANGE: f64 = 255.0;
 
-/// A rectangle of blocks. Index 0 counts rows, index 1 columns.
+/// A rectangle of blocks. Index 0 refers to rows, index 1 to columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
     pub(super) start: [i64; 2],
     pub(super) size: [i64; 2],
 }
 
-/// The augmentations of one image.
+/// The augmentations for one image.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Draw {
-    /// Whether top and bottom, and left and right, are exchanged.
+    /// Whether the image is flipped vertically, and whether it is flipped horizontally.
     pub(super) flips: [bool; 2],
-    /// Counterclockwise quarter turns, after the flips.
+    /// Anticlockwise quarter turns, after the flips.
     pub(super) turns: u8,
     /// Blocks by which the image moves down and right.
     pub(super) shift: [i64; 2],
     /// Window that is resized to the full image.
     pub(super) crop: Window,
-    /// Window that becomes mid-grey; of size 0 if there is none.
+    /// Window that becomes mid-grey; its size is 0 if there is no cutout.
     pub(super) cutout: Window,
     /// Added to every pixel value.
     pub(super) brightness: f64,
@@ -75,7 +75,7 @@ impl Ranges {
         }
     }
 
-    /// Draws the augmentations of one image. Always takes the same number of random numbers, in the same order.
+    /// Draws the augmentations for one image. Always consumes the same number of random values, in the same order.
     pub(super) fn draw(&self, random: &mut Random) -> Draw {
         let augment = &self.augment;
         let horizontal = unit(random) < augment.horizontal_flip;
@@ -96,7 +96,7 @@ impl Ranges {
         }
     }
 
-    /// A window of this size at a random place within the image.
+    /// A window of this size at a random position within the image.
     fn window(&self, size: [i64; 2], random: &mut Random) -> Window {
         let start = [0, 1].map(|axis| below(random, self.blocks[axis] - size[axis] + 1));
         Window { start, size }
@@ -108,7 +108,7 @@ fn unit(random: &mut Random) -> f64 {
     random.symmetric(0.5) + 0.5
 }
 
-/// Uniform in 0..n. Always takes one random number. The resulting bias is far too small to notice for the
+/// Uniform in 0..n. Always consumes one random value. The resulting bias is far too small to notice for the
 /// small n used here.
 fn below(random: &mut Random, n: i64) -> i64 {
     ((unit(random) * n as f64) as i64).min(n - 1)

@@ -152,7 +152,7 @@ fn brightness_contrast_and_chroma_equal_those_of_pixels() {
             .iter()
             .fold(0.0_f32, |largest, x| largest.max(x.abs()));
         for ((found, expected), draw) in case.found().iter().zip(&case.results).zip(case.draws()) {
-            // torchvision's luma weights have 4 digits, an error of about a hundredth of a pixel value.
+            // torchvision's luma weights have 4 digits, which causes an error of about 0.01 in pixel values.
             // Brightness uses no weights.
             let pixels = if expected.brightness.is_some() { 0.0 } else { 0.012 };
             let tolerance = 0.001 + 1e-6 * largest + pixels * f32::from(case.side) / f32::from(case.quant);
@@ -160,7 +160,7 @@ fn brightness_contrast_and_chroma_equal_those_of_pixels() {
                 let error = (found - expected).abs();
                 assert!(
                     error <= tolerance,
-                    "{}: {draw:?}: {found} for {expected}",
+                    "{}: {draw:?}: {found} instead of {expected}",
                     case.name()
                 );
             }
@@ -174,7 +174,11 @@ fn a_resized_crop_equals_the_band_limited_resize_of_what_the_coefficients_stand_
         for ((found, expected), draw) in case.found().iter().zip(&case.results).zip(case.draws()) {
             for (found, expected) in found.iter().zip(&expected.values) {
                 let error = (found - expected).abs();
-                assert!(error <= 0.01, "{}: {draw:?}: {found} for {expected}", case.name());
+                assert!(
+                    error <= 0.01,
+                    "{}: {draw:?}: {found} instead of {expected}",
+                    case.name()
+                );
             }
         }
     }
@@ -188,7 +192,7 @@ fn a_resized_crop_is_near_the_bicubic_one_of_pixels() {
             let change = case.pixel_error(&case.values, &expected.bicubic);
             assert!(
                 error < 3.0 && error < 0.2 * change,
-                "{}: {error} of {change}",
+                "{}: error {error}, change {change}",
                 case.name()
             );
         }

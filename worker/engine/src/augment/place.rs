@@ -1,8 +1,8 @@
-//! Flips, quarter turns, translation and cropping: every block moves to another place, and some signs change.
+//! Flips, quarter turns, translation and cropping: every block moves to a new position, and some signs change.
 //!
 //! The cosines of a DCT are even or odd about the middle of a block. Mirroring an axis therefore changes the
 //! sign of every coefficient whose frequency along that axis is odd. A quarter turn is a transposition, which
-//! exchanges the two frequencies, followed by a mirroring. So the source of a row depends on that row alone,
+//! exchanges the two frequencies, followed by a reflection. So the source of a row depends on that row alone,
 //! the source of a column on that column alone, and a value's source index is the sum of the two.
 
 use super::draw::Draw;
@@ -18,7 +18,7 @@ struct Symmetry {
 
 fn symmetry(draw: &Draw) -> Symmetry {
     let [rows, columns] = draw.flips;
-    // A counterclockwise quarter turn is a transposition followed by an exchange of top and bottom.
+    // An anticlockwise quarter turn is a transposition followed by a vertical flip.
     let (transposed, mirrored) = match draw.turns % 4 {
         0 => (false, [rows, columns]),
         1 => (true, [!columns, rows]),
@@ -28,7 +28,7 @@ fn symmetry(draw: &Draw) -> Symmetry {
     Symmetry { transposed, mirrored }
 }
 
-/// For each place along an axis, its source place and a factor: the sign, or 0 if the source lies outside the
+/// For each position along an axis, its source position and a factor: the sign, or 0 if the source is outside the
 /// image.
 fn along(axis: usize, draw: &Draw, layout: &Layout) -> impl Iterator<Item = (i64, f32)> + use<> {
     let (blocks, side) = (layout.blocks[axis], layout.side);
@@ -45,7 +45,7 @@ fn along(axis: usize, draw: &Draw, layout: &Layout) -> impl Iterator<Item = (i64
     })
 }
 
-/// Moves every value to its place. Signs and zeros are left to [`factors`].
+/// Moves every value to its new position. Signs and zeros are left to [`factors`].
 pub(super) fn gather(values: &Tensor, draws: &[Draw], layout: &Layout) -> Result<Tensor, EngineError> {
     let [height, width] = layout.sides();
     let places = |axis| -> Result<Tensor, EngineError> {

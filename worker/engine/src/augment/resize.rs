@@ -1,7 +1,7 @@
 //! Resizes a crop to the full image, on coefficients.
 //!
 //! Along one axis, the kept frequencies of n blocks are combined into one DCT over n·B pixels. This is padded
-//! with zeros to N·B frequencies, as in a resize without aliasing, and split into N blocks again, of which
+//! with zeros to N·B frequencies, as in a resize without aliasing, and split back into N blocks, from which
 //! the kept frequencies are taken. Every step is linear, so each n needs one matrix. Keeping only the triangle
 //! afterwards makes the result an approximation. If all frequencies are kept, it equals the band-limited
 //! resize of the image, up to rounding. (Jiang and Feng, "The spatial relationship of DCT coefficients
@@ -14,14 +14,14 @@ use crate::EngineError;
 use crate::data::{dct, triangle};
 use tch::{Device, Kind, Tensor};
 
-/// Limit for all matrices of one training together.
+/// Limit on the total size of the matrices for one training.
 const TABLE_BYTES_MAX: i64 = 1 << 30;
 
-/// Limit for the side of an image. Building a matrix takes a DCT over all pixels of a side: 512 MiB of
+/// Maximum side length of an image. Building a matrix requires a DCT over all pixels along one side: 512 MiB of
 /// doubles at this limit.
 const PIXELS_MAX: i64 = 1 << 13;
 
-/// One matrix per crop size along an axis: sizes × side × side. Columns beyond a size's blocks are 0.
+/// One matrix per crop size along an axis: sizes × side × side. Columns outside the crop are 0.
 struct Axis {
     sizes: Vec<i64>,
     matrices: Tensor,
@@ -64,7 +64,7 @@ impl Resize {
         if bytes > TABLE_BYTES_MAX {
             return refuse(
                 format!("need {bytes} bytes of matrices, but the limit is {TABLE_BYTES_MAX}"),
-                " or lower it, so that it has fewer sizes",
+                " or lower it, so that there are fewer crop sizes",
             );
         }
         let [rows, columns] = sizes;
@@ -152,7 +152,7 @@ fn matrix(n: i64, blocks: i64, side: i64, kept: i64) -> Result<Tensor, EngineErr
         .f_view([pixels * blocks, side])?
         .f_matmul(&block.f_transpose(0, 1)?)?
         .f_view([pixels, blocks * kept])?;
-    // Keeps the level of a constant image.
+    // Preserves the level of a constant image.
     let scale = (blocks as f64 / n as f64).sqrt();
     Ok(decomposed
         .f_transpose(0, 1)?

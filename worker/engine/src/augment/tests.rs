@@ -89,7 +89,7 @@ fn tensor(samples: &Samples) -> Tensor {
         .to_kind(Kind::Float)
 }
 
-/// Applies the same draw to every image: one that changes nothing, as modified by `draw`.
+/// Applies the same draw to every image. It starts as the identity and is then modified by `draw`.
 fn apply(values: &Tensor, layout: Layout, draw: impl Fn(&mut Draw)) -> Tensor {
     let mut one = Draw::nothing(layout.blocks);
     draw(&mut one);

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use tch::Tensor;
 
-/// Images that are read row group by row group, ahead of their use.
+/// Images that are read row group by row group, before they are needed.
 pub trait Stream: Send {
     /// Starts reading these runs of row groups, which [`Stream::next`] then returns in order. Discards
     /// earlier requests.
@@ -37,10 +37,10 @@ pub struct Feeds {
     pub validation: Feed,
     /// Images that the final weights are tested on, once.
     pub test: Option<Feed>,
-    /// Every label is below this.
+    /// Every label is less than this.
     pub classes: u16,
     /// Bytes of images that are shuffled together. Larger training splits are shuffled window by window. This
-    /// is part of the training's definition: another value gives another order.
+    /// is part of the training's definition: a different value gives a different order.
     pub window_bytes: u64,
 }
 
@@ -140,7 +140,7 @@ impl Feed {
         Ok(())
     }
 
-    /// Starts an epoch, counted from 1, at this image position.
+    /// Starts an epoch (numbered from 1) at this image position.
     pub(crate) fn epoch(
         &mut self,
         seed: u64,
@@ -167,7 +167,7 @@ impl Feed {
         let bad = |reason: String| Err(EngineError::BadData(format!("{part}: {reason}")));
         check_shape(self.shape, self.blocks).or_else(&bad)?;
         if self.is_empty() {
-            return bad("there is no image".into());
+            return bad("there are no images".into());
         }
         let grouped: u64 = self.groups.iter().map(|&images| u64::from(images)).sum();
         let held = match &self.images {
@@ -177,7 +177,7 @@ impl Feed {
         let labelled = self.len() as u64;
         if (held, grouped) != (labelled, labelled) {
             return bad(format!(
-                "{labelled} labels, {held} images, and row groups of {grouped} images in all"
+                "{labelled} labels, {held} images, and row groups of {grouped} images in total"
             ));
         }
         let mut labels = self.labels.iter().enumerate();
@@ -197,7 +197,7 @@ pub(crate) struct Epoch<'a> {
     at: Option<Loaded>,
 }
 
-/// The window that is loaded.
+/// The currently loaded window.
 struct Loaded {
     places: Range<u64>,
     planes: Planes,
@@ -206,7 +206,7 @@ struct Loaded {
 }
 
 impl Epoch<'_> {
-    /// Integers and labels of the images at these positions. Positions must not decrease from call to call.
+    /// Integer values and labels of the images at these positions. Positions must not decrease from call to call.
     pub(crate) fn batch(&mut self, places: Range<u64>) -> Result<(Tensor, Tensor), EngineError> {
         let (mut values, mut labels) = (Vec::new(), Vec::new());
         let mut from = places.start;
@@ -228,7 +228,7 @@ impl Epoch<'_> {
                 labels.push(last_labels);
                 Ok((Tensor::f_cat(&values, 0)?, Tensor::f_cat(&labels, 0)?))
             }
-            (_, None) => Err(EngineError::BadData("an empty batch".into())),
+            (_, None) => Err(EngineError::BadData("the batch is empty".into())),
         }
     }
 }
@@ -282,7 +282,7 @@ fn next(
     if values.len() != images * shape.values() {
         let values = values.len();
         return Err(EngineError::BadData(format!(
-            "{values} values are not {images} images of {shape}"
+            "{values} values do not make up {images} images of {shape}"
         )));
     }
     Planes::new(&values, shape, blocks)

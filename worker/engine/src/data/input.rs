@@ -7,7 +7,7 @@ use imgcalc_shared::training::{InputShape, Normalisation, Representation};
 use std::f64::consts::PI;
 use tch::{Device, Kind, Tensor};
 
-/// Half of the range of pixels: what the level shift subtracts.
+/// Half the pixel range: the amount that the level shift subtracts.
 const MIDDLE: f64 = 128.0;
 const PIXEL_MAX: f64 = 255.0;
 
@@ -20,11 +20,11 @@ pub(crate) enum Input {
         /// Side of the squares whose values become channels; 1 leaves them where they are.
         side: i64,
     },
-    /// The scaled inverse transform of each block, then the conversion of the colours.
+    /// The scaled inverse transform of each block, followed by the colour conversion.
     Picture {
-        /// The inverse transform of one dimension: frequency × pixel.
+        /// The inverse transform along one dimension: frequency × pixel.
         inverse: Tensor,
-        /// Channel of the input × stored channel.
+        /// Input channel × stored channel.
         colours: Tensor,
         offsets: Tensor,
     },
@@ -55,7 +55,7 @@ impl Input {
         }
     }
 
-    /// `expected` has the mean and deviation of each channel that the net was trained on.
+    /// `expected` holds the per-channel mean and standard deviation that the net was trained with.
     fn picture(
         expected: &[(f64, f64)],
         blocks: Blocks,
@@ -73,7 +73,7 @@ impl Input {
         for stored in 0..channels {
             let mut unit = [0.0; 3];
             unit[stored.min(2)] = 1.0;
-            // Pixels are stored as colours already, and grey images have none.
+            // Pixels are already stored as RGB, and grey images need no conversion.
             let levels = match blocks == Blocks::PIXELS || channels != 3 {
                 true => unit,
                 false => levels_of(unit),
@@ -122,7 +122,7 @@ impl Input {
     }
 }
 
-/// Mean and deviation of each input channel. A grey net expects the average of the three colours.
+/// Mean and standard deviation of each input channel. A grey net expects the average of the three colours.
 fn expected(normalisation: &Normalisation, channels: usize) -> Vec<(f64, f64)> {
     let Normalisation { mean, std } = normalisation;
     match channels {
@@ -136,7 +136,7 @@ fn expected(normalisation: &Normalisation, channels: usize) -> Vec<(f64, f64)> {
 
 /// The inverse transform along one dimension of a block, from k kept frequencies to k pixels, as frequency × pixel.
 /// It is the orthonormal DCT-II of k points, scaled by √(k ÷ B) so that brightness stays as it was in blocks of
-/// B pixels, and by √q to undo the quantisation factor: each value goes through it twice.
+/// B pixels, and by √q to undo the quantisation factor, since each value is transformed twice.
 fn inverse(blocks: Blocks) -> Result<Tensor, EngineError> {
     let side = i64::from(blocks.side());
     let scale = (f64::from(blocks.quant) * side as f64 / f64::from(blocks.block)).sqrt();
@@ -152,7 +152,7 @@ pub(crate) fn dct(samples: i64, kept: i64) -> Result<Tensor, EngineError> {
         } else {
             (2.0 / n).sqrt()
         };
-        // The cosine repeats every 4 × `samples` steps. Reducing the integer loses no precision.
+        // The cosine repeats every 4 × `samples` steps. Reducing the integer modulo this period is exact.
         (0..samples).map(move |x| scale * (PI * ((2 * x + 1) * k % (4 * samples)) as f64 / (2.0 * n)).cos())
     };
     let values: Vec<f64> = (0..kept).flat_map(row).collect();
@@ -235,7 +235,7 @@ mod tests {
         ] {
             let (small, pixels) = both(format, channels);
             let furthest = (&small - &pixels).abs().max().double_value(&[]);
-            // One grey level is 0.017 after the normalisation.
+            // One grey level is 0.017 after normalisation.
             assert!(furthest < 0.05, "{format}: {furthest}");
             assert!((small.max() - small.min()).double_value(&[]) > 1.0);
         }
@@ -249,7 +249,7 @@ mod tests {
             quant: 20,
         };
         let inverse = Vec::<f64>::try_from(inverse(blocks).unwrap().view(-1)).unwrap();
-        // A block of the constant c has the first coefficient 16 c, stored as 16 c ÷ 20.
+        // The first coefficient of a block with constant value c is 16 c, stored as 16 c ÷ 20.
         let pixel = 16.0 * 90.0 / 20.0 * inverse[0] * inverse[3];
         assert!((pixel - 90.0).abs() < 1e-9, "{pixel}");
     }

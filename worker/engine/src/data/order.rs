@@ -23,7 +23,7 @@ pub(super) struct Window {
     pub(super) groups: Vec<u32>,
     /// Position of the window's first image in the epoch.
     pub(super) start: u64,
-    /// The images in order, as positions among those of the row groups.
+    /// The images in order, as indices into the images of the window's row groups.
     pub(super) local: Vec<i64>,
     /// The same images, as positions in the split.
     pub(super) global: Vec<i64>,
@@ -36,7 +36,7 @@ impl Window {
 }
 
 impl Order {
-    /// The order of an epoch, counted from 1. `groups` holds the number of images in each row group. A window
+    /// The order for an epoch (numbered from 1). `groups` holds the number of images in each row group. A window
     /// holds at most `window_images` images, but at least one row group.
     pub(super) fn of_epoch(seed: u64, epoch: u32, groups: &[u32], window_images: u64) -> Self {
         let total: u64 = groups.iter().map(|&images| u64::from(images)).sum();

@@ -5,7 +5,7 @@ use crate::{EngineError, device};
 use imgcalc_shared::training::InputShape;
 use tch::{Device, Kind, Tensor};
 
-/// Images on the device, viewed as a format: their own, or one that is a part of it. Clones share the memory.
+/// Images on the device, viewed in their own format or in one that is a subset of it. Clones share the memory.
 #[derive(Debug)]
 pub struct Planes {
     /// 16-bit integers, images × channels × rows × columns.
@@ -13,7 +13,7 @@ pub struct Planes {
     held_blocks: Blocks,
     shape: InputShape,
     blocks: Blocks,
-    /// See [`triangle`]; `None` if there is nothing to cut away.
+    /// See [`triangle`]; `None` if there is nothing to mask.
     mask: Option<Tensor>,
 }
 
@@ -52,13 +52,13 @@ impl Planes {
         self.len() == 0
     }
 
-    /// Bytes of device memory. Clones share them.
+    /// Bytes of device memory used, which clones share.
     pub fn bytes(&self) -> u64 {
         2 * self.held.numel() as u64
     }
 
-    /// Views the same images as other blocks, with the same or fewer coefficients. The factor must be the
-    /// same, unless the images are undivided: then any factor is allowed.
+    /// Views the same images as different `Blocks`, with the same or fewer coefficients. The quantisation factor must
+    /// be the same, unless the images are undivided, in which case any factor is allowed.
     pub fn seen_as(&self, blocks: Blocks) -> Result<Planes, EngineError> {
         let held = self.held_blocks;
         let divides = held.quant == blocks.quant || held.quant == 1;
@@ -93,17 +93,17 @@ impl Planes {
         })
     }
 
-    /// Integers of the images with these indices.
+    /// Integer values of the images with these indices.
     pub(crate) fn select(&self, images: &Tensor) -> Result<Tensor, EngineError> {
         self.narrow(self.held.f_index_select(0, images)?)
     }
 
-    /// Integers of `len` consecutive images.
+    /// Integer values of `len` consecutive images.
     pub(crate) fn range(&self, start: usize, len: usize) -> Result<Tensor, EngineError> {
         self.narrow(self.held.f_narrow(0, start as i64, len as i64)?)
     }
 
-    /// Cuts the requested part out of images as they are stored.
+    /// Extracts the requested coefficients from the stored images.
     fn narrow(&self, images: Tensor) -> Result<Tensor, EngineError> {
         if self.blocks == self.held_blocks {
             return Ok(images);
@@ -155,7 +155,7 @@ pub(crate) fn upload(values: &[i16], shape: InputShape, device: Device) -> Resul
     if !device.is_cuda() {
         return Ok(planes);
     }
-    // From pinned memory, the copy runs in parallel while the CPU decodes the next images.
+    // From pinned memory, the copy runs in the background while the CPU decodes the next images.
     Ok(planes
         .f_pin_memory(device)?
         .f_to_device_(device, Kind::Int16, true, false)?)

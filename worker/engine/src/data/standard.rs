@@ -1,14 +1,14 @@
-//! Mean and deviation of each frequency over the training images, used to standardise the net's input.
+//! Mean and standard deviation of each frequency over the training images, used to standardise the net's input.
 
 use super::{Blocks, Planes};
 use crate::EngineError;
 use imgcalc_shared::training::InputShape;
 use tch::{Device, Kind, Tensor};
 
-/// Values summed at a time. Bounds the temporary memory of a sum.
+/// Number of values summed at a time. Limits the temporary memory that a sum needs.
 const VALUES_AT_ONCE: usize = 1 << 22;
 
-/// Mean and reciprocal deviation of each channel and frequency over the training images. Stored with the
+/// Mean and reciprocal standard deviation of each channel and frequency over the training images. Stored with the
 /// weights, because a deployed net must get the same input.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Standardisation {
@@ -81,7 +81,7 @@ impl Moments {
         Ok(())
     }
 
-    /// Whether no value varies, so that there is nothing to learn from.
+    /// Whether all values are constant, in which case there is nothing to learn from.
     pub(crate) fn are_constant(&self) -> bool {
         self.sums.iter().zip(&self.squares).all(|(&sum, &square)| {
             i128::from(self.count) * i128::from(square) == i128::from(sum) * i128::from(sum)

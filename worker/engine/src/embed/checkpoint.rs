@@ -1,5 +1,5 @@
-//! The state of an embedding's training between two steps, as bytes. Random draws follow from (seed, step),
-//! so the weights, running statistics, moments, the curve and the sums of the current round are the complete
+//! The state of an embedding's training between two steps, as bytes. Random draws are determined by (seed, step),
+//! so the weights, running statistics, moments, the curve and the sums for the current round make up the complete
 //! state.
 
 use super::run::{OPTIMIZER, Run};
@@ -83,7 +83,7 @@ fn read(bytes: &[u8], run: &Run) -> Result<(Body, Values), String> {
     Ok((body, values))
 }
 
-/// Checks that the numbers can belong to this embedding.
+/// Checks that the position and the sums are valid for this embedding.
 fn check_position(body: &Body, run: &Run) -> Result<(), String> {
     let (rounds, present) = (body.curve.len() as u32, body.present);
     let wrong = format!(

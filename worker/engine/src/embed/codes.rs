@@ -3,7 +3,7 @@
 use crate::EngineError;
 use tch::{Kind, Tensor};
 
-/// Prevents a division by zero for a code that is all 0.
+/// Prevents a division by zero for an all-zero code.
 const LENGTH_MIN: f64 = 1e-12;
 
 /// Codes as they are compared: centred over the batch and scaled to length 1. Images × numbers.

@@ -1,4 +1,4 @@
-//! A running training of an embedding.
+//! An embedding's training in progress.
 
 use super::checkpoint::{self, Identity, PartialRound};
 use super::{codes, views};
@@ -16,7 +16,7 @@ use imgcalc_shared::training::{self, Embedding, Hyper, Net};
 use std::time::{Duration, Instant};
 use tch::{Device, Kind, Tensor};
 
-/// Number of rounds of a training, each a point of the curve; fewer if there are fewer steps.
+/// Number of rounds in a training, each of which adds a point to the curve; fewer if there are fewer steps.
 const ROUNDS: u32 = 20;
 /// Maximum number of steps between two reads of the loss. Each read waits for the device.
 const STEPS_UNSEEN_MAX: usize = 8;
@@ -37,9 +37,9 @@ pub(super) struct Run<'a> {
     pub(super) network: Network,
     pub(super) optimizer: Optimizer,
     pub(super) curve: Vec<AgreementPoint>,
-    /// Progress of the round after those in `curve`.
+    /// Progress within the current round, which is not yet in `curve`.
     pub(super) present: PartialRound,
-    /// Loss and share of matched images of each step whose numbers are still on the device.
+    /// Loss and share of matched images for each step whose results are still on the device.
     unseen: Vec<[Tensor; 2]>,
     steps_here: u64, // since this process started or resumed the training
     time_here: Duration,
@@ -140,8 +140,8 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Runs the step after `done` others. Returns its loss and the share of matched images. Random draws
-    /// follow from the step's number, so a checkpoint contains no random state.
+    /// Runs the next step, after `done` completed steps. Returns its loss and the share of matched images. Random draws
+    /// are determined by the step number, so a checkpoint contains no random state.
     fn step(&mut self, done: u32) -> Result<[Tensor; 2], EngineError> {
         let mut random = Random::new(self.embedding.seed, &format!("embedding step {done}"));
         let formats = self.draw(&mut random);
@@ -180,14 +180,14 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// A linear warm-up, times half a cosine that falls to 0.
+    /// A linear warm-up, multiplied by a cosine decay to 0.
     fn rate(&self, done: u32) -> f64 {
         let (done, steps) = (f64::from(done), f64::from(self.embedding.steps));
         let risen = ((done + 1.0) / (WARM_UP * steps).max(1.0)).min(1.0);
         self.embedding.learning_rate * risen * 0.5 * (1.0 + (std::f64::consts::PI * done / steps).cos())
     }
 
-    /// Adds up the numbers that are still on the device, with one wait and always in the same order.
+    /// Adds up the numbers that are still on the device, with a single synchronisation and always in the same order.
     fn look(&mut self) -> Result<(), EngineError> {
         let Some(last) = self.unseen.len().checked_sub(1) else {
             return Ok(());
@@ -223,7 +223,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Whether the final share of matched images is at most twice that of guessing.
+    /// Whether the final share of matched images is at most twice the chance level.
     pub(super) fn cannot_tell_images_apart(&self) -> bool {
         let batch = (self.embedding.batch_size as usize).min(self.pictures.len());
         self.curve
@@ -249,7 +249,7 @@ impl<'a> Run<'a> {
     /// The codes of the probes in a format, one after the other.
     pub(super) fn codes(&self, format: Format, probes: &[Picture]) -> Result<Vec<f32>, EngineError> {
         let count = probes.len().div_ceil(self.embedding.batch_size as usize);
-        // Batch sizes differ by at most one, because norms use the statistics of the batch.
+        // Batch sizes differ by at most one, because normalisation layers use the statistics of the batch.
         let bound = |nth: usize| nth * probes.len() / count;
         let codes = tch::no_grad(|| -> Result<Tensor, EngineError> {
             let mut codes = Vec::with_capacity(count);

@@ -3,14 +3,14 @@
 use crate::EngineError;
 use tch::{Device, Kind, Tensor};
 
-/// Limit for the numbers in all codes of all formats: 1 GiB.
+/// Limit on the total number of values in the codes of all formats: 1 GiB.
 pub(super) const NUMBERS_MAX: usize = 1 << 28;
 
 /// Coordinates of each format along the principal directions of all formats. `codes` holds, for each format,
-/// the codes of the probes one after the other. Dot products of the vectors approximate those of the
-/// codes as closely as this many numbers can (the best approximation of rank `dimensions`: Eckart and Young,
-/// "The approximation of one matrix by another of lower rank", 1936). The sign of each direction makes its
-/// largest coordinate positive.
+/// the concatenated codes of the probes. Dot products of the vectors approximate those of the
+/// codes as closely as this many dimensions allow (the best approximation of rank `dimensions`: Eckart and Young,
+/// "The approximation of one matrix by another of lower rank", 1936). The sign of each direction is chosen so that
+/// its largest coordinate is positive.
 pub(super) fn of_codes(codes: &[Vec<f32>], dimensions: usize) -> Result<Vec<Vec<f64>>, EngineError> {
     let long: Vec<Tensor> = codes
         .iter()

@@ -78,7 +78,7 @@ fn fill(pictures: &[&Picture], format: Format, shape: InputShape, out: &mut [i16
     Ok(())
 }
 
-/// Scales every frequency to mean 0 and deviation 1 over the images. Constant frequencies become 0.
+/// Scales every frequency to mean 0 and standard deviation 1 over the images. Constant frequencies become 0.
 fn standardised(values: &Tensor, side: u16) -> Result<Tensor, EngineError> {
     let [n, channels, rows, columns] = values.size()[..] else {
         return Err(EngineError::BadData(format!(

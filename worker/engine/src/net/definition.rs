@@ -12,7 +12,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// The net in a TorchScript file, named by the digest of the bytes. They are checked only when the net is
+    /// The net in a TorchScript file, named by the digest of its bytes. The bytes are checked only when the net is
     /// built.
     pub fn of_script(bytes: impl Into<Arc<[u8]>>) -> Self {
         let bytes = bytes.into();

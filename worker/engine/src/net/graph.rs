@@ -6,21 +6,21 @@ use imgcalc_shared::net::{Activation, Layer, Window};
 use std::collections::BTreeMap;
 use tch::{TchError, Tensor};
 
-/// Fewest channels for which the channels-last layout is used: the number of floats in an AVX-512 vector.
+/// Minimum number of channels for the channels-last layout: the number of floats in an AVX-512 vector.
 const CHANNELS_LAST_MIN: i64 = 16;
 
 /// The purpose of a forward pass.
 pub(crate) enum Pass<'a> {
-    /// Training: norms use the statistics of the batch and update the running ones; dropout draws from this
+    /// Training: normalisation layers use the batch statistics and update the running statistics; dropout draws from this
     /// generator.
     Train(&'a mut Random),
-    /// Inspection: norms use the statistics of the batch, nothing is dropped, and the callback sees each
+    /// Inspection: normalisation layers use the batch statistics, nothing is dropped, and the callback sees each
     /// activation's output.
     Look(&'a mut Look<'a>),
-    /// Norms use the statistics of the batch and mix them into the running ones with this weight; nothing is
+    /// Normalisation layers use the batch statistics and blend them into the running statistics with this weight; nothing is
     /// dropped.
     Measure(f64),
-    /// Norms use the running statistics; nothing is dropped.
+    /// Normalisation layers use the running statistics; nothing is dropped.
     Evaluate,
 }
 
@@ -76,7 +76,7 @@ enum Node {
 }
 
 impl Graph {
-    /// `views` must contain all variables that the layers name.
+    /// `views` must contain all variables that the layers refer to.
     pub(crate) fn new(layers: &[Layer], views: &BTreeMap<String, Tensor>) -> Self {
         Graph(layers.iter().map(|layer| Node::new(layer, views)).collect())
     }
@@ -86,9 +86,9 @@ impl Graph {
             return Ok(input.shallow_clone());
         };
         let mut x = first.run(input, &mut pass)?;
-        // From here on, the channels of a pixel are adjacent in memory (channels last), which makes
-        // convolutions, norms and sums of nearly all nets faster. Images may have a single channel, for which
-        // the two layouts are the same, so the change comes after the first layer.
+        // From here on, the channels of a pixel are adjacent in memory (channels last), which speeds up convolutions,
+        // normalisation and sums in nearly all nets. Images may have a single channel, for which the two layouts are
+        // the same, so the layout is changed after the first layer.
         if first.suits_channels_last() && rest.iter().all(Node::tolerates_channels_last) {
             x = x
                 .f_permute([0, 2, 3, 1])?
@@ -268,7 +268,7 @@ impl Node {
     }
 }
 
-/// In training, multiplies the values by a mask of this shape that drops with this probability.
+/// During training, multiplies the values by a dropout mask with this shape and drop probability.
 fn dropped(x: &Tensor, mask: &[i64], probability: f64, pass: &mut Pass) -> Result<Tensor, TchError> {
     match pass {
         Pass::Train(random) if probability > 0.0 => {

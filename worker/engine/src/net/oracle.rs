@@ -18,7 +18,7 @@ struct Golden {
     parameters_of_1000_classes: u64,
     classes: u16,
     variables: BTreeMap<String, Vec<i64>>,
-    /// Mean, deviation and largest absolute value of initial values from some seed.
+    /// Mean, standard deviation and largest magnitude of the initial values for an arbitrary seed.
     starts: BTreeMap<String, [f64; 3]>,
     evaluated: Vec<Batch>,
     trained: Batch,
@@ -39,7 +39,7 @@ fn golden(name: &str) -> (Net, Golden) {
     (net, serde_json::from_str(&text).unwrap())
 }
 
-/// Uniform in [-1, 1): FNV-1a of the name plus the index, through SplitMix64's finaliser.
+/// Uniform in [-1, 1): the FNV-1a hash of the name plus the index, passed through SplitMix64's finaliser.
 fn made_up(name: &str, count: i64) -> impl Iterator<Item = f64> + use<> {
     let fnv = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01B3);
     let start = name.bytes().fold(0xCBF2_9CE4_8422_2325, fnv);
@@ -114,7 +114,7 @@ fn assert_close(found: &Tensor, expected: &[f64], what: &str) {
     }
 }
 
-/// Checks that torchvision's values fit the distribution of this variable, as far as a few numbers can tell.
+/// Checks that torchvision's values fit the distribution of this variable, as far as summary statistics can show.
 fn assert_start(variable: &Variable, [mean, deviation, largest]: [f64; 3]) {
     let many = variable.count() >= 2000;
     let near = |expected: f64| (deviation / expected - 1.0).abs() < 0.1;

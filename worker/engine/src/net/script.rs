@@ -1,9 +1,9 @@
 //! A net from a TorchScript file.
 //!
-//! All its float arrays are variables: fitted if they require a gradient, running statistics if not. Integer
-//! arrays, such as the indices of relative positions, stay in the file: they are neither trained nor part of
-//! the weights. The file must come from the export script. It turns buffers, which libtorch hides, into
-//! parameters, and adds the marker method that is checked here.
+//! All its float arrays are variables: those that require a gradient are fitted, and the others are running
+//! statistics. Integer arrays, such as the indices of relative positions, stay in the file: they are neither trained
+//! nor part of the weights. The file must come from the export script, which turns buffers into parameters (libtorch
+//! hides buffers) and adds the marker method that is checked here.
 
 use super::graph::Pass;
 use crate::EngineError;
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::{Mutex, PoisonError};
 use tch::{CModule, Device, IValue, Kind, TchError, Tensor, jit};
 
-/// Marker method. It returns the version of the export.
+/// Marker method, which returns the export version.
 const MARK: &str = "imgcalc_export";
 const VERSION: i64 = 1;
 const EXPORT: &str = "export the net with worker/export/export_net.py";
@@ -31,7 +31,7 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// Loads the module and its variables with their initial values, in the order of their names.
+    /// Loads the module and its variables with their initial values, sorted by name.
     pub(super) fn load(bytes: &[u8], device: Device) -> Result<(Self, Vec<(Variable, Tensor)>), EngineError> {
         if bytes.len() as u64 > SCRIPT_BYTES_MAX {
             let len = bytes.len();
@@ -45,13 +45,13 @@ impl Script {
             Ok(IValue::Int(VERSION)) => {}
             Ok(other) => {
                 return Err(bad(format!(
-                    "its export version is {other:?}, not {VERSION}: {EXPORT} of this release"
+                    "its export version is {other:?}, not {VERSION}: {EXPORT} from this release"
                 )));
             }
             Err(_) => {
                 return Err(bad(format!(
-                    "it was not made for training: traced modules cannot switch between training and evaluation, and running statistics \
-                     cannot be reached; {EXPORT}"
+                    "it was not exported for training: traced modules cannot switch between training and evaluation, and running statistics \
+                     cannot be accessed; {EXPORT}"
                 )));
             }
         }
@@ -64,8 +64,8 @@ impl Script {
     }
 
     pub(super) fn forward(&self, input: &Tensor, pass: Pass) -> Result<Tensor, EngineError> {
-        // With optimisation, the second run of a module computes differently from the first, so a resumed
-        // training would differ.
+        // With optimisation, a module's second run is computed differently from its first, so resuming a training
+        // would change the result.
         jit::f_set_graph_executor_optimize(false)?;
         let module = self.switch(matches!(pass, Pass::Train(_)))?;
         let _alone;
@@ -74,7 +74,7 @@ impl Script {
             tch::manual_seed(random.next() as i64);
         }
         let run = |input: &Tensor| module.borrow().forward_ts(std::slice::from_ref(input));
-        run(input).map_err(|error| fault(&format!("does not take images of {:?}", input.size()), error))
+        run(input).map_err(|error| fault(&format!("rejects images of shape {:?}", input.size()), error))
     }
 
     fn switch(&self, trains: bool) -> Result<&RefCell<CModule>, EngineError> {
@@ -97,7 +97,7 @@ impl Script {
                 .is_some_and(|view| view.data_ptr() != tensor.data_ptr())
             {
                 return Err(bad(format!(
-                    "it replaces `{name}` while it runs: update it in place, for example with copy_, and {EXPORT}"
+                    "it replaces `{name}` at run time: update the tensor in place, for example with copy_, and {EXPORT}"
                 )));
             }
         }
@@ -105,12 +105,12 @@ impl Script {
     }
 }
 
-/// Number of classes in the logits of this many images, or what is wrong with them.
+/// Number of classes in the logits for this many images. Fails if the logits have the wrong shape or type.
 pub(super) fn classes(logits: &Tensor, images: i64) -> Result<i64, EngineError> {
     match (logits.size().as_slice(), logits.kind()) {
         (&[rows, classes], Kind::Float | Kind::BFloat16) if rows == images && classes > 0 => Ok(classes),
         (size, kind) => Err(bad(format!(
-            "it returns {kind:?} {size:?} for {images} images, not floats of images × classes"
+            "it returns {kind:?} {size:?} for {images} images, not floats of shape images × classes"
         ))),
     }
 }
@@ -142,7 +142,7 @@ fn variables(module: &CModule) -> Result<Vec<(Variable, Tensor)>, EngineError> {
         }
         if tensor.numel() > 0 && !places.insert(tensor.data_ptr() as usize) {
             return Err(bad(format!(
-                "`{name}` shares its numbers with another variable; {EXPORT}"
+                "`{name}` shares its storage with another variable; {EXPORT}"
             )));
         }
         let role = match fitted {

@@ -16,9 +16,9 @@ const TOLERANCE: f64 = 1e-4;
 
 #[derive(Deserialize)]
 struct Golden {
-    /// Logits of two images. The key is the side of the images in pixels.
+    /// Logits for two images. The key is the side length of the images in pixels.
     evaluated: BTreeMap<i64, Vec<f64>>,
-    /// Losses of plain SGD steps on four images of the largest of these sides.
+    /// Losses of plain SGD steps on four images with the largest of these side lengths.
     losses: Vec<f64>,
     /// Sums of absolute values, at the first step.
     gradients: BTreeMap<String, f64>,
@@ -174,7 +174,7 @@ fn refused(name: &str, side: u16, classes: u16) -> String {
     match Network::new(&script(name), shape(side), classes, Device::Cpu) {
         Err(EngineError::BadData(reason)) => reason,
         Err(other) => panic!("{other}"),
-        Ok(_) => panic!("{name} is accepted"),
+        Ok(_) => panic!("{name} was accepted"),
     }
 }
 
@@ -184,7 +184,7 @@ fn a_script_that_cannot_be_trained_is_refused_with_a_remedy() {
         ("bad_traced", "export the net with worker/export/export_net.py"),
         ("bad_buffers", "export the net with worker/export/export_net.py"),
         ("bad_half", "`fc.bias` is Half"),
-        ("bad_shared", "shares its numbers"),
+        ("bad_shared", "shares its storage"),
         ("bad_none", "no parameter to train"),
     ] {
         let found = refused(name, 8, CLASSES);
@@ -199,14 +199,14 @@ fn a_script_that_cannot_be_trained_is_refused_with_a_remedy() {
     let error = Network::new(&missing, shape(8), CLASSES, Device::Cpu)
         .err()
         .unwrap();
-    assert!(error.to_string().contains("are not given"), "{error}");
+    assert!(error.to_string().contains("were not provided"), "{error}");
 }
 
 #[test]
 fn unsupported_images_and_classes_are_refused_before_a_training() {
     let found = refused("flat", 9, CLASSES);
     assert!(
-        found.contains("does not take images of [2, 1, 9, 9]")
+        found.contains("rejects images of shape [2, 1, 9, 9]")
             && found.contains("shapes cannot be multiplied"),
         "{found}"
     );

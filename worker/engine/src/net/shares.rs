@@ -1,4 +1,4 @@
-//! Networks whose weights are parts of another network's weights.
+//! Networks whose weights are subsets of another network's weights.
 
 use super::{Body, Graph, Network, Pass};
 use crate::{Definition, EngineError};
@@ -33,7 +33,7 @@ impl Network {
         Ok(network)
     }
 
-    /// A net that uses its parts of the shared weights; gradients flow back into them. Its running statistics
+    /// A net that uses its subset of the shared weights; gradients flow back into them. Its running statistics
     /// are placeholders.
     pub(crate) fn part(&self, net: &Net, channels: u16, classes: u16) -> Result<Graph, EngineError> {
         let mut views = BTreeMap::new();
@@ -50,7 +50,7 @@ impl Network {
         Ok(Graph::new(&net::layers(net, channels, classes)?, &views))
     }
 
-    /// An independent net that starts with a copy of its parts of the shared weights, and without running
+    /// An independent net that starts with a copy of its subset of the shared weights, and without running
     /// statistics.
     pub(crate) fn cut(&self, net: &Net, shape: InputShape, classes: u16) -> Result<Network, EngineError> {
         let mut alone = Network::new(&Definition::from(net), shape, classes, self.fitted.device())?;
@@ -65,7 +65,7 @@ impl Network {
         })
     }
 
-    /// Sets the running statistics to the average over these batches, each with the same weight.
+    /// Sets the running statistics to the average over these batches, weighted equally.
     pub(crate) fn measure_statistics(
         &mut self,
         batches: impl IntoIterator<Item = Result<Tensor, EngineError>>,
@@ -90,7 +90,7 @@ impl Network {
     }
 }
 
-/// The part of a shared variable with this shape: the first channels, and the middle of the kernels.
+/// A slice of a shared variable with this shape: the first channels and the centre of each kernel.
 fn share(whole: &Tensor, shape: &[i64]) -> Result<Tensor, TchError> {
     let mut part = whole.shallow_clone();
     for (dimension, (&side, most)) in (0..).zip(shape.iter().zip(whole.size())) {

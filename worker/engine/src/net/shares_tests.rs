@@ -10,7 +10,7 @@ const SHAPE: InputShape = InputShape {
 };
 const CLASSES: u16 = 4;
 
-/// Nets of a small space.
+/// Nets from a small search space.
 fn nets(name: NetName) -> Vec<Net> {
     let space = NetSpace {
         names: vec![name],
@@ -25,7 +25,7 @@ fn nets(name: NetName) -> Vec<Net> {
         },
     };
     let count = space.count().unwrap();
-    // All nets of one stage, and some of the many with two.
+    // All nets with one stage, and some of the many with two.
     let chosen = (0..count).filter(|index| *index < 20 || index % 13 == 0);
     let nets: Vec<Net> = chosen
         .map(|index| space.net(&space.nth(index).unwrap()).unwrap())
@@ -53,7 +53,7 @@ fn trained(graph: &Graph) -> Tensor {
     graph.forward(&images(), Pass::Train(&mut random)).unwrap()
 }
 
-/// Reference implementation: copies a net's part of a variable number by number.
+/// Reference implementation: copies a net's slice of a variable element by element.
 fn by_hand(whole: &[i64], numbers: &[f32], shape: &[i64]) -> Vec<f32> {
     let first: Vec<i64> = (0..shape.len())
         .map(|at| if at < 2 { 0 } else { (whole[at] - shape[at]) / 2 })

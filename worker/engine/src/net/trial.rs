@@ -1,4 +1,4 @@
-//! Tries a script to find out what it accepts and returns.
+//! Runs a script to find out what it accepts and returns.
 
 use super::graph::Pass;
 use super::{Definition, Network, script};
@@ -9,11 +9,11 @@ use tch::{Kind, Reduction, Tensor};
 
 const IMAGES: i64 = 2;
 
-/// A script that is loaded once and tried on images of many shapes.
+/// A script that is loaded once and tested on images of many shapes.
 pub struct ScriptCheck(Network);
 
 impl ScriptCheck {
-    /// Loads a script. Fails if it can be rejected without trying it on images.
+    /// Loads a script. Performs only the checks that need no images.
     pub fn open(definition: &Definition) -> Result<Self, EngineError> {
         Network::of_script(definition, device::device()).map(ScriptCheck)
     }

@@ -14,7 +14,7 @@ namespace {
 
 using Tensors = std::vector<at::Tensor>;
 
-// The leaves that have a gradient, and their places in each list.
+// The leaves that have a gradient, and their indices in each list.
 struct Reached {
     Tensors leaves, gradients;
     std::vector<size_t> places;

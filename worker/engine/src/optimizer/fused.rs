@@ -1,6 +1,6 @@
 //! Bindings to `fused.cpp`.
 
-#![allow(unsafe_code)] // C functions that take tensors by address; the slices live throughout the call
+#![allow(unsafe_code)] // C functions that take tensors by address; the slices outlive the call
 
 use crate::EngineError;
 use crate::native::to_result;
@@ -12,7 +12,7 @@ use tch::Tensor;
 pub(super) struct Factors {
     pub(super) learning_rate: f64,
     pub(super) weight_decay: f64,
-    /// Momentum of SGD, or decay rate of AdamW's first moment.
+    /// Momentum for SGD, or the decay rate for AdamW's first moment.
     pub(super) momentum: f64,
 }
 
@@ -43,15 +43,15 @@ unsafe extern "C" {
 /// Removes the gradients. The leaves then have none, as before the first backward pass.
 pub(super) fn forget_gradients(leaves: &[Tensor]) -> Result<(), EngineError> {
     let leaves = addresses(leaves);
-    // SAFETY: passes as many tensor addresses as `count` says; none is kept.
+    // SAFETY: the list holds `count` tensor addresses, none of which is retained.
     to_result(unsafe { imgcalc_forget_gradients(leaves.as_ptr(), leaves.len()) })
 }
 
-/// One SGD step over all leaves that have a gradient. `momenta` has the order of `leaves`.
+/// One SGD step over all leaves that have a gradient. `momenta` is in the same order as `leaves`.
 pub(super) fn sgd(leaves: &[Tensor], momenta: &[Tensor], factors: Factors) -> Result<(), EngineError> {
     assert_eq!(leaves.len(), momenta.len());
     let (leaves, momenta) = (addresses(leaves), addresses(momenta));
-    // SAFETY: passes as many tensor addresses as `count` says in both lists; none is kept.
+    // SAFETY: both lists hold `count` tensor addresses, none of which is retained.
     to_result(unsafe {
         imgcalc_sgd(
             leaves.as_ptr(),
@@ -74,7 +74,7 @@ pub(super) fn adamw(
 ) -> Result<(), EngineError> {
     assert!(leaves.len() == first.len() && leaves.len() == second.len());
     let (leaves, first, second) = (addresses(leaves), addresses(first), addresses(second));
-    // SAFETY: passes as many tensor addresses as `count` says in all three lists; none is kept.
+    // SAFETY: all three lists hold `count` tensor addresses, none of which is retained.
     to_result(unsafe {
         imgcalc_adamw(
             leaves.as_ptr(),

@@ -67,7 +67,7 @@ fn the_score_of_a_jacobian_equals_a_manual_calculation() {
     assert!(close(apart, -2.0 * of(1.0)), "{apart}");
     let alike = score([1.0, -1.0, 0.0, 0.0, 3.0, -3.0, 0.0, 0.0]);
     assert!(close(alike, -of(2.0) - of(0.0)), "{alike}");
-    // An image whose derivatives are all equal correlates with none, not even with itself.
+    // An image whose derivatives are all equal is not correlated with any image, not even itself.
     let without = score([1.0, -1.0, 0.0, 0.0, 5.0, 5.0, 5.0, 5.0]);
     assert!(close(without, -of(1.0) - of(0.0)), "{without}");
 }

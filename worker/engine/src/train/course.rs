@@ -7,7 +7,7 @@ use imgcalc_shared::field::{ensure, within};
 use imgcalc_shared::task::EpochRange;
 use imgcalc_shared::training::Hyper;
 
-/// A training, or a leg of it. Schedule, warm-up, order of images and random draws follow from the position
+/// A training, or a leg of it. The schedule, warm-up, image order and random draws are determined by the position
 /// in the whole training.
 #[derive(Clone, Copy, Debug)]
 pub struct Course<'a> {
@@ -63,7 +63,7 @@ impl Course<'_> {
             ensure((0.0..1.0).contains(&value), field, value, allowed)?;
         }
         within("epochs", epochs, 1..=Hyper::EPOCHS_MAX)?;
-        let allowed = format!("must be below the {epochs} epochs of the training");
+        let allowed = format!("must be less than the training's {epochs} epochs");
         ensure(warmup_epochs < epochs, "warmup_epochs", warmup_epochs, allowed)?;
         within("batch_size", batch_size, 1..=u32::MAX)?;
         let images = feeds.train.len() as u64;
@@ -75,7 +75,7 @@ impl Course<'_> {
         let has_two = smallest >= 2 * u64::from(devices);
         ensure(has_two, "batch_size", batch_size, allowed)?;
         let (after, until) = (self.after(), self.until());
-        let allowed = format!("must be a part of the {epochs} epochs of the training");
+        let allowed = format!("must be within the {epochs} epochs of the training");
         let holds = after < until && until <= epochs;
         ensure(holds, "epochs", format!("{after} to {until}"), allowed)?;
         Ok(())

@@ -1,24 +1,25 @@
-//! Detects trainings that fail, and collects the evidence.
+//! Detects failing trainings and collects the evidence.
 
 use imgcalc_shared::task::EpochPoint;
 use imgcalc_shared::training::Hyper;
 
-/// A gradient norm above this counts as exploded if the loss has exploded too. By itself it says little:
+/// A gradient norm above this counts as exploded if the loss has exploded too. On its own, the norm means little:
 /// batch normalisation of nearly constant values multiplies gradients by up to 316 (1 ÷ √ε), layer after
 /// layer, and trainings on a few tiny images reach 10⁹ and still learn.
 const GRADIENT_NORM_MAX: f64 = 1e6;
-/// Multiple of the loss of guessing above which a loss has exploded.
+/// A loss has exploded if it exceeds this multiple of the baseline loss (from guessing).
 const LOSS_EXPLODED: f64 = 20.0;
 /// Epochs after the warm-up within which a net must have learned something.
 const EPOCHS_TO_LEARN: u64 = 5;
-/// The same limit in steps; the later of the two applies. Epochs of few images say little, and a healthy training must never count as failed.
+/// The same limit in steps; the later of the two applies. Epochs with few images prove little, and a healthy training
+/// must never count as failed.
 const STEPS_TO_LEARN: u64 = 1000;
-/// Share of the loss of guessing below which a net has learned something.
+/// A net has learned something if its loss is below this fraction of the baseline loss.
 const LOSS_LEARNED: f64 = 0.99;
-/// Standard errors by which accuracy must exceed that of guessing.
+/// Number of standard errors by which the accuracy must exceed the baseline accuracy.
 const DEVIATIONS: f64 = 2.0;
 
-/// Checks the numbers of one step. `guessing` is the loss of guessing.
+/// Checks the loss and gradient norm of one step. `guessing` is the baseline loss.
 pub(super) fn of_step(loss: f64, gradient_norm: Option<f64>, guessing: f64) -> Result<(), String> {
     if !loss.is_finite() {
         return Err(format!(
@@ -33,17 +34,17 @@ pub(super) fn of_step(loss: f64, gradient_norm: Option<f64>, guessing: f64) -> R
         return Ok(());
     }
     Err(format!(
-        "the gradient's norm is {norm:.3e} at a loss of {loss:.4}, where guessing gives {guessing:.4}; try a lower learning rate \
+        "the gradient norm is {norm:.3e} at a loss of {loss:.4}, where guessing gives {guessing:.4}; try a lower learning rate \
          or a warm-up"
     ))
 }
 
-/// Guessing as a baseline: knows how frequent each class is, and nothing about the images.
+/// A baseline that guesses from the class frequencies and ignores the images.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Guesser {
     /// Loss on the training images, with smoothed labels.
     pub(super) loss: f64,
-    /// Accuracy on the validation images that guessing seldom exceeds.
+    /// Validation accuracy that guessing seldom exceeds.
     accuracy: f64,
     /// Epochs that must be completed before the first check.
     epochs: u64,
@@ -73,7 +74,7 @@ impl Guesser {
     }
 
     /// Fails if no epoch of this curve was better than guessing. The result depends only on the curve, so a
-    /// resumed training gets the same one.
+    /// resumed training gets the same result.
     pub(super) fn check(&self, curve: &[EpochPoint]) -> Result<(), String> {
         let guesses =
             |point: &EpochPoint| point.accuracy <= self.accuracy && point.loss >= LOSS_LEARNED * self.loss;
@@ -135,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_net_that_only_guesses_is_found_after_its_warm_up() {
-        // Half of the images are of class 0: entropy of (1/2, 1/4, 1/4) is 1.04 nats.
+        // Half of the images are in class 0: the entropy of (1/2, 1/4, 1/4) is 1.04 nats.
         let train = [0, 0, 1, 2].repeat(10);
         let validation = [0, 0, 1, 2].repeat(25);
         let guesser_of = |warmup_epochs, label_smoothing, steps| {

@@ -51,21 +51,21 @@ pub(crate) struct Run<'a> {
     pub(crate) identity: Identity,
     pub(crate) network: Network,
     pub(crate) optimizer: Optimizer,
-    /// Steps since the optimiser's state was zero.
+    /// Steps since the optimiser's state was initialised.
     pub(crate) optimizer_steps: u64,
     pub(crate) standard: Standardisation,
-    /// Trains further nets in every step, if any share the net's weights.
+    /// Trains additional nets in every step, if any share the net's weights.
     sandwich: Option<Sandwich>,
     pub(super) input: Input,
     augmenter: Option<Augmenter>,
-    /// Baseline that the net must beat, unless no value varies between the images.
+    /// Baseline that the net must beat, unless all images are identical.
     guesser: Guesser,
     images_differ: bool,
     images: u64,
     pub(crate) steps: u64,
     /// All completed epochs, including those of earlier legs.
     pub(crate) curve: Vec<EpochPoint>,
-    /// Progress of the epoch after those in `curve`.
+    /// Progress within the epoch that follows those in `curve`.
     pub(crate) present: PartialEpoch,
     unseen: Vec<Unseen>,
     images_here: u64, // since this process started or resumed the training
@@ -152,7 +152,7 @@ impl<'a> Run<'a> {
     ) -> Result<(), EngineError> {
         let (images, epoch) = (self.images, self.position().epoch + 1);
         let first = images * self.present.step / self.steps;
-        // The order follows from (seed, epoch), so a checkpoint only needs the position in it.
+        // The order is determined by (seed, epoch), so a checkpoint only needs the position in it.
         let mut batches = feeds
             .train
             .epoch(self.course.hyper.seed, epoch, feeds.window_bytes, first)?;
@@ -219,7 +219,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Adds up the losses that are still on the device, with one wait, and checks the last gradient.
+    /// Adds up the losses that are still on the device, synchronising only once, and checks the latest gradient.
     fn look(&mut self) -> Result<(), EngineError> {
         let unseen = std::mem::take(&mut self.unseen);
         if unseen.is_empty() {
@@ -262,15 +262,15 @@ impl<'a> Run<'a> {
         self.present.loss_sum / self.present.images as f64
     }
 
-    /// Runs the step after `done` others, counted over all epochs, on the whole batch or on this process's share of
-    /// it. Returns the loss of the whole batch, which stays on the device.
+    /// Runs one step on the whole batch or on this process's share of it. `done` is the number of earlier steps
+    /// across all epochs. Returns the loss of the whole batch, which stays on the device.
     pub(crate) fn step(
         &mut self,
         values: &Tensor,
         labels: &Tensor,
         done: u64,
     ) -> Result<Tensor, EngineError> {
-        // Random draws follow from the step's number, so a checkpoint contains no random state.
+        // Random draws are determined by the step number, so a checkpoint contains no random state.
         let random =
             |purpose: &str| Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"));
         let team = self.course.team;

@@ -1,10 +1,10 @@
 //! The sandwich rule: each step trains the largest of the nets that share weights, the smallest, and some
 //! drawn at random, so that all of them learn (Yu and Huang, "Universally Slimmable Networks and Improved
 //! Training Techniques", sections 3.1 and 3.2). Their gradients are summed. The largest net learns from the
-//! labels, all others from its output, which needs neither a separate teacher net nor another pass.
+//! labels, and all others learn from its output; this needs neither a separate teacher net nor another pass.
 //!
-//! A step does not change variables that none of its nets has: they neither decay nor move by their momentum.
-//! Only layers after the stages can have such variables, because the largest net has all others.
+//! A step does not change variables that none of its nets uses: neither weight decay nor momentum is applied to them.
+//! Only layers after the stages can have such variables, because the largest net uses all the rest.
 
 use crate::EngineError;
 use crate::net::{Network, Pass};
@@ -12,7 +12,7 @@ use crate::random::Random;
 use imgcalc_shared::net::{NETS_PER_STEP, Shares};
 use tch::{Kind, Tensor};
 
-/// Trains further nets alongside the largest one.
+/// Trains additional nets alongside the largest one.
 pub(super) struct Sandwich {
     shares: Shares,
     channels: u16,

@@ -1,6 +1,6 @@
-//! Trains several nets with shared weights at once, and scores each with its part of the weights.
+//! Trains several nets with shared weights together, and scores each with its subset of the weights.
 //!
-//! This trains the net that contains all others, and further nets in every step (see
+//! This trains the net that contains all the others, plus additional nets in every step (see
 //! [`super::sandwich`]); the curve is the largest net's. Afterwards, every net gets its own running statistics from
 //! a few training images without augmentation, and is scored on the validation images. Scores are not part of
 //! a checkpoint: a run that resumes from the end of the training computes them again.
@@ -14,12 +14,12 @@ use imgcalc_shared::task::EpochPoint;
 use imgcalc_shared::training::{Hyper, Net};
 use tch::{Kind, Tensor};
 
-/// Number of training images for measuring running statistics. Yu and Huang (see [`super::sandwich`]) found
+/// Number of training images used to measure the running statistics. Yu and Huang (see [`super::sandwich`]) found
 /// this many to be enough (section 3.3).
 const MEASURED_IMAGES: u64 = 1024;
 
-/// Trains nets of the same name with shared weights and scores each. Returns the accuracy of each net on the
-/// validation images, and the curve of the net that contains all others. With `resume`, the training
+/// Trains nets that have the same name with shared weights and scores each. Returns the accuracy of each net on the
+/// validation images, and the curve of the net that contains all the others. With `resume`, the training
 /// continues from a checkpoint of the same training. On a CPU with the same number of threads, the result is
 /// then bit-identical to an uninterrupted run.
 pub fn supernet(
@@ -75,7 +75,7 @@ fn score(
     Ok(accuracies)
 }
 
-/// The first images of the epoch after the last, in batches. The training itself never reaches this epoch.
+/// The first images of the epoch after the final one, in batches. The training itself never reaches this epoch.
 fn measured(run: &Run, feeds: &mut Feeds) -> Result<Vec<Tensor>, EngineError> {
     let hyper = run.course.hyper;
     let images = run.len().min(MEASURED_IMAGES);

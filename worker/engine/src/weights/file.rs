@@ -1,8 +1,7 @@
 //! Initial weights from a user's file.
 //!
-//! It is a safetensors file. Its names and shapes are torchvision's for a published net, and the net's own
-//! for any other. 16-bit floats are widened. Integers, such as counts of batches, are not weights and are
-//! skipped.
+//! The file is in safetensors format. For a published net, it uses torchvision's names and shapes; for any other net,
+//! the net's own. 16-bit floats are widened. Integers, such as batch counters, are not weights and are skipped.
 
 use super::{Body, MAGIC, MEAN, SCALE};
 use crate::net::{Network, Values, seeded};
@@ -26,12 +25,12 @@ impl File {
     pub(crate) fn note(&self) -> Option<String> {
         let classes = self.file_classes?;
         Some(format!(
-            "the weights were made for {classes} classes, so the output layer starts with random weights"
+            "the weights were trained for {classes} classes, so the output layer starts with random weights"
         ))
     }
 }
 
-/// Channels and classes of a weights file for this net; refuses anything that does not fit. The weights of a
+/// The numbers of channels and classes in a weights file; refuses a file that does not match this net. The weights of a
 /// script do not reveal them, so the caller passes them in `known`.
 pub fn weights_file_of(
     net: impl Into<Definition>,
@@ -53,7 +52,7 @@ pub fn weights_file_of(
         let (shape, _) = values.get(name)?;
         u16::try_from(*shape.get(axis)?).ok().filter(|&side| side > 0)
     };
-    // If these arrays are missing, the check of names below reports it.
+    // If these arrays are missing, the name check below reports it.
     let channels = side(&ends.first, 1).unwrap_or(3);
     let classes = side(&ends.head(0), 0).unwrap_or(1000);
     let variables = net::variables(net, channels, classes)?;
@@ -61,8 +60,7 @@ pub fn weights_file_of(
     Ok((channels, classes))
 }
 
-/// What the net of a weights file was trained on. Files written by other programs belong to nets
-/// for pictures.
+/// The representation that these weights were trained on. For files written by other programs, pictures are assumed.
 pub fn representation_of(bytes: &[u8]) -> Result<Representation, EngineError> {
     if !container::is_sealed(bytes) {
         return Ok(Representation::Picture(Normalisation::default()));
@@ -71,14 +69,13 @@ pub fn representation_of(bytes: &[u8]) -> Result<Representation, EngineError> {
     Ok(body.representation)
 }
 
-/// Values for the variables of `net`. If the number of classes differs, the output layer is drawn from the
-/// seed.
+/// Values for the variables of `net`. If the number of classes differs, the output layer is initialised from the seed.
 pub(crate) fn read(bytes: &[u8], net: &Net, variables: &[Variable], seed: u64) -> Result<File, EngineError> {
     let values = arrays(bytes, net).map_err(EngineError::BadWeights)?;
     fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights)
 }
 
-/// The first convolution and the output layer, whose shapes depend on channels and classes. Empty for a
+/// The first convolution and the output layer, whose shapes depend on the numbers of channels and classes. Empty for a
 /// script.
 #[derive(Default)]
 struct Ends {
@@ -115,7 +112,7 @@ impl Ends {
     }
 }
 
-/// All float arrays of a file, without those that only our own weights have.
+/// All float arrays in a file, except those specific to our own weights files.
 fn arrays(bytes: &[u8], net: &Net) -> Result<Values, String> {
     if container::is_sealed(bytes) {
         let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
@@ -160,7 +157,7 @@ fn floats(name: &str, view: &TensorView) -> Result<Vec<f32>, String> {
     }
 }
 
-/// Widens a 16-bit float: 1 bit of sign, 5 of exponent, 10 of fraction.
+/// Widens a 16-bit float: 1 sign bit, 5 exponent bits, 10 fraction bits.
 fn half(bits: u16) -> f32 {
     let (exponent, fraction) = (i32::from(bits >> 10 & 31), f32::from(bits & 1023));
     let size = match exponent {
@@ -209,7 +206,7 @@ fn other_shape(variable: &Variable, found: &[i64], ends: &Ends) -> String {
             if old == 1 { "--grey" } else { "--colour" }
         ),
         _ => {
-            format!("array `{name}` has shape {found:?}, not {shape:?}: the weights are those of another net")
+            format!("array `{name}` has shape {found:?}, not {shape:?}: the weights belong to another net")
         }
     }
 }

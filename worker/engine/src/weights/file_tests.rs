@@ -9,7 +9,7 @@ fn net() -> Net {
     }
 }
 
-/// A file as other programs write it: arrays of one type by name, and a count of batches.
+/// A file as other programs write it: named arrays of a single type, plus a batch counter.
 fn foreign(values: &Values, dtype: Dtype, bytes: impl Fn(f32) -> Vec<u8>) -> Vec<u8> {
     let packed: Vec<(String, Vec<usize>, Vec<u8>)> = values
         .iter()

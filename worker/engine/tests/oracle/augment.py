@@ -1,7 +1,7 @@
 """Writes tests/golden/augment.json: synthetic images after torchvision's operations on pixels and scipy's DCT.
 
 Run by hand with torch 2.11.0, torchvision 0.26.0 and scipy: `python augment.py`. The tests need none of them. With photos as
-arguments, `python augment.py PHOTO ...` instead prints how much crops resized on coefficients differ from those on pixels.
+arguments, `python augment.py PHOTO ...` instead prints the difference between resizing crops on coefficients and on pixels.
 """
 
 import json
@@ -15,7 +15,7 @@ import torchvision
 from torchvision.transforms import InterpolationMode
 from torchvision.transforms import functional as F
 
-# Pixels along one side of a block, keep, factor, rows and columns of blocks, channels.
+# Block side in pixels, keep, quantisation factor, rows and columns of blocks, channels.
 OBLONG = [(1, 1, 1, 5, 6, 1), (4, 4, 3, 3, 4, 1), (8, 8, 1, 2, 3, 1), (8, 5, 4, 3, 2, 3), (8, 15, 5, 2, 3, 1), (16, 16, 7, 2, 3, 1)]
 SQUARE = [(1, 1, 1, 5, 5, 3), (4, 4, 3, 3, 3, 1), (8, 8, 1, 2, 2, 1), (8, 5, 4, 3, 3, 1), (8, 15, 5, 2, 2, 1), (16, 16, 7, 2, 2, 1)]
 COLOURED = [(1, 1, 1, 6, 5, 3), (1, 1, 1, 6, 5, 1), (8, 8, 2, 2, 2, 3), (8, 5, 3, 2, 3, 3), (16, 16, 5, 1, 2, 1)]
@@ -68,7 +68,7 @@ def transformed(values, kind):
 
 
 def stored(values, kind):
-    """Integers. Ties are rounded away from zero, and so are values that miss a tie by a rounding error."""
+    """Integers. Ties are rounded away from zero, as are values within rounding error of a tie."""
 
     def rounded(x):
         return numpy.sign(x) * numpy.floor(numpy.abs(x) + 0.5 + 1e-7)
@@ -208,7 +208,7 @@ def turns():
 
 
 def measure(names):
-    """Prints the root mean square error of luma in pixel values for each format, on images of 256 × 256."""
+    """Prints the root mean square error of luma in pixel values for each format, on 256 × 256 images."""
     from PIL import Image
 
     kinds = [(side, keep) for side in (8, 16, 32, 64) for keep in (side // 4, side // 2, side, 2 * side - 1)]

@@ -1,7 +1,7 @@
 """Writes tests/golden/nets/NET.json: results of torchvision's nets for synthetic weights and images.
 
 Run by hand with torch 2.11.0 and torchvision 0.26.0: `python nets.py [NET ...]`. The tests need neither. Weights and images are
-generated from their names by a small generator that the tests have too, so only results are stored.
+generated from their names by a small generator that the tests also implement, so only results are stored.
 """
 
 import json
@@ -19,7 +19,7 @@ TRAINED = (4, 3, 48, 40)
 
 
 def made_up(name, count):
-    """Uniform in [-1, 1): FNV-1a of the name plus the index, through SplitMix64's finaliser."""
+    """Uniform in [-1, 1): the FNV-1a hash of the name plus the index, passed through SplitMix64's finaliser."""
     start = 0xCBF29CE484222325
     for byte in name.encode():
         start = (start ^ byte) * 0x100000001B3 % 2**64
@@ -71,7 +71,7 @@ def gist(name, values):
 
 
 def start(values):
-    """Mean, deviation and largest absolute value of a variable's initial values."""
+    """Mean, standard deviation and largest magnitude of a variable's initial values."""
     values = values.double()
     return [float(values.mean()), float(values.std(unbiased=False)), float(values.abs().max())]
 

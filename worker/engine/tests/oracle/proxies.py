@@ -1,9 +1,9 @@
 """Writes tests/golden/proxies.json: scores of untrained nets with synthetic weights, images and labels.
 
 Run by hand with torch 2.11.0 and torchvision 0.26.0: `python proxies.py`. The tests need neither. The scores follow the authors'
-programs: Abdelfattah et al. (mohsaied/zero-cost-nas) for synflow and the gradient's norm, Mellor et al.
-(BayesWatch/nas-without-training) for the Jacobian's covariance and for the binary codes. Nets with stages are implemented here
-again, with PyTorch's modules.
+code: Abdelfattah et al. (mohsaied/zero-cost-nas) for synflow and the gradient norm, Mellor et al.
+(BayesWatch/nas-without-training) for the Jacobian covariance and for the binary codes. Nets with stages are reimplemented
+here with PyTorch modules.
 """
 
 import json

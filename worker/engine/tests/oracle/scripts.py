@@ -23,7 +23,7 @@ STEPS = 3
 
 
 class Normed(torch.nn.Module):
-    """Batch normalisation and dropout, for any size."""
+    """Batch normalisation and dropout, for any image size."""
 
     def __init__(self, dropout=0.5):
         super().__init__()
@@ -38,7 +38,7 @@ class Normed(torch.nn.Module):
 
 
 class Flat(torch.nn.Module):
-    """Accepts only images of 8 × 8."""
+    """Accepts only 8 × 8 images."""
 
     def __init__(self):
         super().__init__()
@@ -128,14 +128,14 @@ def write(name, net):
 
 
 def write_raw(name, script):
-    """Writes a script without the changes of the export script."""
+    """Writes a script without the changes that the export script makes."""
     saved = io.BytesIO()
     torch.jit.save(script, saved)
     (FOLDER / f"{name}.pt").write_bytes(export_net.without_paths(saved.getvalue()))
 
 
 def marked(net):
-    """Adds the marker of the export script."""
+    """Adds the export script's marker."""
     script = torch.jit.script(net)
     if not script._c._has_method("imgcalc_export"):
         script.define("def imgcalc_export(self) -> int:\n    return 1\n")

@@ -1,6 +1,6 @@
 //! A small problem that can be learnt, and an observer that keeps all reports and checkpoints.
 
-#![allow(dead_code)] // Each test program uses only a part.
+#![allow(dead_code)] // Each test program uses only a subset.
 
 use imgcalc_engine::{
     Blocks, Course, Definition, EngineError, Feed, Feeds, Init, Observer, Planes, Position, Trained, Wish,
@@ -88,7 +88,7 @@ pub fn hyper(epochs: u32) -> Hyper {
     }
 }
 
-/// Images of noise. The class determines in which third of the rows every other pixel is brighter.
+/// Noise images. In one third of the rows, chosen by the class, every other pixel is brighter.
 pub fn samples(images: usize, side: u16, block: u16, seed: u32) -> Samples {
     let shape = InputShape {
         channels: 1,
@@ -180,7 +180,7 @@ pub fn run<'a>(
     Ok((trained, keeper))
 }
 
-/// All tests of one program must use the same number of threads.
+/// All tests in a program must use the same number of threads.
 pub fn setup() {
     imgcalc_engine::set_threads(1);
 }

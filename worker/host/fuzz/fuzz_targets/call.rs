@@ -1,4 +1,4 @@
-//! See the function `call` of module `targets`.
+//! See the function `call` in the module `targets`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(init: imgcalc_host_fuzz::write_seeds("call"), |input: &[u8]| imgcalc_host_fuzz::check("call", input));

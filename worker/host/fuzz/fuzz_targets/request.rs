@@ -1,4 +1,4 @@
-//! See the function `request` of module `targets`.
+//! See the function `request` in the module `targets`.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(init: imgcalc_host_fuzz::write_seeds("request"), |input: &[u8]| imgcalc_host_fuzz::check("request", input));

@@ -1,4 +1,4 @@
-//! Fuzz targets for requests and image files. They use only the modules that parse them, so that servers, runtimes and object
+//! Fuzz targets for requests and image files. The targets use only the parsing modules, so that servers, runtimes and object
 //! stores need not be compiled for fuzzing.
 
 #[path = "../../../data/src"]

@@ -1,5 +1,5 @@
 //! One function for each kind of input. For any input, parsing must not panic, and must return either valid data or a readable
-//! error. The memory for reading a request is limited in proportion to its length.
+//! error. The memory used to read a request must be at most proportional to its length.
 
 #[path = "../../../../shared/codec/fuzz/src/input.rs"]
 #[allow(dead_code, reason = "the codec's targets use the rest")]
@@ -8,7 +8,7 @@ mod input;
 #[allow(dead_code, reason = "the codec's targets use the rest")]
 mod memory;
 #[path = "../../../../shared/codec/fuzz/src/target.rs"]
-#[allow(dead_code, reason = "only tests replay")]
+#[allow(dead_code, reason = "only tests replay inputs")]
 mod target;
 
 use super::data::prepare;
@@ -24,7 +24,7 @@ use memory::{assert_readable, within};
 use std::io::Cursor;
 use target::{Target, named};
 
-/// Memory for reading a request, per byte. The worst case is an empty file: three bytes in JSON.
+/// Memory allowed per byte of a request. The worst case is an empty file: three bytes in JSON.
 const MEMORY_PER_BYTE: usize = 40;
 
 /// All targets.
@@ -46,12 +46,12 @@ pub const TARGETS: [Target; 3] = [
     },
 ];
 
-/// Runs the target of this name, which is one of [`TARGETS`].
+/// Runs the target with this name, which is one of [`TARGETS`].
 pub fn check(name: &str, input: &[u8]) {
     (named(&TARGETS, name).check)(input);
 }
 
-/// Writes the seeds of this target, from which libFuzzer starts.
+/// Writes the seeds for this target, from which libFuzzer starts.
 pub fn write_seeds(name: &str) {
     named(&TARGETS, name).write_seeds();
 }
@@ -169,7 +169,7 @@ fn pictures() -> Vec<Vec<u8>> {
     let files = formats.into_iter().flat_map(|format| {
         [colour.clone(), colour.to_luma8().into()].map(|picture| {
             let mut file = Cursor::new(Vec::new());
-            // WebP and GIF have no grey pictures.
+            // WebP and GIF do not support greyscale pictures.
             let written = picture.write_to(&mut file, format);
             written.is_ok().then(|| file.into_inner())
         })

@@ -1,4 +1,4 @@
-//! From the images of a request to the answers of the nets.
+//! Turns the images in a request into answers from the nets.
 
 use super::tensor::{self, Request};
 use super::{HttpError, bad, find, outputs};
@@ -13,28 +13,28 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Number of requests whose images are prepared at the same time. Each may need some 100 MB for a large picture.
+/// Maximum number of requests whose images are prepared concurrently. Each may need about 100 MB for a large picture.
 static PREPARING: Semaphore = Semaphore::const_new(16);
-/// Up to this many encoded values are decoded without another thread, because handing them over would take longer.
+/// Up to this many encoded values are decoded on the current thread, because handing them over would take longer.
 const VALUES_AT_ONCE_MAX: usize = 1 << 14;
 
-/// What a net says about the images of a request.
+/// A net's predictions for the images in a request.
 pub(super) struct Answer {
     net: Arc<Served>,
     /// The probability of each class, for each image.
     pub(super) probabilities: Vec<Vec<f32>>,
-    /// For each image, whether the answer counts. Absent if all do, because the last net has answered.
+    /// For each image, whether the answer is final. Absent if all answers are final because the last net has answered.
     pub(super) sure: Option<Vec<bool>>,
     /// The id under which the values of the unsure images are kept.
     pub(super) doubts: Option<String>,
 }
 
-/// The images of a request, ready for a net.
+/// The images in a request, ready for a net.
 struct Prepared {
     planes: Vec<Vec<i16>>,
-    /// For each image of a batch, its values in storage order.
+    /// For each image in a batch, its values in storage order.
     values: Vec<Vec<i16>>,
-    /// Stay reserved while images are prepared, even if the client has gone.
+    /// Keeps queue capacity reserved while the images are being prepared, even if the client has disconnected.
     _places: OwnedSemaphorePermit,
 }
 
@@ -57,7 +57,7 @@ impl Answer {
     }
 }
 
-/// Answers a request for the model of this name. A request has image files, or one batch.
+/// Answers a request for the model with this name. A request contains either image files or one batch.
 pub(super) async fn answer(nets: &Nets, name: &str, request: Request) -> Result<Answer, HttpError> {
     let served = find(nets, name)?;
     let due = request
@@ -111,7 +111,7 @@ async fn of_batch(
         Some(first) => {
             let net = nets.get(&first.model);
             let net = net.filter(|net| planes::check(&batch, &net.package).is_ok());
-            net.ok_or_else(|| send_all("the first net cannot use this batch now"))?
+            net.ok_or_else(|| send_all("the first net cannot currently use this batch"))?
         }
         None => {
             planes::check(&batch, &last.package).map_err(unusable)?;
@@ -123,7 +123,7 @@ async fn of_batch(
         Some(id) => last.doubts.take(&id, Instant::now()),
         None => Some(Vec::new()),
     };
-    let known = known.ok_or_else(|| send_all("the components sent before are no longer known"))?;
+    let known = known.ok_or_else(|| send_all("the components sent earlier are no longer available"))?;
     let is_small = usize::from(batch.images) * net.package.shape().values() <= VALUES_AT_ONCE_MAX;
     let for_batch = Arc::clone(&net);
     let Prepared {
@@ -163,7 +163,7 @@ fn send_all(why: &str) -> HttpError {
     HttpError(StatusCode::GONE, format!("{why}; send all components"))
 }
 
-/// Prepares images. Unless they are small, this happens outside of the threads that serve connections.
+/// Prepares images. Unless they are small, this happens outside the threads that serve connections.
 async fn prepared(
     is_small: bool,
     prepare: impl FnOnce() -> Result<Prepared, String> + Send + 'static,
@@ -172,7 +172,7 @@ async fn prepared(
         return prepare().map_err(bad);
     }
     let turn = PREPARING.acquire().await;
-    // Ends the turn only when the work is done, even if the client has gone.
+    // Releases the permit only when the work is done, even if the client has disconnected.
     let prepared = tokio::task::spawn_blocking(move || (prepare(), drop(turn)).0).await;
     prepared.map_err(|error| bad(error.to_string()))?.map_err(bad)
 }

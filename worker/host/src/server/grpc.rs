@@ -127,7 +127,7 @@ impl GrpcInferenceService for Service {
     }
 }
 
-/// Reads a request, or says what is wrong with it.
+/// Reads a request, or reports what is wrong with it.
 fn read(mut request: ModelInferRequest) -> Result<tensor::Request, String> {
     let inputs = request.inputs.iter();
     tensor::check(inputs.map(|input| (input.name.as_str(), input.datatype.as_str())))?;

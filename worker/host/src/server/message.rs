@@ -1,16 +1,16 @@
-//! Checks gRPC requests before they are decoded, because an empty field of two bytes can take a hundred in memory.
+//! Checks gRPC requests before they are decoded, because an empty two-byte field can take up a hundred bytes in memory.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 /// Maximum number of fields, and of numbers in shapes, in one request. Each of 256 images may use up to four.
 const PARTS_MAX: usize = 1024;
-/// Numbers of the fields: the inputs of a request, the contents of an input, and its shape.
+/// Field numbers: the inputs of a request, the contents of an input, and its shape.
 const INPUTS: u32 = 5;
 const CONTENTS: u32 = 5;
 const SHAPE: u32 = 3;
 
-/// Refuses a `ModelInferRequest` that would take much more room in memory than it has bytes. Ignores other faults, which
-/// decoding finds.
+/// Refuses a `ModelInferRequest` that would take much more space in memory than on the wire. Other errors are left to
+/// the decoder.
 pub fn check(message: &[u8]) -> Result<(), String> {
     match parts(message, &[INPUTS, CONTENTS]) {
         Some(..=PARTS_MAX) | None => Ok(()),
@@ -20,8 +20,8 @@ pub fn check(message: &[u8]) -> Result<(), String> {
     }
 }
 
-/// Number of fields in a message, and in the messages inside it along this path. Stops soon after the largest allowed number.
-/// `None` if the message is damaged before that.
+/// Number of fields in a message, and in the messages inside it along this path. Stops counting soon after the limit
+/// is exceeded. `None` if the message is malformed before that point.
 fn parts(mut message: &[u8], path: &[u32]) -> Option<usize> {
     let mut count = 0;
     while !message.is_empty() && count <= PARTS_MAX {

@@ -1,4 +1,4 @@
-//! Metrics for Prometheus. Names and units follow its rules.
+//! Metrics for Prometheus. Names and units follow its conventions.
 
 use crate::engine::Served;
 use crate::nets::Nets;
@@ -33,7 +33,7 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     counter("batches", "Batches that the net has run", |served| {
         served.counts.batches.load(Ordering::Relaxed) as f64
     });
-    counter("busy_seconds", "Time for which the net has run", |served| {
+    counter("busy_seconds", "Time that the net has spent running", |served| {
         served.counts.busy_us.load(Ordering::Relaxed) as f64 / 1e6
     });
     let waiting = Family::<Labels, Gauge>::default();
@@ -42,7 +42,7 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
         let labels = [("model", served.package.name.clone())];
         waiting.get_or_create(&labels).set(images);
     }
-    registry.register("images_waiting", "Images that wait for the net", waiting);
+    registry.register("images_waiting", "Images waiting for the net", waiting);
     let mut text = String::new();
     // Writing to a string cannot fail.
     let _ = encode(&mut text, &registry);

@@ -1,4 +1,4 @@
-//! Reads requests of the Open Inference Protocol.
+//! Reads Open Inference Protocol requests.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -9,20 +9,20 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-/// Header with the length of the JSON, if unencoded tensors follow it: Triton's extension for binary data.
+/// Header with the length of the JSON, if raw tensors follow it (Triton's binary data extension).
 pub const JSON_LENGTH: &str = "inference-header-content-length";
 const INPUT: &str = "image";
-/// Maximum number of images in a request. A few bytes can become a large image.
+/// Maximum number of images in a request. A few bytes can decode to a large image.
 const IMAGES_MAX: usize = 256;
 
-/// Parameter of answers and of the requests that complete them: the id under which a host keeps the values of the
+/// Parameter in answers and in the requests that complete them: the id under which a host keeps the values of the
 /// images about which the first net was unsure.
 pub const DOUBTS: &str = "doubts";
 
-/// What a client asks.
+/// A client's request.
 #[derive(Debug, Default, PartialEq)]
 pub struct Request {
-    /// The answer repeats it.
+    /// Echoed in the answer.
     pub id: Option<String>,
     /// Time after which the answer is no longer needed.
     pub timeout: Option<Duration>,
@@ -50,7 +50,7 @@ struct Tensor {
     data: Vec<String>,
 }
 
-/// The parameters of requests and tensors that have a meaning here.
+/// The request and tensor parameters that the host understands.
 #[derive(Default, Deserialize)]
 struct Parameters {
     timeout: Option<u64>,
@@ -58,7 +58,7 @@ struct Parameters {
     binary_data_size: Option<u64>,
 }
 
-/// Reads a list that may have one element for each image. In memory, elements can take much more room than in the request.
+/// Reads a list that may have one element for each image. In memory, elements can take much more space than in the request.
 fn few<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
     struct Few<T>(PhantomData<T>);
     impl<'de, T: Deserialize<'de>> Visitor<'de> for Few<T> {
@@ -82,7 +82,7 @@ fn few<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Resul
     deserializer.deserialize_seq(Few(PhantomData))
 }
 
-/// Reads the files of a request, or says what is wrong with it. `json_length` is the value of the header [`JSON_LENGTH`].
+/// Reads the files in a request, or reports what is wrong with it. `json_length` is the value of the header [`JSON_LENGTH`].
 pub fn read(json_length: Option<&[u8]>, body: Bytes) -> Result<Request, String> {
     let length = match json_length {
         None => body.len(),
@@ -135,7 +135,7 @@ pub fn check<'a>(inputs: impl Iterator<Item = (&'a str, &'a str)>) -> Result<(),
     match inputs[..] == [(INPUT, "BYTES")] {
         true => Ok(()),
         false => Err(format!(
-            "inputs = {inputs:?}: must be the one input {INPUT:?} of BYTES, with one image file per element"
+            "inputs = {inputs:?}: must be a single input {INPUT:?} of type BYTES, with one image file per element"
         )),
     }
 }
@@ -145,14 +145,14 @@ pub fn check_count(images: usize) -> Result<(), String> {
     match images {
         1..=IMAGES_MAX => Ok(()),
         _ => Err(format!(
-            "input {INPUT:?} must have 1 to {IMAGES_MAX} images; send more in several requests"
+            "input {INPUT:?} must have 1 to {IMAGES_MAX} images; split larger sets across several requests"
         )),
     }
 }
 
-/// Elements of a tensor of `BYTES`: each begins with its length, in four bytes.
+/// Elements of a `BYTES` tensor: each begins with a four-byte length.
 pub fn binary(mut rest: Bytes) -> Result<Vec<Bytes>, String> {
-    let wrong = || format!("input {INPUT:?}: the lengths of its elements do not agree with the data");
+    let wrong = || format!("input {INPUT:?}: the lengths of its elements do not match the data");
     let mut files = Vec::new();
     // One too many is enough for [`check_count`] to refuse the request.
     while !rest.is_empty() && files.len() <= IMAGES_MAX {

@@ -1,4 +1,4 @@
-//! Packages with made-up weights, a real host that serves them, and requests over bare connections.
+//! Packages with made-up weights, a real host that serves them, and requests over raw TCP connections.
 
 use imgcalc_codec::{Picture, Transform, encoded};
 use imgcalc_shared::digest::Digest;
@@ -18,10 +18,10 @@ pub const SIZE: Size = Size {
     width: 32,
 };
 const CLASSES: [&str; 3] = ["cat", "dog", "hen"];
-/// No answer takes this long.
+/// Longer than any answer should take.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Numbers from −1 to 1 that look random.
+/// Pseudo-random numbers from −1 to 1.
 fn numbers(seed: u32) -> impl Iterator<Item = f32> {
     let next = |state: &u32| Some(state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
     std::iter::successors(Some(seed), next).map(|state| (state >> 8) as f32 / (1 << 23) as f32 - 1.0)
@@ -78,7 +78,7 @@ pub fn image(format: Format, seed: u32) -> (Vec<i16>, Vec<u8>) {
     (values, encoded::encode(&picture, format).unwrap())
 }
 
-/// A host process. It ends with the test.
+/// A host process. It is killed when the test ends.
 pub struct Host {
     child: Child,
     pub address: SocketAddr,
@@ -128,7 +128,7 @@ impl Host {
         answer(&mut stream)
     }
 
-    /// Number of open files, and the most memory that the process has used so far, in KiB.
+    /// Number of open files, and the peak memory usage of the process, in KiB.
     pub fn usage(&self) -> (usize, u64) {
         let process = PathBuf::from(format!("/proc/{}", self.child.id()));
         let status = std::fs::read_to_string(process.join("status")).unwrap();
@@ -149,7 +149,7 @@ impl Drop for Host {
 pub fn answer(stream: &mut TcpStream) -> (u16, Value) {
     let mut bytes = Vec::new();
     if let Err(error) = stream.read_to_end(&mut bytes) {
-        // The host may close it before it has read the whole request.
+        // The host may close the connection before reading the whole request.
         assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{error}");
     }
     let text = String::from_utf8_lossy(&bytes);
@@ -170,7 +170,7 @@ pub fn post(path: &str, headers: &str, body: &[u8]) -> Vec<u8> {
     [head.as_bytes(), body].concat()
 }
 
-/// A request for the classes of some files, with these parameters in JSON.
+/// A request to classify some files, with the given JSON parameters.
 pub fn infer(model: &str, files: &[&[u8]], parameters: &str, headers: &str) -> Vec<u8> {
     let data: Vec<u8> = files
         .iter()

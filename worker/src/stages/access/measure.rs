@@ -5,10 +5,10 @@ use imgcalc_shared::profile::{Access, Timing};
 use imgcalc_shared::task::Failure;
 use std::time::{Duration, Instant};
 
-/// Repeats that are not measured: caches fill and memory is mapped.
+/// Unmeasured repeats that let caches fill and memory get mapped.
 const WARMUP: usize = 3;
-/// Measured repeats of batches and of single images, which are short and vary more. With this many repeats,
-/// the p95 is no longer simply the slowest one.
+/// Number of measured repeats for batches and for single images, whose times are shorter and vary more. With this
+/// many repeats, the p95 is no longer simply the slowest one.
 const REPEATS: usize = 31;
 const REPEATS_SINGLE: usize = 63;
 /// Repeats that are measured even if they take longer than [`Steady::limit`].
@@ -24,10 +24,10 @@ pub(in crate::stages) struct Spent {
 }
 
 /// Measures access to `images` images of `bytes` stored bytes each. `once` reads and decodes them and returns
-/// the integers. `transfer` measures how long these take to reach the device; its two numbers say how many
-/// repeats are a warm-up and how many are measured.
+/// the integers. `transfer` measures how long these take to reach the device; its last two arguments are the numbers
+/// of warm-up and measured repeats.
 ///
-/// A disturbed round is repeated as long as `steady` allows.
+/// A round affected by other work is repeated for as long as `steady` allows.
 pub(in crate::stages) fn access(
     steady: &mut Steady,
     images: u32,

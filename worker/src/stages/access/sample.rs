@@ -6,7 +6,7 @@ use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::task::Failure;
 use std::ops::Range;
 
-/// Exactly `batch` images: the first of the validation split, or of the training split if validation is too
+/// Exactly `batch` images: the first images of the validation split, or of the training split if the former is too
 /// small. If both are too small, the images of the larger one are repeated.
 pub(in crate::stages) fn sample(
     base: &Base,

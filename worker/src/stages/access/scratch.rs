@@ -21,7 +21,7 @@ impl<'a> Scratch<'a> {
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
         Scratch {
             base,
-            // Several machines may share the base, so process id and counter alone are not unique.
+            // Several machines may share the base, so the process id and counter alone are not unique.
             prefix: format!(
                 "{SCRATCH}/{:x}-{:x}-{count:x}",
                 since.as_nanos(),

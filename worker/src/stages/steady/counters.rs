@@ -1,17 +1,17 @@
-//! What the kernel counts about the use of the processors.
+//! The kernel's counters of processor usage.
 
 use std::time::Duration;
 
-/// Counters since the start of the machine or of this process. They stay 0 where the kernel does not count.
+/// Counters since the machine or this process started. They stay at 0 if the kernel does not provide them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counters {
-    /// Time in which threads of this process ran.
+    /// Time that this process's threads spent running.
     ran: Duration,
-    /// Time in which they could have run, but other work had the processors, or a limit of the container applied.
+    /// Time they were ready to run, but other work was using the processors or the container was throttled.
     waited: Duration,
-    /// Ticks in which the processors of this machine worked.
+    /// Ticks during which this machine's processors were busy.
     worked: u64,
-    /// Ticks in which they should have worked, but the hypervisor used them for other work.
+    /// Ticks during which they had work to do, but the hypervisor was using them for something else.
     stolen: u64,
 }
 
@@ -38,7 +38,7 @@ impl Counters {
     pub(super) fn taken_since(&self, before: &Counters, ago: Duration) -> f64 {
         let ran = self.ran.saturating_sub(before.ran);
         let waited = self.waited.saturating_sub(before.waited);
-        // While the process waits for a device or for data, it loses nothing.
+        // Time spent waiting for a device or for data does not count as lost.
         let wanted = (ran + waited).max(ago);
         let waited = waited.as_secs_f64() / wanted.as_secs_f64().max(f64::MIN_POSITIVE);
         // A single tick may be a rounding error.
@@ -49,7 +49,7 @@ impl Counters {
     }
 }
 
-/// The first two numbers of `/proc/PID/task/TID/schedstat`: nanoseconds of running, and of waiting for a
+/// The first two numbers of `/proc/PID/task/TID/schedstat`: nanoseconds spent running and spent waiting for a
 /// processor.
 fn times_of_thread(schedstat: &str) -> Option<(Duration, Duration)> {
     let mut times = schedstat.split_whitespace().map(|time| time.parse().ok());
@@ -57,7 +57,7 @@ fn times_of_thread(schedstat: &str) -> Option<(Duration, Duration)> {
     Some((time()?, time()?))
 }
 
-/// The first line of `/proc/stat`: `cpu`, then ticks of user, nice, system, idle, iowait, irq, softirq and steal.
+/// The first line of `/proc/stat`: `cpu`, then the ticks for user, nice, system, idle, iowait, irq, softirq and steal.
 fn ticks_of_machine(stat: &str) -> Option<(u64, u64)> {
     let ticks = stat.lines().next()?.strip_prefix("cpu ")?;
     let ticks: Vec<u64> = ticks
@@ -102,11 +102,11 @@ mod tests {
         for (now, share) in [
             (counters(1100, 50, 710, 20), 0.0),
             (counters(1050, 100, 720, 20), 0.5),
-            // Four threads on processors of which they get a fifth.
+            // Four threads that get a fifth of the processor time they need.
             (counters(1080, 370, 720, 20), 0.8),
             // The process mostly waits for a GPU.
             (counters(1005, 55, 701, 20), 0.05),
-            // The hypervisor takes a quarter, besides one tick that does not count.
+            // The hypervisor takes a quarter, plus one tick that is ignored.
             (counters(1100, 50, 715, 26), 0.25),
             (counters(1100, 50, 709, 21), 0.0),
         ] {

@@ -1,7 +1,7 @@
 //! Energy counters of the processors and the GPU.
 //!
-//! Linux offers those of Intel and AMD processors (RAPL) below `/sys/class/powercap`, by default only to root. NVIDIA's
-//! driver counts the energy of GPUs from Volta on. Both include what the machine uses while it is idle.
+//! Linux exposes the counters of Intel and AMD processors (RAPL) under `/sys/class/powercap`, by default only to
+//! root. NVIDIA's driver reports the energy use of Volta and later GPUs. Both include idle consumption.
 
 use nvml_wrapper::Nvml;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ const ZONES: &str = "/sys/class/powercap";
 /// The name without a version exists only where the development packages are installed.
 const NVML: &str = "libnvidia-ml.so.1";
 
-/// All counters that belong to a measurement on this machine.
+/// All counters that contribute to a measurement on this machine.
 #[derive(Debug)]
 pub(super) struct Meter {
     packages: Vec<Package>,
@@ -23,7 +23,7 @@ pub(super) struct Meter {
 #[derive(Debug)]
 struct Package {
     counter: PathBuf,
-    /// The counter returns to 0 after this value, in µJ.
+    /// The counter wraps to 0 after this value, in µJ.
     last_uj: u64,
 }
 
@@ -38,8 +38,8 @@ struct Gpu {
 pub(super) struct Reading(Vec<u64>);
 
 impl Meter {
-    /// Finds the counters of the processors and of the GPU at this PCI address, if nets run on one. An error says
-    /// why the energy of an image cannot be measured here.
+    /// Finds the counters of the processors and of the GPU at this PCI address, if nets run on one. An error explains
+    /// why the energy per image cannot be measured here.
     pub(super) fn open(gpu: Option<String>) -> Result<Meter, String> {
         let packages = packages(Path::new(ZONES))?;
         let gpu = gpu.map(|bus| {
@@ -64,7 +64,7 @@ impl Meter {
             let device = nvml.device_by_pci_bus_id(bus.as_str());
             let energy_mj = device.and_then(|device| device.total_energy_consumption());
             let energy_mj =
-                energy_mj.map_err(|error| format!("the GPU at {bus} counts no energy: {error}"))?;
+                energy_mj.map_err(|error| format!("the GPU at {bus} reports no energy use: {error}"))?;
             reading.push(energy_mj.saturating_mul(1000));
         }
         Ok(Reading(reading))
@@ -84,7 +84,8 @@ impl Meter {
 }
 
 fn packages(zones: &Path) -> Result<Vec<Package>, String> {
-    // Newer Intel processors have a second zone for the same counter. AMD's show the counter of a package once for each die.
+    // Newer Intel processors have a second zone for the same counter. AMD processors list a package's counter once
+    // per die.
     let mut packages = BTreeMap::new();
     for zone in fs::read_dir(zones).into_iter().flatten().flatten() {
         let zone = zone.path();
@@ -101,7 +102,7 @@ fn packages(zones: &Path) -> Result<Vec<Package>, String> {
     }
     match packages.is_empty() {
         true => Err(format!(
-            "{} has no energy counter of a processor",
+            "{} contains no processor energy counters",
             zones.display()
         )),
         false => Ok(packages.into_values().collect()),

@@ -10,19 +10,19 @@ use std::time::{Duration, Instant};
 /// damaged.
 const KEPT: usize = 2;
 
-/// When a training writes a checkpoint. It depends on the work that could be lost, not on the number of
+/// When a training writes a checkpoint. This depends on the work that could be lost, not on the number of
 /// epochs: several short epochs share a checkpoint, and a long one gets several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cadence {
-    /// At the end of an epoch, if the last checkpoint is at least this old.
+    /// At the end of an epoch, if the previous checkpoint is at least this old.
     pub min: Duration,
-    /// In the middle of an epoch, if the last checkpoint is at least this old. A crash loses at most this
+    /// In the middle of an epoch, if the previous checkpoint is at least this old. A crash loses at most this
     /// much work, plus one step and one write.
     pub max: Duration,
 }
 
 impl Cadence {
-    /// Whether a checkpoint is due at `position` if the last one was written this long ago.
+    /// Whether a checkpoint is due at `position` if the previous one was written this long ago.
     fn is_due(&self, position: Position, old: Duration) -> bool {
         match position.step {
             0 => old >= self.min,
@@ -116,7 +116,7 @@ impl Checkpoints {
     }
 }
 
-/// The checkpoints of a task. The furthest comes first; if two are equally far, that of the later attempt.
+/// The checkpoints of a task. The furthest comes first; ties go to the later attempt.
 #[derive(Debug)]
 pub(in crate::stages) struct Found {
     base: Base,
@@ -124,8 +124,8 @@ pub(in crate::stages) struct Found {
 }
 
 impl Found {
-    /// Passes one checkpoint after the other to `run` until one is intact, and returns its result, or `None`
-    /// if there is no such checkpoint. Fails if the base does not answer, because that is no reason to start
+    /// Passes each checkpoint to `run` in turn until one is intact, and returns its result, or `None`
+    /// if there is no such checkpoint. Fails if the base is not responding, because that is no reason to start
     /// over.
     pub(in crate::stages) fn resume<T>(
         self,
@@ -134,7 +134,7 @@ impl Found {
         for key in &self.keys {
             let reason = match self.base.get(key) {
                 Ok(bytes) => {
-                    tracing::info!(object = key, "continues from a checkpoint");
+                    tracing::info!(object = key, "continuing from a checkpoint");
                     match run(&bytes) {
                         Err(EngineError::BadCheckpoint(reason)) => reason,
                         result => return Ok(Some(result?)),

@@ -1,9 +1,9 @@
-//! Trainings on several devices. The runner computes on the first device. For every other device it starts a
+//! Trainings on several devices. The runner computes on the first device. For each additional device it starts a
 //! companion: the same program with the same arguments, which loads the same images and trains the same net on its
 //! share of each batch. Only the runner obeys the observer and writes to the base.
 //!
 //! ```text
-//!     runner ─▶ companion    one line: its part. When stdin closes, the companion ends, even in the middle of a step.
+//!     runner ─▶ companion    one line: its part. When stdin closes, the companion exits, even in the middle of a step.
 //!     companion ─▶ runner    one line when it has loaded its images, and one if it fails
 //! ```
 
@@ -26,13 +26,13 @@ use std::time::Duration;
 
 /// Argument that makes a runner a companion.
 const ARGUMENT: &str = "--companion";
-/// Variable with the GPUs that a process can use, in order.
+/// Environment variable that lists the GPUs that a process can use, in order.
 const VISIBLE: &str = "CUDA_VISIBLE_DEVICES";
-/// Fewest images per step on a device: normalisation needs several.
+/// Minimum number of images per step on a device: normalisation layers need several.
 const IMAGES_MIN: usize = 4;
-/// Time to wait for the reason for a failure.
+/// How long to wait for a companion to report why it failed.
 const REASON_LIMIT: Duration = Duration::from_secs(2);
-/// Time for a training to notice that a companion is gone. On a GPU, it would wait forever.
+/// Time allowed for a training to notice that a companion is gone. On a GPU, it would wait forever.
 const NOTICE_LIMIT: Duration = Duration::from_secs(10);
 
 /// What a companion does.
@@ -81,7 +81,7 @@ pub(super) fn with<T>(
 /// Name of the file through which the processes find each other.
 const MEETING: &str = "meeting";
 
-/// The processes on all devices but the first, which end when this is dropped.
+/// The processes on all devices but the first. They are killed when this is dropped.
 struct Companions {
     children: Vec<Child>,
     /// Reports, each with the index of its companion; `None` if it is gone.
@@ -137,7 +137,7 @@ impl Companions {
         Ok(())
     }
 
-    /// The failure of a companion if it ended the training, otherwise the training's own failure.
+    /// A companion's failure if that is what ended the training, otherwise the training's own failure.
     fn explain(&mut self, own: Failure) -> Failure {
         match own.class {
             FailureClass::WorkerLost => match self.reports.recv_timeout(REASON_LIMIT) {
@@ -172,8 +172,8 @@ impl Drop for Companions {
     }
 }
 
-/// Passes on what a companion reports, until it has failed or is gone. Then ends this process too, unless the
-/// training ends by itself.
+/// Passes on what a companion reports, until it has failed or is gone. Then kills this process too, unless the
+/// training ends on its own.
 fn listen(
     stdout: ChildStdout,
     place: usize,
@@ -197,10 +197,10 @@ fn listen(
     thread::sleep(NOTICE_LIMIT);
     if !dismissed.load(Ordering::Relaxed) {
         tracing::error!(
-            "the process on device {} has failed, and the training hangs",
+            "the process on device {} has failed, and the training is stuck",
             place + 2
         );
-        // The training hangs, so it cannot report this itself.
+        // The training is stuck, so it cannot report this itself.
         if let Some(failure) = failure {
             let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Failed(failure));
         }
@@ -208,7 +208,7 @@ fn listen(
     }
 }
 
-/// The GPU for this device, of those that this process can use.
+/// The GPU for this device, chosen from those that this process can use.
 fn gpu(visible: Option<&str>, number: u16) -> String {
     match visible {
         Some(all) => all.split(',').nth(number.into()).unwrap_or_default().into(),
@@ -222,12 +222,12 @@ fn line(message: &impl Serialize) -> io::Result<Vec<u8>> {
     Ok(line)
 }
 
-/// Not `exit()`: it would tear down libtorch while another thread computes with it.
+/// Not `exit()`: it would tear down libtorch while another thread is using it.
 fn end() {
     let _ = kill_process(getpid(), Signal::KILL);
 }
 
-/// Takes part in the training of the runner that started this process. That runner also ends it.
+/// Takes part in the training of the runner that started this process. That runner also terminates this process.
 pub fn accompany(open: impl FnOnce() -> Result<Context, Failure>) -> io::Result<()> {
     let mut received = String::new();
     io::stdin().read_line(&mut received)?;
@@ -238,13 +238,13 @@ pub fn accompany(open: impl FnOnce() -> Result<Context, Failure>) -> io::Result<
     });
     let Err(failure) = train_part(&part, open);
     match failure.class {
-        // The runner notices by itself that the team has broken up.
+        // The runner notices on its own that the team has broken up.
         FailureClass::WorkerLost => stay(),
         _ => report(&Report::Failed(failure)),
     }
 }
 
-/// Waits for the runner to end this process.
+/// Waits for the runner to terminate this process.
 fn stay() -> ! {
     loop {
         thread::park();

@@ -20,19 +20,19 @@ use std::sync::Arc;
 
 /// Maximum size of a window in bytes. If all images fit into one window, they stay in memory. Otherwise the
 /// order of an epoch is random only within each window, so changing this changes the results of larger
-/// trainings: raise the code version of trainings.
+/// trainings: bump the code version for trainings.
 pub const WINDOW_BYTES: u64 = 1 << 30;
 
 /// Maximum size in bytes of the images that are kept between trainings on a CPU.
 const KEPT_BYTES_MAX: u64 = 2 << 30;
 
-/// On a GPU, images may take up to 1/2 of its memory.
+/// On a GPU, images may occupy up to half of its memory.
 const KEPT_SHARE: u64 = 2;
 
 /// Level shift of pixels, so that a net sees values around zero, as it does with coefficients.
 const PIXEL_SHIFT: i16 = 128;
 
-/// Recently used images, on the device. The next link of a chain needs a part of them.
+/// Recently used images, on the device. The next link of a chain needs a subset of them.
 #[derive(Debug, Default)]
 pub(crate) struct ImageCache {
     /// Most recently used last.
@@ -65,7 +65,7 @@ impl Held {
 }
 
 impl ImageCache {
-    /// The splits of a training on this dataset and its labels, and what their readers report.
+    /// The splits for a training, given a dataset and its labels, and what their readers report.
     pub(in crate::stages) fn feeds(
         &mut self,
         base: &Base,
@@ -145,7 +145,7 @@ impl ImageCache {
             None => {
                 let ranges = manifest.subset(images);
                 let count: u64 = ranges.iter().map(|range| range.len() as u64).sum();
-                // Memory is freed before the new images are read, because it may not hold both.
+                // Memory is freed before the new images are read, because there may not be enough for both old and new.
                 self.make_room(count * 2 * shape.values() as u64);
                 let parts = shared.counted(base, || read(base, manifest, images, input))?;
                 let planes = |values: Vec<i16>| match values.is_empty() {
@@ -170,12 +170,12 @@ impl ImageCache {
         Ok([train?, validation?, test?])
     }
 
-    /// Forgets all images. What a running training uses stays in memory. Returns whether there were any.
+    /// Forgets all images. Those that a running training is using stay in memory. Returns whether any images were cached.
     pub(in crate::stages) fn clear(&mut self) -> bool {
         !std::mem::take(&mut self.held).is_empty()
     }
 
-    /// Drops the least recently used images until this many bytes fit beside the others.
+    /// Drops the least recently used images until this many bytes fit alongside the rest.
     fn make_room(&mut self, bytes: u64) {
         let most = match imgcalc_engine::device_memory() {
             Some(memory) => memory.all_bytes / KEPT_SHARE,
@@ -237,7 +237,7 @@ fn read(base: &Base, manifest: &Manifest, images: Splits, input: Input) -> Resul
     }
 }
 
-/// A reader for any runs of images.
+/// A reader for arbitrary runs of images.
 fn reader(base: &Base, manifest: &Manifest, images: Splits, input: Input) -> Result<Reader, Failure> {
     let (base, manifest) = (base.clone(), manifest.clone());
     Ok(match input {
@@ -249,7 +249,7 @@ fn reader(base: &Base, manifest: &Manifest, images: Splits, input: Input) -> Res
     })
 }
 
-/// The pixels of the dataset or, if the input is encoded, what encoding and decoding leave of them.
+/// The pixels of the dataset or, if the input is encoded, the result of encoding and decoding them.
 fn pixels(base: &Base, manifest: &Manifest, input: Input, runs: &[Range<u32>]) -> Result<Vec<i16>, Failure> {
     let mut all = Vec::new();
     for run in runs {
@@ -264,7 +264,7 @@ fn pixels(base: &Base, manifest: &Manifest, input: Input, runs: &[Range<u32>]) -
     Ok(all)
 }
 
-/// Encodes images and decodes them again. They are never stored this way: making the files is much faster than
+/// Encodes images and decodes them again. They are never stored this way: creating the files is much faster than
 /// training on them.
 fn decoded(
     base: &Base,

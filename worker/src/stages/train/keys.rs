@@ -1,4 +1,4 @@
-//! Keys that the attempts of a training write: all below `tasks/<task>/attempt-<token>/`.
+//! Keys that the attempts of a training write: all under `tasks/<task>/attempt-<token>/`.
 //!
 //! ```text
 //!     checkpoint-<epoch>.safetensors           between two epochs
@@ -7,8 +7,8 @@
 //!     state-<BLAKE3 of the object>.safetensors    the end of a leg, from which another training can continue
 //! ```
 //!
-//! The names of weights and states contain their digest, so listing the keys shows what exists without
-//! reading it.
+//! The names of weights and states contain their digest, so listing the keys shows what exists without reading any
+//! objects.
 
 use imgcalc_data::attempts::{self, CHECKPOINT};
 use imgcalc_engine::Position;

@@ -1,7 +1,7 @@
-//! Deletes the checkpoints of all attempts once the result of a training is committed. Until then they stay,
+//! Deletes the checkpoints of all attempts once the result of a training is committed. Until then they are kept,
 //! because a lost result can be recovered from them.
 //!
-//! All weights stay, and so do the states of legs, because a search may decide much later to continue from
+//! All weights are kept, and so are the states of legs, because a search may decide much later to continue from
 //! one. A task has the same id in every ledger, and several ledgers may use one base: weights that belong to
 //! a lost attempt in one ledger may belong to a result in another.
 
@@ -9,8 +9,9 @@ use super::keys;
 use imgcalc_data::{Base, attempts};
 use imgcalc_shared::task::{Failure, TaskId};
 
-/// Deletes the checkpoints of all attempts at a committed task, given the token of one. Those of other ledgers stay, because
-/// there the task may continue from them. Returns the number of deleted objects.
+/// Deletes the checkpoints of all attempts at a committed task, given the token of one attempt. Checkpoints from
+/// other ledgers are kept, because the task may still continue from them there. Returns the number of deleted
+/// objects.
 pub fn tidy(base: &Base, task: TaskId, token: u64) -> Result<usize, Failure> {
     let mut deleted = 0;
     for (key, _) in base.list(&keys::folder(task))? {

@@ -51,7 +51,7 @@ pub(super) struct RowGroups {
     ahead: Option<Ahead>,
 }
 
-/// The thread that reads ahead. At most one window waits to be taken.
+/// The thread that reads ahead. At most one window is waiting to be consumed.
 struct Ahead {
     windows: Option<Receiver<Result<Vec<i16>, Failure>>>,
     thread: Option<JoinHandle<()>>,
@@ -71,7 +71,7 @@ impl RowGroups {
 
 impl Stream for RowGroups {
     fn begin(&mut self, windows: Vec<Vec<u32>>) {
-        // The previous reader ends before the next one starts: two at once would need twice the memory.
+        // The previous reader exits before the next one starts: two concurrent readers would need twice the memory.
         self.ahead = None;
         let (base, reader, shared) = (self.base.clone(), self.reader.clone(), self.shared.clone());
         let groups = self.groups.clone();
@@ -106,14 +106,14 @@ impl Stream for RowGroups {
                 *slot = Some(failure);
                 Err(message)
             }
-            Some(Err(_)) | None => Err("there is no further window".into()),
+            Some(Err(_)) | None => Err("there are no more windows".into()),
         }
     }
 }
 
 impl Drop for Ahead {
     fn drop(&mut self) {
-        // Without a receiver, the thread ends after its current window.
+        // Without a receiver, the thread exits after its current window.
         self.windows = None;
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();

@@ -1,4 +1,4 @@
-//! Checks the rules of placement on random problems and random streams of tasks.
+//! Checks the placement rules on random problems and random streams of tasks.
 
 use super::{family, id, profile, training, worker};
 use crate::placement::{Busy, Last, Problem, Ready, Share, Worker, place};
@@ -197,7 +197,7 @@ proptest! {
             for build in 0..shares.len() {
                 let waits = shares[build].held == 0 && waiting.iter().any(|task| task.build == build);
                 unserved[build] = if waits { unserved[build] + 1 } else { 0 };
-                prop_assert!(unserved[build] <= 4 * (arrivals.len() + 2 * profiles_total + 2), "build {build} starves");
+                prop_assert!(unserved[build] <= 4 * (arrivals.len() + 2 * profiles_total + 2), "build {build} is starved");
             }
         }
         prop_assert!(waiting.is_empty() && running.is_empty(), "{} tasks are left", waiting.len());

@@ -1,5 +1,5 @@
-//! Tests the search by embedding in the plan: one task, a walk, and its formats as a single round of the
-//! chain.
+//! Tests the search by embedding in the plan: one task, a walk, and a single round of the chain that trains the
+//! walk's formats.
 
 use super::super::testing::{embedding, run, searching};
 use super::super::{Plan, Stage};

@@ -1,5 +1,4 @@
-//! Tests searches over nets in the plan: they train only nets that are fast enough, and as many as the budget
-//! allows.
+//! Tests searches over nets in the plan: they train only nets that are fast enough, and only as many as the budget allows.
 
 use super::super::testing::{after_a_minute, ended, over_nets, run, searching};
 use super::super::{Stage, plan};
@@ -188,7 +187,7 @@ fn a_final_training_uses_the_net_and_the_hyper_parameters_that_searches_found() 
     let scratch = build.hyper(false, plan.findings.batch);
     let found = at_point(&scratch, &hyper.best.unwrap().point).unwrap();
     assert_eq!(trainings[0].hyper, found);
-    // What was found on one format says little about others.
+    // Results for one format do not carry over to others.
     assert_eq!((&trainings[1].net, &trainings[1].hyper), (&build.net, &scratch));
     let deployed: Vec<_> = plan
         .findings
@@ -200,6 +199,6 @@ fn a_final_training_uses_the_net_and_the_hyper_parameters_that_searches_found() 
 
     let has_test_images = |task: &Task| matches!(task, Task::Columns(columns) if columns.images.test == 10);
     let (plan, _) = run(&build, |_| 0, has_test_images);
-    assert!(plan.complete, "final trainings whose columns failed are over");
+    assert!(plan.complete, "a final training ends if its columns fail");
     assert_eq!(plan.findings.missing.len(), 2);
 }

@@ -1,4 +1,4 @@
-//! Tests refinements: they add rounds after the chain and change nothing in the earlier ones.
+//! Tests refinements: they add rounds after the chain and leave the earlier rounds unchanged.
 
 use super::super::testing::{build, ended, run};
 use super::super::{Plan, Stage, plan};
@@ -126,7 +126,7 @@ fn a_refinement_counts_the_formats_trained_before_and_adds_the_rest() {
     assert_eq!(
         trained(&[(SAMPLED, Some(2))], SAMPLED),
         sampled,
-        "enough of them are trained already"
+        "enough formats have already been trained"
     );
     let four = trained(&[(SAMPLED, Some(4))], SAMPLED);
     assert!(four.len() == 4 && four.is_superset(&sampled));

@@ -1,4 +1,4 @@
-//! Tests sensitivity analyses in the plan: one round of equal trainings.
+//! Tests sensitivity analyses in the plan: one round of trainings with the same settings.
 
 use super::super::testing::{run, sensitivity};
 use super::super::{Stage, plan};

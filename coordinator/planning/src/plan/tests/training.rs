@@ -1,4 +1,4 @@
-//! Tests how the plan follows the training settings of a spec: strategies, batch size and initial weights.
+//! Tests how the plan applies the training settings of a spec: strategies, batch size and initial weights.
 
 use super::super::testing::{build, ended, outcome, run};
 use super::super::{Plan, Readiness, Stage, plan};
@@ -43,8 +43,8 @@ fn compared_strategies_train_the_same_formats_and_change_no_answer() {
             "{strategy:?}"
         );
     }
-    // "From densest" has the same root as the chain, and "scratch" shares the roots of all others. Each
-    // runs only once.
+    // "From densest" has the same root as the chain, and "scratch" shares the roots of all other strategies. Each
+    // shared training runs only once.
     let ids: BTreeSet<TaskId> = done.tasks.iter().map(|planned| planned.id).collect();
     assert_eq!(ids.len(), done.tasks.len());
     assert!(done.progress(Stage::Compared).1 <= 4 * 15 - 4);
@@ -109,7 +109,7 @@ fn the_chain_goes_before_what_is_compared_with_it() {
     assert!(most > 0.0 && least > most, "{least} {most}");
 }
 
-/// A build that chooses its batch size by measuring, run with a profile in which 128 is the best.
+/// A build that chooses its batch size by measurement, run with a profile in which 128 is the best size.
 fn with_batch() -> (Build, Plan) {
     let mut build = build();
     (build.scratch.batch_auto, build.transfer.batch_auto) = (true, true);
@@ -164,7 +164,7 @@ fn trainings_use_the_best_measured_batch_size() {
         Task::ProfileTraining(StepsTask { shape, batches, .. }) => Some((shape.to_string(), batches.clone())),
         _ => None,
     });
-    // There are 800 training images, so 1024 is not tried. The largest input shape is that of all coefficients.
+    // There are 800 training images, so 1024 is not tried. The largest input shape keeps all coefficients.
     assert_eq!(
         measured,
         Some(("1x32x32".into(), vec![16, 32, 64, 128, 256, 512]))

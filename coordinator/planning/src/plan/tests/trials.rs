@@ -82,7 +82,7 @@ fn a_leg_continues_from_the_state_at_the_end_of_the_previous_one() {
             }
         }
     }
-    assert!(later >= 2, "some were promoted");
+    assert!(later >= 2, "some trials were promoted");
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn a_search_ends_even_if_its_trials_fail() {
 
 #[test]
 fn a_failed_trial_is_never_the_best() {
-    // Every trial that continues after its first pause fails. These are the ones that led at that pause.
+    // Every trial that continues after its first pause fails. These trials were in the lead at that pause.
     let fails =
         |task: &Task| matches!(task, Task::Train(TrainTask { range: Some(range), .. }) if range.after > 0);
     let (plan, _) = run(&searching(Algorithm::Asha { eta: 3 }, None), |_| 0, fails);
@@ -244,7 +244,7 @@ fn a_search_without_a_trial_that_learned_anything_says_so() {
 
 #[test]
 fn budgets_can_be_multiples_of_measured_times() {
-    // Made-up times depend on the task, so a fixed time would exclude other formats if the tasks changed.
+    // Made-up times depend on the task, so a fixed time would exclude different formats if the tasks changed.
     let search = searching(Algorithm::Random {}, None);
     let (plan, results) = run(&search, |_| 0, |_| false);
     let references = plan.findings.references(&search);
@@ -268,7 +268,7 @@ fn budgets_can_be_multiples_of_measured_times() {
         let first = answer.recommendations(&build.times, &[])[0];
         assert!(first.best.unwrap().time_us <= us && first.time == Some(time.parse().unwrap()));
     }
-    // Without a result of the JPEG baseline, its multiples mean nothing.
+    // Without a result for the JPEG baseline, multiples of its time are undefined.
     let mut build = search.clone();
     build.times = vec!["0.5x jpeg".parse().unwrap()];
     let (plan, after) = run(&build, |_| 0, |task| matches!(task, Task::ProfileFiles(_)));
@@ -321,8 +321,8 @@ fn a_search_stops_when_its_hours_are_used_up_and_continues_with_more() {
         let (plan, _) = run(&build, |_| 0, |_| false);
         assert!(plan.complete);
         let before = found(&plan).facts.clone();
-        // Each leg takes a minute, and they run one by one. Three are planned at a time, so two more follow
-        // when the budget is used up.
+        // Each leg takes a minute, and legs run sequentially. Three are planned at a time, so two more run after the
+        // budget is used up.
         let legs = |facts: &SearchFacts| facts.trials.iter().map(|trial| trial.tasks.len()).sum::<usize>();
         assert_eq!(legs(&before), 22, "{what}");
         assert_eq!(

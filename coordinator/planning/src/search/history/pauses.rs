@@ -1,14 +1,14 @@
-//! Ranks the trials that paused at the same epoch. The order is kept up to date, because a search with many trials asks for
-//! it at every decision.
+//! Ranks the trials that paused at the same epoch. The ranking is updated incrementally, because a search can have
+//! many trials and needs it for every decision.
 
 use super::TrialId;
 
-/// All trials that were to pause at one epoch.
+/// All trials that were due to pause at one epoch.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Pauses {
-    /// Trials that got there, best first. Those with equal scores are in the order in which they started.
+    /// Trials that reached the pause, best first. Those with equal scores are in the order in which they started.
     reached: Vec<Scored>,
-    /// Those of them that are still paused, in the same order.
+    /// The subset that is still paused, in the same order.
     waiting: Vec<Scored>,
     /// Trials that ended on the way, in the order in which they started.
     ended: Vec<TrialId>,
@@ -59,7 +59,7 @@ impl Pauses {
     }
 }
 
-/// Where a trial is in a ranking, or where it belongs.
+/// The position of a trial in a ranking, or the position at which to insert it.
 fn place(trials: &[Scored], (trial, score): Scored) -> Result<usize, usize> {
     trials.binary_search_by(|(other, others)| score.total_cmp(others).then(other.cmp(&trial)))
 }

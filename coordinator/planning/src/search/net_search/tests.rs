@@ -69,7 +69,7 @@ fn the_most_promising_are_trained_first() {
     let value = |chosen: &Chosen| worth(&search.space, &seen[chosen.at].point);
     assert!(chosen.is_sorted_by(|a, b| value(a) >= value(b)));
     assert!(chosen[0].why.to_string().starts_with("rank 1 of 60 by synflow"));
-    // The gradient norm ranks the nets in reverse, but the mean over all four proxies keeps the same net first.
+    // The gradient norm ranks the nets in reverse, but the mean over all four proxies still puts the same net first.
     let ranks = NetSearch {
         algorithm: NetAlgorithm::Proxies { by: NetScore::Ranks },
         ..search.clone()
@@ -160,7 +160,7 @@ fn a_round_is_chosen_when_the_previous_one_has_finished_and_by_predictions_as_so
     assert_eq!(
         chosen.iter().filter(predicted).count(),
         12,
-        "from the fourth round on"
+        "predictions start in the fourth round"
     );
     let best = |part: &[Chosen]| {
         part.iter()

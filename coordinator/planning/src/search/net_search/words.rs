@@ -1,4 +1,4 @@
-//! Descriptions of searches over nets for users: the algorithm, the score and the reason for a choice.
+//! User-facing descriptions of searches over nets: the algorithm, the score and the reason for a choice.
 
 use super::{NetAlgorithm, NetScore, Reason};
 
@@ -61,7 +61,7 @@ impl std::fmt::Display for Reason {
             Reason::Predicted { round, .. } => {
                 write!(
                     f,
-                    "round {round}: next in the random order, since the results do not allow a prediction yet"
+                    "round {round}: next in the random order, since no prediction is possible yet"
                 )
             }
         }

@@ -85,7 +85,7 @@ fn every_point_of_the_parameters_becomes_a_net() {
         let point = space.trimmed(&all).unwrap();
         assert!(space.net(&point).is_some());
     }
-    // The same trial draws the same net, and different trials draw varied ones.
+    // The same trial draws the same net, and different trials draw a variety of nets.
     let draw = |trial| space.draw(&space.parameters(), 7, TrialId(trial), 0);
     assert_eq!(draw(3), draw(3));
     let drawn: BTreeSet<String> = (0..64).map(|trial| draw(trial).to_string()).collect();

@@ -1,4 +1,4 @@
-//! A small feed-forward network with two hidden ReLU layers, fitted to all results at once by Adam.
+//! A small feed-forward network with two hidden ReLU layers, fitted to all results with full-batch Adam.
 //!
 //! It uses only sums, products, quotients and square roots in a fixed order, so the result is the same on
 //! every machine.
@@ -7,7 +7,7 @@ use crate::search::draw::Draws;
 
 const HIDDEN: usize = 16;
 const STEPS: u32 = 200;
-/// Kingma and Ba, "Adam: A Method for Stochastic Optimization" (2015), algorithm 1. The rate is higher than
+/// Kingma and Ba, "Adam: A Method for Stochastic Optimization" (2015), algorithm 1. The learning rate is higher than
 /// theirs, because there are few steps.
 const RATE: f64 = 0.01;
 const BETAS: [f64; 2] = [0.9, 0.999];
@@ -105,7 +105,7 @@ impl Network {
                     gradient[offset + inputs * outputs + output] += error;
                 }
                 for (error, x) in before.iter_mut().zip(&passed[layer]) {
-                    // Rectifiers pass no gradient where they cut off. No rectifier comes before the inputs.
+                    // An inactive ReLU passes no gradient. The input layer has no ReLU.
                     if layer > 0 && *x <= 0.0 {
                         *error = 0.0;
                     }
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn the_gradient_agrees_with_finite_differences() {
         let mut network = Network::drawn([3, 4, 4, 1], &mut draws(1));
-        // Move away from the points where a rectifier has no derivative.
+        // Move away from the points where a ReLU is not differentiable.
         network.numbers.iter_mut().for_each(|number| *number += 0.05);
         let places = [vec![0.3, -0.8, 0.5], vec![-0.4, 0.9, 0.1], vec![0.7, 0.2, -0.6]];
         let values = [0.5, -1.0, 0.2];

@@ -26,7 +26,7 @@ pub(super) struct Bench<'a> {
     /// The time at which each running trial reaches its pause.
     due: BTreeMap<TrialId, f64>,
     now: f64,
-    /// Seed of the speeds of trials.
+    /// Seed for the trial speeds.
     pub(super) pace: u64,
 }
 

@@ -82,7 +82,7 @@ fn asha_promotes_as_worked_out_by_hand() {
     assert_eq!(
         (best.trial, best.at, best.score),
         (TrialId(6), 1, 0.95),
-        "of equal scores, the one at the earliest epoch is the best"
+        "on a tie, the earliest epoch wins"
     );
     assert_eq!(history.epochs(), 4 + 3 + 3 + 9);
 }
@@ -275,7 +275,7 @@ fn pbt_replaces_the_worst_fifth_with_copies_of_the_best() {
     );
     assert!(
         search.decide(&history, 5).is_empty(),
-        "a finished population decides nothing more"
+        "there are no more decisions once the population has finished"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Tests which searches are refused before any work, and which events a history rejects.
+//! Tests which searches are refused before any work is done, and which events a history rejects.
 
 use super::*;
 
@@ -169,7 +169,7 @@ fn events_that_do_not_fit_the_history_are_refused_with_a_reason() {
     assert!(refused(&history, &reported(0, 0, 0.5)).contains("does not allow epoch 0"));
     assert!(refused(&history, &reported(1, 1, 0.5)).contains("trial 1 was never started"));
     assert!(refused(&history, &reported(0, 1, f64::NAN)).contains("not a finite number"));
-    assert!(refused(&history, &Event::Decided(copy(1))).contains("no checkpoint of epoch 1"));
+    assert!(refused(&history, &Event::Decided(copy(1))).contains("no checkpoint at epoch 1"));
     history.push(&reported(0, 1, 0.5)).unwrap();
     assert!(
         refused(&history, &reported(0, 1, 0.6)).contains("does not allow epoch 1"),

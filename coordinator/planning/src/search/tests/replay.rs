@@ -55,7 +55,7 @@ fn driven(
                 prop_assert!(started.insert(*trial), "no trial is started twice");
                 prop_assert!(
                     search.parameters.encode(point).is_some(),
-                    "every point lies in the space"
+                    "every point is in the space"
                 );
             }
             if let Decision::Promote { trial, .. } = &next.decision {

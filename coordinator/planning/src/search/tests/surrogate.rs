@@ -27,7 +27,7 @@ fn penalty(choice: f64) -> f64 {
     }
 }
 
-/// Each objective with its name and its space. The axes are in the order of the parameter names.
+/// Each objective with its name and its space. The axes are sorted by parameter name.
 const OBJECTIVES: [(&str, &str, Objective); 4] = [
     (
         "bowl",

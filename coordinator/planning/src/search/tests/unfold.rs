@@ -124,8 +124,7 @@ proptest! {
             for (order, roll) in (1..).zip(&dice) {
                 let before = unfold_in(&search, &slots, salt, &known);
                 prop_assert!(before.story.starts_with(&story));
-                // The change is made between two results: running trials continue, and free slots are used at
-                // once.
+                // The change is made between two results: running trials continue, and free slots are used immediately.
                 let mut is_raised = false;
                 while let Some((after, now)) = changes.next_if(|(after, _)| *after < order) {
                     slots.raise(order - 1, now);
@@ -156,7 +155,7 @@ proptest! {
         salt in any::<u64>(),
         dice in prop::collection::vec(any::<u8>(), 1..60),
     ) {
-        // Another build ran the same search with a larger budget. This one uses its results as far as its own
+        // Another build ran the same search with a larger budget. This build reuses those results as far as its own
         // budget allows.
         for search in all() {
             let small = limited(search.clone());

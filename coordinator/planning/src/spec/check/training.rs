@@ -1,4 +1,4 @@
-//! Checks the net and the training of a spec.
+//! Checks the net and the training settings of a spec.
 
 use super::positive;
 use crate::chain::Strategy;

@@ -7,7 +7,7 @@ use imgcalc_shared::space::{Keeps, Space};
 use imgcalc_shared::training::{Augment, InputShape, Net};
 use std::collections::BTreeMap;
 
-/// The input shapes that the net of a build gets.
+/// The input shapes that a build's net receives.
 pub(super) struct Shapes<'a> {
     pub(super) space: &'a Space,
     pub(super) feasible: &'a [Format],
@@ -28,7 +28,7 @@ impl Shapes<'_> {
         let side = side_min(net).map_err(|error| FieldError::new("net", net.name(), error.to_string()))?;
         let takes = |shape: InputShape| shape.height >= side && shape.width >= side;
         let sides = format!(
-            "{} takes no image below {}x{side}x{side}",
+            "{} needs images of at least {}x{side}x{side}",
             net.name(),
             self.channels
         );
@@ -60,7 +60,7 @@ impl Shapes<'_> {
             .collect();
         let why = format!("the plane of {format} is {shape} and {sides}");
         if works.is_empty() {
-            let allowed = format!("{why}: no keep of the space gives a plane that it takes; use another net");
+            let allowed = format!("{why}: no keep in the space gives a plane it accepts; use another net");
             return ensure(false, field, format!("{value:?}"), allowed);
         }
         let leave = match never.is_empty() {
@@ -76,7 +76,7 @@ impl Shapes<'_> {
         ensure(false, "space.keeps", format.keep(), allowed)
     }
 
-    /// For each block side, the smallest keep whose planes the net accepts in all samplings; `None` if there
+    /// For each block size, the smallest keep whose planes the net accepts in all samplings; `None` if there
     /// is none.
     fn smallest_keeps(&self, takes: impl Fn(InputShape) -> bool) -> BTreeMap<u16, Option<u16>> {
         let mut blocks: BTreeMap<u16, Option<u16>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Tests how specs resolve to builds, and what is refused because of the dataset or a file.
+//! Tests how specs resolve to builds, and which specs are refused because of the dataset or a file.
 
 use super::*;
 use crate::spec::testing::surroundings;
@@ -239,7 +239,7 @@ fn weights_in_the_base_must_fit_the_net_and_its_channels() {
             "{error}"
         );
     }
-    // Nets get what the weights were trained on, unless the spec says otherwise.
+    // Nets receive the representation that the weights were trained on, unless the spec says otherwise.
     assert!(matches!(
         build.transfer.representation,
         Representation::Picture(_)

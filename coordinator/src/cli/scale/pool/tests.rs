@@ -1,4 +1,4 @@
-//! A pool whose place does what the test says.
+//! Tests of a pool with a fake provider that the test controls.
 
 use super::*;
 use crate::view::{Scope, Trouble};
@@ -13,7 +13,7 @@ struct Fake(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// `None` if the place does not answer.
+    /// `None` if the provider is not responding.
     listed: Option<Vec<Listed>>,
     started: Vec<String>,
     stopped: Vec<String>,
@@ -47,7 +47,7 @@ impl Provider for Fake {
     }
 }
 
-/// A pool `a` with these further settings, at a place where these workers run.
+/// A pool `a` with these extra settings, and a provider on which these workers are running.
 fn pool(settings: &str, running: &[&str]) -> (Pool, Fake) {
     let spec = "name = \"a\"\nmax = 2\nthreads = 1\nhardware = \"h\"\ncommand = [\"none\"]\n";
     let spec: PoolSpec = toml::from_str(&[spec, settings].concat()).unwrap();
@@ -62,7 +62,7 @@ fn pool(settings: &str, running: &[&str]) -> (Pool, Fake) {
     (pool, place)
 }
 
-/// One task waits, and these workers are registered.
+/// One task is waiting, and these workers are registered.
 fn demand(workers: Vec<WorkerView>) -> Demand {
     let waiting = Waiting {
         hardware: None,
@@ -88,7 +88,7 @@ fn step(pool: &mut Pool, demand: &mut Demand, seconds: u64) -> Vec<String> {
     step_after(pool, demand, Vec::new(), seconds)
 }
 
-/// A check after which the leader has named the workers `met`.
+/// Runs a check after the leader has reported the workers in `met`.
 fn step_after(pool: &mut Pool, demand: &mut Demand, met: Vec<WorkerView>, seconds: u64) -> Vec<String> {
     let coordinators = Coordinators {
         addresses: "h:1".into(),
@@ -182,7 +182,7 @@ fn a_worker_that_never_registers_is_stopped() {
 #[test]
 fn a_worker_that_cannot_work_is_replaced() {
     let base = |url: &str| Scope::Base(url.into());
-    // The task that waits needs the base b.
+    // The waiting task needs base b.
     for (scopes, started) in [
         (vec![], 0),
         (vec![Scope::All], 1),

@@ -14,7 +14,7 @@ pub(super) struct State {
     /// The visible files: name and id.
     pub names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
-    /// Changes of names since they were last synced.
+    /// Name changes since the folder was last synced.
     renames: Vec<NameChange>,
     pub holders: Holders,
     pub process: u64,
@@ -50,7 +50,7 @@ pub(super) struct Holders {
 }
 
 pub(super) fn broken() -> io::Error {
-    io::Error::other("input/output error of the simulated disk")
+    io::Error::other("input/output error on the simulated disk")
 }
 
 impl Holders {
@@ -147,7 +147,7 @@ impl State {
         let (bytes, outcome) = match self.current_fault() {
             Some(DiskFault::Full) if longer => return Err(ErrorKind::StorageFull.into()),
             Some(DiskFault::Io) => {
-                // A partial write ends at the end of a sector.
+                // A partial write ends on a sector boundary.
                 let to = (at + self.roll(bytes.len() + 1)) / SECTOR_BYTES * SECTOR_BYTES;
                 (&bytes[..to.saturating_sub(at)], Err(broken()))
             }
@@ -234,7 +234,7 @@ impl State {
         file.seen = file.durable.clone();
     }
 
-    /// Ends the process that uses the disk. Returns the number of the next one.
+    /// Kills the process that is using the disk. Returns the number of the next one.
     pub fn kill(&mut self) -> u64 {
         self.holders = Holders::default();
         self.process += 1;
@@ -255,7 +255,7 @@ impl Bytes {
         &self.seen[sector * SECTOR_BYTES..end.min(self.seen.len())]
     }
 
-    /// Makes a version of a sector durable, as far as the durable length reaches.
+    /// Makes a version of a sector durable, up to the file's durable length.
     fn keep(&mut self, sector: usize, version: &[u8]) {
         let rest = self.durable.get_mut(sector * SECTOR_BYTES..).unwrap_or_default();
         let bytes = version.len().min(rest.len());

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 /// The newest segment of the log that [`write_log`] writes.
 const LAST: &str = "segment-00000000000000000003";
 
-/// Writes a log with a snapshot, a finished segment, overridden entries, a masked batch, and a batch of
-/// several sectors at the end. Unless `closed` is set, the files are left as a killed process leaves them.
+/// Writes a log with a snapshot, a finished segment, overwritten entries, a masked batch, and a batch of
+/// several sectors at the end. Unless `closed` is set, the files are left as a killed process would leave them.
 fn write_log(folder: &Path, closed: bool) -> Recovered {
     let mut disk = SimulatedDisk::new(5).with_segment_bytes(SMALL_SEGMENT_BYTES);
     let (mut log, _) = Log::open(disk.clone()).unwrap();
@@ -57,20 +57,20 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Returns whether the log is refused. Panics if it is refused without the name of the file,
-/// or read with other contents.
+/// Returns whether the log is refused. Panics if the error does not name the file, or if the log is read with
+/// different contents.
 fn refused(folder: &Path, file: &Path, expected: &Recovered, how: &str) -> bool {
     match Log::read(&FolderDisk::at(folder)) {
         Ok(read) => {
             assert!(
                 read == *expected,
-                "{} with {how} is read as something else",
+                "{} with {how} was read with different contents",
                 file.display()
             );
             false
         }
         Err(LogError::Damaged { path, .. }) => {
-            assert_eq!(path, file, "with {how} another file is named");
+            assert_eq!(path, file, "with {how}, the wrong file was named");
             true
         }
         Err(error) => panic!("{how}: {error}"),
@@ -98,7 +98,7 @@ fn every_flipped_bit_is_refused_by_name_or_makes_no_difference() {
         }
         assert!(
             refusals > refusals_min,
-            "only {refusals} flipped bits were noticed"
+            "only {refusals} flipped bits were detected"
         );
     }
 }
@@ -148,7 +148,7 @@ fn every_truncation_is_refused_by_name() {
             let how = format!("{length} bytes");
             assert!(
                 refused(folder.path(), &path, &expected, &how),
-                "{how} are accepted"
+                "a file of {how} was accepted"
             );
         }
         std::fs::write(&path, [&bytes[..], &[0]].concat()).unwrap();

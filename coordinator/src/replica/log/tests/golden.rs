@@ -1,6 +1,6 @@
 //! The folder `tests/golden/ledger` pins the byte format of the log.
 //!
-//! If you change the format, increase its version and write the folder again with `IMGCALC_REGENERATE=1`.
+//! If you change the format, increase its version and regenerate the folder with `IMGCALC_REGENERATE=1`.
 
 use super::*;
 use std::path::Path;

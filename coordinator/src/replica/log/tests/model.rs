@@ -1,5 +1,5 @@
-//! Random operations compared with a plain list: everything acknowledged is there, and
-//! never more than was attempted.
+//! Random operations compared with a plain list: the log contains everything that was acknowledged, and nothing
+//! beyond what was attempted.
 
 use super::*;
 
@@ -87,10 +87,10 @@ fn apply<D: Disk>(log: &mut Log<D>, what: &Use) -> Result<(), LogError> {
     }
 }
 
-/// Opens the log, which must hold one of the `possible` contents, and uses it until something fails. Returns
-/// the contents that are possible afterwards.
+/// Opens the log, which must be in one of the `possible` states, and uses it until something fails. Returns the
+/// states that are possible afterwards.
 fn use_until_it_fails(disk: &SimulatedDisk, dice: &mut Dice, possible: [Model; 2], uses: u64) -> [Model; 2] {
-    // If opening fails, both contents stay possible: a crash may still undo what is visible now.
+    // If opening fails, both states remain possible: a crash may still undo what is visible now.
     let seen = Log::read(disk);
     let (mut log, recovered) = match Log::open(disk.clone()) {
         Ok(opened) => opened,
@@ -113,12 +113,12 @@ fn use_until_it_fails(disk: &SimulatedDisk, dice: &mut Dice, possible: [Model; 2
                 matches!(error, LogError::Disk { .. } | LogError::Full { .. }),
                 "{error}"
             );
-            // The log does not notice if only the file of a snapshot could not be written.
+            // The log is unaffected if only the snapshot file could not be written.
             if !matches!(next, Use::Keep(_)) {
                 let again = log.append(&[], Some(&HardState::default()));
                 assert!(
                     matches!(again, Err(LogError::Failed { .. })),
-                    "a log that failed continues"
+                    "the log accepted a write after a failure"
                 );
             }
             return [held, after];
@@ -173,7 +173,7 @@ fn power_may_fail_at_any_change_of_the_disk_and_again_during_the_next_start() {
     let changes = run(u64::MAX >> 1, u64::MAX >> 1);
     assert!(
         changes > 80,
-        "the run is too short to say much: {changes} changes"
+        "the run is too short to be useful: {changes} changes"
     );
     for off_after in 0..changes {
         for off_again_after in 0..14 {

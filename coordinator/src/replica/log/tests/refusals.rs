@@ -1,4 +1,4 @@
-//! What the log refuses, with which error, and that a refusal changes nothing.
+//! Checks that the log refuses invalid operations with the right error, and that a refusal changes nothing.
 
 use super::*;
 

@@ -1,7 +1,7 @@
-"""Reads columns and single images of Image Calculator as NumPy arrays and PyTorch datasets, and starts builds.
+"""Reads Image Calculator's columns and single images as NumPy arrays and PyTorch datasets, and starts builds.
 
 An image is represented as *planes*: an int16 array of channels x rows x columns with the quantised coefficients that
-the format keeps. The channels are Y, Cb and Cr, or only grey. :meth:`Format.shape` returns the shape.
+the format keeps. The channels are Y, Cb and Cr, or just grey. :meth:`Format.shape` returns the shape.
 """
 
 from ._imgcalc import DataError, Format

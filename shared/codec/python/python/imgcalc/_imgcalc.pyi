@@ -4,7 +4,7 @@ import numpy as np
 import numpy.typing as npt
 
 class DataError(ValueError):
-    """Data is missing, damaged or invalid, or an argument is. The message names it."""
+    """Data is missing or damaged, or an argument is invalid. The message says which."""
 
 class Format:
     """One storage format: sampling x block size x keep x quantisation factor, written ``1x1-b32-k3-q50``."""
@@ -15,7 +15,7 @@ class Format:
         """Which pixels are stored: ``1x1``, ``2x2-r``, ``2x2-c`` or ``4x4``."""
     @property
     def block(self) -> int:
-        """Side B of a block in pixels."""
+        """Side length B of a block in pixels."""
     @property
     def keep(self) -> int:
         """Coefficient (i, j) of a block is kept if i + j < keep."""
@@ -24,7 +24,7 @@ class Format:
         """The factor by which every rounded coefficient is divided."""
     @property
     def side(self) -> int:
-        """Side of the square that a block occupies in the planes: the smaller of keep and block."""
+        """Side length of the square that a block occupies in the planes: the smaller of keep and block."""
     @property
     def family(self) -> str:
         """Sampling and block size. Formats with the same family and factor share their columns."""
@@ -33,7 +33,7 @@ class Format:
     def shape(self, height: int, width: int, channels: int = 3) -> tuple[int, int, int]:
         """Shape (channels, rows, columns) of the planes of an image of this size."""
     def kept(self, height: int, width: int, channels: int = 3) -> int:
-        """Number of values kept for an image of this size. The rest of its planes is zero."""
+        """Number of values kept for an image of this size. All other values in its planes are zero."""
     def __hash__(self) -> int: ...
     def __eq__(self, other: object) -> bool: ...
     def __getnewargs__(self) -> tuple[str]: ...
@@ -65,7 +65,7 @@ class Manifest:
         """Number of images per row group."""
     @property
     def labels_key(self) -> str:
-        """Key of the object with the labels."""
+        """Key of the object that holds the labels."""
     @property
     def labels_bytes(self) -> int:
         """Length of that object in bytes."""
@@ -81,7 +81,7 @@ class Manifest:
     def choose_columns(
         self, keys: list[str], format: Format, start: int, end: int
     ) -> tuple[Format, int, list[tuple[str, int, int]]] | None:
-        """Chooses among the columns with these keys those that serve `format` for the most images from `start` on.
+        """Of the columns with these keys, chooses those that serve `format` for the most images from `start` onwards.
 
         Returns their stored format, how many of the images up to `end` they hold, and for each row group the key of the
         object and its images (from, to). `None` if no columns serve the format.
@@ -89,7 +89,7 @@ class Manifest:
     def __getnewargs__(self) -> tuple[bytes]: ...
 
 class Footer:
-    """Describes the contents of a column object and their positions."""
+    """Describes what a column object contains, and where."""
 
     @staticmethod
     def tail_bytes(manifest: Manifest, stored: Format) -> int:
@@ -105,7 +105,7 @@ class Footer:
         """Decodes all images to planes (images x channels x rows x columns) from the first bytes of the object."""
 
 def location(text: str, folder: str, home: str | None) -> tuple[str, Path | None, tuple[str, str] | None]:
-    """Reads a path or a URL. Returns the URL, and the folder or the place and prefix in a store."""
+    """Parses a path or a URL. Returns the URL, and either the folder or the S3 bucket and prefix."""
 
 def folder_url(folder: str | Path) -> str:
     """Returns the URL of a folder."""
@@ -114,7 +114,7 @@ def manifest_key(digest: str) -> str:
     """Key of the manifest of a dataset."""
 
 def name_key(name: str) -> str:
-    """Key of the object that maps a name to a dataset. For an empty name, the folder of all these objects."""
+    """Key of the object that maps a name to a dataset. For an empty name, the folder that holds all such objects."""
 
 def named_digest(bytes: npt.NDArray[np.uint8]) -> str:
     """Reads the digest of a dataset from the object that maps its name to it."""

@@ -16,11 +16,11 @@ Bytes = npt.NDArray[np.uint8]
 
 
 class StorageError(OSError):
-    """A base cannot be reached or does not answer. The message names it. Trying again may help."""
+    """A base cannot be reached or is not responding. The message names the base. Trying again may help."""
 
 
 class Lock:
-    """A lock that forked processes do not share: another thread may hold it at the moment of the fork."""
+    """A lock that forked processes do not share: another thread may be holding it at the moment of the fork."""
 
     def __init__(self) -> None:
         self._of_process: dict[int, threading.Lock] = {}
@@ -38,7 +38,7 @@ class Base:
 
     def __init__(self, url: str) -> None:
         self.url = url
-        #: Number of read requests so far, and of the bytes that they returned.
+        #: Number of read requests so far, and the number of bytes they returned.
         self.requests = 0
         self.bytes_read = 0
         self._lock = Lock()
@@ -48,7 +48,7 @@ class Base:
         return self._counted(self._get(_checked(key)))
 
     def get_range(self, key: str, start: int, end: int) -> Bytes:
-        """Reads the bytes from `start` (included) to `end` (excluded). Raises an error if the object is shorter."""
+        """Reads the bytes from `start` (inclusive) to `end` (exclusive). Raises an error if the object is shorter."""
         found = self._counted(self._get_range(_checked(key), start, end))
         if len(found) != end - start:
             raise DataError(f"{key} in {self.url} is truncated: it has fewer than {end} bytes")
@@ -127,7 +127,7 @@ class Folder(Base):
         root, found = Path(self._path), {}
         for at, _, names in os.walk(root / folder, onerror=failed):
             for name in names:
-                # Names of incomplete files contain a `#`, which no key does.
+                # Names of incomplete files contain a `#`, which never appears in a key.
                 if "#" not in name:
                     path = Path(at, name)
                     found[path.relative_to(root).as_posix()] = path.stat().st_size
@@ -137,7 +137,7 @@ class Folder(Base):
 def open_base(base: str | os.PathLike[str] | Base) -> Base:
     """Opens a folder, given as a path or as `file:///folder`, or `s3://bucket/prefix`.
 
-    A string is read as the programs read it: `~/` stands for the home folder, and `%20` in a URL for a space. A
+    A string is parsed as the programs parse it: `~/` stands for the home folder, and `%20` in a URL for a space. A
     `pathlib.Path` is used as it is.
 
     Access to an object store is configured with the same `AWS_*` environment variables as for workers, and requires the
@@ -151,8 +151,8 @@ def open_base(base: str | os.PathLike[str] | Base) -> Base:
     try:
         url, folder, store = location(base, os.getcwd(), home if os.path.isabs(home) else None)
     except ValueError as error:
-        # The text is not repeated, because it may contain a password.
-        raise StorageError(f"this is not the location of a base: {error}") from None
+        # The text is not echoed, because it may contain a password.
+        raise StorageError(f"this is not a valid base location: {error}") from None
     if folder is not None:
         return Folder(url, os.fspath(folder))
     if store is not None:
@@ -163,7 +163,7 @@ def open_base(base: str | os.PathLike[str] | Base) -> Base:
 
 
 def _checked(key: str) -> str:
-    """Returns the key, or raises an error if it would leave the base. Keys can come from untrusted manifests."""
+    """Returns the key, or raises an error if it points outside the base. Keys can come from untrusted manifests."""
     if any(part in ("", ".", "..") for part in key.split("/")) or "\\" in key or "\0" in key:
-        raise DataError(f"{key!r} is not a key of a base")
+        raise DataError(f"{key!r} is not a key that a base allows")
     return key

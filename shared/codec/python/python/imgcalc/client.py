@@ -1,4 +1,4 @@
-"""Starts builds and reads their results, through the server of `imgcalc web`.
+"""Starts builds and reads their results, through the `imgcalc web` server.
 
 It needs the program `imgcalc`. Only data frames and plots need more packages: pandas and matplotlib.
 """
@@ -19,22 +19,22 @@ import weakref
 
 __all__ = ["Build", "BuildError", "Client", "Report"]
 
-# Build states in which `wait` goes on waiting.
+# Build states in which `wait` keeps waiting.
 _OPEN = ("running", "paused")
 
 
 class BuildError(RuntimeError):
-    """A request about builds was refused, or no server answers."""
+    """A request about builds was refused, or the server is not responding."""
 
 
 class Client:
-    """A connection to the coordinators of this machine or of a group.
+    """A connection to the coordinators on this machine or in a group.
 
-    `link` is the one that a running `imgcalc web` has printed. Without it, the client starts a server of its own, which
-    ends with the client. This server uses the coordinators at `to` ("host:port,…") with the credentials in a folder, or
-    the builds in `data_dir`. The defaults are those of the command line. With `workers`, it also runs a coordinator and
-    this many workers on this machine, so that builds can be started here. `program` is `imgcalc`, by default the one that is
-    installed with this package, or else the one in PATH.
+    `link` is the link printed by a running `imgcalc web`. Without it, the client starts its own server, which shuts down
+    with the client. This server uses the coordinators at `to` ("host:port,…") with the `credentials` folder, or the builds
+    in `data_dir`. The defaults are the same as on the command line. With `workers`, it also runs a coordinator and that
+    many workers on this machine, so that builds can be started here. `program` is the path of `imgcalc`; the default is
+    the one installed with this package, or else the one in PATH.
     """
 
     def __init__(
@@ -64,11 +64,11 @@ class Client:
             raise BuildError(f"{address} has no token; copy the whole link that `imgcalc web` prints")
         self._address = address
         self._token = token
-        # Ignores the proxy settings of the environment, because the server runs on this machine.
+        # Ignores the environment's proxy settings, because the server runs on this machine.
         self._opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
     def submit(self, spec: str | pathlib.Path | dict, *, priority: int = 0, hardware: str | None = None) -> "Build":
-        """Starts a build, or continues it if it exists. `spec` is a path, a TOML string or a dictionary."""
+        """Starts a build, or resumes it if it already exists. `spec` is a path, a TOML string or a dictionary."""
         query = {"priority": priority}
         if hardware is not None:
             query["hardware"] = hardware
@@ -84,7 +84,7 @@ class Client:
         return Build(self, self._post("builds?" + urllib.parse.urlencode(query), text)["build"])
 
     def build(self, name: str) -> "Build":
-        """An existing build, by its id, the beginning of its id, or its name."""
+        """An existing build, by its id, a prefix of its id, or its name."""
         return Build(self, self._get(f"builds/{_quoted(name)}")["build"])
 
     def builds(self):
@@ -96,7 +96,7 @@ class Client:
         return _frame(self._get("overview")["workers"])
 
     def close(self) -> None:
-        """Ends the server, if the client has started it. Builds continue if their coordinators run elsewhere."""
+        """Shuts down the server if this client started it. Builds continue if their coordinators run elsewhere."""
         if self._server is not None:
             self._end()
 
@@ -129,7 +129,7 @@ class Client:
                 why = str(error)
             raise BuildError(why) from None
         except OSError as error:
-            raise BuildError(f"the server of `imgcalc web` is not answering: {error}") from error
+            raise BuildError(f"the `imgcalc web` server is not answering: {error}") from error
 
 
 class Build:
@@ -147,7 +147,7 @@ class Build:
         return self._client._get(self._path())
 
     def wait(self, *, progress: bool = True) -> "Build":
-        """Waits until the build has ended. Ctrl-C stops only the waiting, not the build."""
+        """Waits until the build has ended. Ctrl-C interrupts the wait but does not stop the build."""
         shown = ""
         try:
             while True:
@@ -177,7 +177,7 @@ class Build:
         return _frame(self.status()["chain"])
 
     def tasks(self):
-        """Every attempted task with its attempts, the latest first, as a data frame."""
+        """Every attempted task with its attempts, newest first, as a data frame."""
         tasks = []
         while True:
             page = self._client._get(self._path(f"tasks?offset={len(tasks)}&limit=1000"))
@@ -186,7 +186,9 @@ class Build:
                 return _frame(tasks)
 
     def best(self, *, time: str | None = None, space: str | None = None, energy: str | None = None, min_accuracy: str | float | None = None) -> dict:
-        """The most accurate format within budgets, as in `imgcalc explore`: time="50us", space="300B", min_accuracy="85%".
+        """The most accurate format within the given budgets, as in `imgcalc explore`.
+
+        For example: time="50us", space="300B", min_accuracy="85%".
 
         `imgcalc.Dataset(…, format=build.best(time="50us")["format"])` reads the images in that format.
         """
@@ -224,7 +226,7 @@ class Build:
         return ax
 
     def report(self) -> "Report":
-        """The report as a page, with all plots. Notebooks show it."""
+        """The report as a page, with all plots. Notebooks display it inline."""
         return Report(self._client._get(self._path("report"), lambda answer: answer.read().decode()))
 
     def pause(self) -> None:
@@ -232,7 +234,7 @@ class Build:
         self._client._post(self._path("pause"))
 
     def resume(self) -> None:
-        """Continues a paused or cancelled build."""
+        """Resumes a paused or cancelled build."""
         self._client._post(self._path("resume"))
 
     def cancel(self) -> None:
@@ -240,11 +242,11 @@ class Build:
         self._client._post(self._path("cancel"))
 
     def refine(self, bucket: int | None = None) -> None:
-        """Trains further formats of a bucket, by default the one where measurements can improve the answer most."""
+        """Trains more formats from a bucket, by default the bucket where measurements can improve the answer most."""
         self._client._post(self._path("refine"), {"bucket": bucket})
 
     def extend(self, **budget: float) -> None:
-        """Raises the budget of a search: `trainings`, `epochs`, `wall_hours` or `gpu_hours` in total."""
+        """Raises a search's budget to a new total of `trainings`, `epochs`, `wall_hours` or `gpu_hours`."""
         self._client._post(self._path("amend"), {"kind": "budget", **budget})
 
     def _path(self, more: str = "") -> str:
@@ -261,7 +263,7 @@ class Report:
         pathlib.Path(path).write_text(self.html, encoding="utf-8")
 
     def _repr_html_(self) -> str:
-        # The frame keeps the page's styles and script away from those of the notebook.
+        # The frame isolates the page's styles and script from the notebook's.
         style = "width: 100%; height: 80vh; border: 0"
         return f'<iframe srcdoc="{html.escape(self.html)}" sandbox="allow-scripts" style="{style}"></iframe>'
 
@@ -288,11 +290,11 @@ def _start(command: list[str]):
     # A pipe would fill up, because it is not read, and would then block the server.
     with tempfile.TemporaryFile("w+") as errors:
         try:
-            # Ctrl-C interrupts the whole process group, but must end only the waiting.
+            # Ctrl-C interrupts the whole process group, but must stop only the wait, not the server.
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": errors}
             server = subprocess.Popen(command, **pipes, text=True, start_new_session=True)
         except OSError as error:
-            raise BuildError(f"{command[0]} cannot be started: {error.strerror}; give its path as `program`") from None
+            raise BuildError(f"{command[0]} cannot be started: {error.strerror}; pass its path as `program`") from None
         # Otherwise a forked process, such as a loader's worker, would keep the server running.
         os.register_at_fork(after_in_child=server.stdin.close)
         link = server.stdout.readline().strip()
@@ -300,12 +302,12 @@ def _start(command: list[str]):
             _end(server)
             errors.seek(0)
             why = errors.read().strip()
-            raise BuildError(why.removeprefix("error: ") or "the server ended at once")
+            raise BuildError(why.removeprefix("error: ") or "the server exited immediately")
     return server, link
 
 
 def _end(server: subprocess.Popen) -> None:
-    """Closes the server's stdin, which ends it, and waits until its workers have stored their checkpoints."""
+    """Shuts down the server by closing its stdin, and waits until its workers have stored their checkpoints."""
     server.stdin.close()
     server.wait()
     server.stdout.close()

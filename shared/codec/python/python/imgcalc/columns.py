@@ -16,7 +16,7 @@ Planes = npt.NDArray[np.int16]
 
 
 class Columns:
-    """Column objects that serve a format for a run of images, one per row group. Reads each footer only once."""
+    """Column objects that serve a format for a range of images, one per row group. Reads each footer only once."""
 
     def __init__(self, base: Base, manifest: Manifest, format: Format, start: int, end: int, all_of_them: bool) -> None:
         """Selects columns for all images from `start` to `end`. Without `all_of_them`, stops at the first gap."""
@@ -30,12 +30,12 @@ class Columns:
             raise self._lacking(list(there), start, end)
         #: The format in which the selected columns are stored, and the number of images that can be read.
         self.stored, self.images, objects = chosen
-        #: Key, first image, end of the images and length of each object.
+        #: For each object: its key, the start and end of its image range, and its length.
         self._objects = [(key, first, last, there[key]) for key, first, last in objects]
         self._footers: dict[int, Footer] = {}
 
     def planes(self, group: int) -> Planes:
-        """Reads the planes of the selected images in a row group. `group` counts from the first selected one."""
+        """Reads the planes of the selected images in a row group. `group` is relative to the first selected row group."""
         key, first, last, length = self._objects[group]
         with named(f"the columns {key} in {self._base.url} are damaged"):
             footer = self._footers.get(group)

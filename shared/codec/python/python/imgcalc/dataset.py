@@ -39,13 +39,13 @@ class Dataset:
     >>> planes, labels = ds.arrays()                 # all images: int16 of (len(ds), *ds.shape), int64 of (len(ds),)
     >>> for planes, labels in ds.row_groups(): ...   # the same, about a thousand images at a time
 
-    `base` is a folder or `s3://bucket/prefix`, as described at :func:`open_base`. `name` is the name or digest of a
+    `base` is a folder or `s3://bucket/prefix`, as described in :func:`open_base`. `name` is the name or digest of a
     dataset; it can be omitted if the base contains only one. `split` is train, validation or test. `images=n` selects
-    the first n images of the split, which are a fair sample. `images="stored"` selects all images that have columns;
-    a build makes columns only for the images that it uses. `ds[i]` decodes a whole row group; as many as fit
-    into `cache_bytes` are cached. A warning says if the cache is too small for the order in which images are read.
+    the first n images of the split, which are a representative sample. `images="stored"` selects all images that have
+    columns; a build creates columns only for the images that it uses. `ds[i]` decodes a whole row group; as many row groups
+    as fit into `cache_bytes` are cached. A warning is issued if the cache is too small for the order of access.
 
-    Raises :class:`DataError` if data is missing or damaged, and :class:`StorageError` if the base does not answer.
+    Raises :class:`DataError` if data is missing or damaged, and :class:`StorageError` if the base is not responding.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class Dataset:
         #: int64, one per image.
         self.labels: Labels = self._labels()
         self._cache = _Cache(cache_bytes)
-        #: A list or tensor with one element: whether there was a warning about the cache.
+        #: A list or tensor with one element: whether the cache warning has been issued.
         self.warned: Any = [False]
 
     @property
@@ -131,13 +131,13 @@ class Dataset:
 
     @property
     def row_group_count(self) -> int:
-        """Number of row groups that contain the split. The first and last can also contain images of other splits."""
+        """Number of row groups that contain the split. The first and last can also contain images from other splits."""
         each = self._manifest.row_group
         return (self._first + self._count - 1) // each - self._first // each + 1
 
     @property
     def row_group_lengths(self) -> list[int]:
-        """Number of images of the split in each row group."""
+        """Number of this split's images in each row group."""
         return [end - start for start, end in map(self._images, range(self.row_group_count))]
 
     def arrays(self, *, threads: int | None = None) -> tuple[Planes, Labels]:
@@ -167,18 +167,18 @@ class Dataset:
     ) -> Any:
         """Returns the split as a dataset for PyTorch's `DataLoader`, with items (int16 tensor of `shape`, label).
 
-        By default it is map-style, for splits whose planes fit into the cache (`cache_bytes` per worker of the loader).
+        By default it is map-style, for splits whose planes fit into the cache (`cache_bytes` per loader worker).
         With `iterable`, it is an `IterableDataset` that reads each row group in one request, once per epoch, and
-        distributes the images over the workers of the loader. Only a row group at the border between two workers is
+        distributes the images over the loader's workers. Only a row group on the boundary between two workers is
         read by both. The other arguments except `transform` require `iterable`:
 
         - `shuffle` shuffles the row groups, and then the images within `buffer` row groups at a time. The order depends
           on `seed` and `set_epoch(n)`. Without a seed, torch's random generator determines it for each epoch.
-        - `batch_size` yields whole batches, for a loader with `batch_size=None`. `len()` is their number, however many
-          workers there are. The last batch can be smaller. Batch normalisation refuses a single image, so if only one
+        - `batch_size` yields whole batches, for a loader with `batch_size=None`. `len()` counts the batches, however many
+          workers there are. The last batch can be smaller. Batch normalisation rejects a single image, so if only one
           is left, the images are spread evenly over all batches instead.
         - `drop_last` leaves out the images after the last full batch. With `shuffle`, they differ from epoch to epoch.
-        - `shard=(i, n)` yields part i of n, counted from 0, for training on n machines. All parts have the same number
+        - `shard=(i, n)` yields shard i of n, counted from 0, for training on n machines. All shards have the same number
           of batches.
 
         `transform` is called with the tensor of each image or batch.
@@ -200,8 +200,8 @@ class Dataset:
     def _advice(self, image_bytes: int) -> str:
         needed = self.row_group_count * self._manifest.row_group * image_bytes
         return (
-            f"cache_bytes={self._cache.bytes_max} is too small to read {self.name} in this order: for many images, "
-            f"a whole row group is decoded again. For shuffled images use ds.torch(iterable=True, shuffle=True), which "
+            f"cache_bytes={self._cache.bytes_max} is too small to read {self.name} in this order: whole row groups "
+            f"are being decoded repeatedly. For shuffled images use ds.torch(iterable=True, shuffle=True), which "
             f"decodes each row group once per epoch, or set cache_bytes={needed}"
         )
 
@@ -210,7 +210,7 @@ class Dataset:
         return self._columns.planes(group), self.labels[start:end]
 
     def _images(self, group: int) -> tuple[int, int]:
-        """Range of the images in a row group of the split, counted within the split."""
+        """Range of the images in one of the split's row groups, relative to the start of the split."""
         each = self._manifest.row_group
         first = (self._first // each + group) * each - self._first
         return max(first, 0), min(first + each, self._count)
@@ -240,7 +240,7 @@ def find(base: Base, name: str | None) -> Manifest:
     with named(f"the manifest {key} in {base.url} is damaged"):
         manifest = Manifest(found.tobytes())
         if manifest.digest != digest:
-            raise DataError(f"it is that of dataset {manifest.digest}")
+            raise DataError(f"it belongs to dataset {manifest.digest}")
     return manifest
 
 
@@ -261,7 +261,7 @@ def _listed(names: list[str]) -> str:
 
 
 def _first_and_count(manifest: Manifest, split: str) -> tuple[int, int]:
-    """Returns the number of the first image of a split, and how many images it has."""
+    """Returns the index of the first image in a split, and the number of images in the split."""
     if split not in SPLITS:
         raise ValueError(f"{split!r} is not a split; use one of {', '.join(SPLITS)}")
     place = SPLITS.index(split)
@@ -295,14 +295,14 @@ class _Cache:
         self._bytes = 0
         self._kept: OrderedDict[int, Planes] = OrderedDict()
         self._lock = Lock()
-        #: Number of images served, and what it was when row groups had to be decoded again.
+        #: Number of images served, and the value of that count each time a row group had to be decoded again.
         self._served = 0
         self._again: deque[int] = deque(maxlen=AGAIN_COUNT)
         self._evicted: set[int] = set()
 
     @property
     def too_small(self) -> bool:
-        """Whether row groups are decoded again and again for a few images each."""
+        """Whether row groups are being decoded repeatedly for only a few images each."""
         often = len(self._again) == AGAIN_COUNT
         return often and self._served - self._again[0] < AGAIN_COUNT * AGAIN_IMAGES_MIN
 

@@ -4,8 +4,8 @@
     python -m imgcalc.export mlflow BUILD --follow
 
 Each finished training of the chain becomes one run, named after its format, with its curve, its accuracy, and the time and
-size of the format. A run is exported once, however often this is called. The tracker's own package must be installed, and is
-configured as usual: `MLFLOW_TRACKING_URI`, `WANDB_MODE` and so on.
+size of the format. A run is exported only once, however often you run this. The tracker's own package must be installed, and
+is configured as usual: `MLFLOW_TRACKING_URI`, `WANDB_MODE` and so on.
 """
 
 import argparse
@@ -17,13 +17,13 @@ import time
 
 from .client import Build, BuildError, Client
 
-# Seconds between two status requests for a build that is followed.
+# Seconds between two status requests while following a build.
 _PAUSE = 5.0
 # Names of the final values, which are exported along with the curves.
 _RESULTS = ("accuracy", "test_accuracy", "seconds", "bytes_read")
-# What an image costs in the format of a training.
+# Costs per image in a training's format.
 _COSTS = ("time_us", "bytes")
-# File that marks a complete export in a folder of W&B.
+# File that marks a complete export in a W&B run folder.
 _COMPLETE = "imgcalc-complete"
 
 
@@ -48,7 +48,7 @@ def _is_number(value) -> bool:
 
 class _TensorBoard:
     def __init__(self, build: str, place: str | None):
-        # Fails now if it is not installed.
+        # Fails early if TensorBoard is not installed.
         import tensorboard.summary  # noqa: F401
 
         self._folder = pathlib.Path(place or "runs", build)
@@ -106,7 +106,7 @@ class _MLflow:
         made = self._client.create_run(self._experiment, run_name=run.name, tags={"imgcalc.id": run.id})
         metrics = [Metric(name, value, now, 0) for name, value in run.results.items()]
         metrics += [Metric(f"epoch_{name}", value, now, epoch) for epoch, values in run.curve for name, value in values.items()]
-        # MLflow takes at most 1,000 metrics at once.
+        # MLflow accepts at most 1,000 metrics per call.
         for start in range(0, len(metrics), 1000):
             self._client.log_batch(made.info.run_id, metrics=metrics[start : start + 1000])
         self._client.log_batch(made.info.run_id, params=[Param(name, str(value)) for name, value in run.settings.items()])
@@ -146,9 +146,9 @@ _TRACKERS = {"mlflow": _MLflow, "tensorboard": _TensorBoard, "wandb": _Wandb}
 
 
 def export(build: Build, tracker: str, place: str | None = None, *, follow: bool = False) -> int:
-    """Exports the finished trainings that `tracker` does not have yet. Returns their number.
+    """Exports the finished trainings that `tracker` does not have yet. Returns how many were exported.
 
-    `place` is a folder, or the tracking URI of MLflow. With `follow`, goes on until the build has ended.
+    `place` is a folder, or the MLflow tracking URI. With `follow`, continues until the build has ended.
     """
     try:
         target = _TRACKERS[tracker](build.id, place)
@@ -174,11 +174,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m imgcalc.export", description=__doc__.split("\n\n")[0])
     parser.add_argument("tracker", choices=sorted(_TRACKERS))
     parser.add_argument("build", help="id or name of the build")
-    parser.add_argument("--out", help="folder to write to, or the tracking URI of MLflow")
-    parser.add_argument("--follow", action="store_true", help="go on until the build has ended")
-    parser.add_argument("--link", help="the link that a running `imgcalc web` has printed")
-    parser.add_argument("--to", help="addresses of coordinators, host:port,…")
-    parser.add_argument("--credentials", help="folder with credentials for these coordinators")
+    parser.add_argument("--out", help="folder to write to, or the MLflow tracking URI")
+    parser.add_argument("--follow", action="store_true", help="keep exporting until the build has ended")
+    parser.add_argument("--link", help="the link printed by a running `imgcalc web`")
+    parser.add_argument("--to", help="coordinator addresses, as host:port,…")
+    parser.add_argument("--credentials", help="credentials folder for these coordinators")
     parser.add_argument("--data-dir", help="data directory, if there are no coordinators")
     given = parser.parse_args()
     try:

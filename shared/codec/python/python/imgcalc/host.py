@@ -20,9 +20,9 @@ from .image import as_pixels
 
 __all__ = ["Classified", "Host", "HostError"]
 
-# Images in one request, and their bytes. The host accepts four times as many of both.
+# Maximum number of images and bytes per request. The host's own limits are four times as high.
 _BATCH, _BATCH_BYTES = 64, 64 << 20
-# Status with which the host says that it no longer knows what was sent before.
+# Status that the host returns when it no longer has the data that was sent earlier.
 _FORGOTTEN = 410
 # Statuses with which the host refuses requests while it is busy.
 _BUSY = (429, 503)
@@ -32,15 +32,15 @@ _MARGIN = 1.0
 
 
 class HostError(RuntimeError):
-    """The host refused a request, or does not answer."""
+    """The host refused a request, or is not responding."""
 
 
 class _Refused(HostError):
-    """The request does not fit the net."""
+    """The request does not match the net."""
 
 
 class _Forgotten(HostError):
-    """The host no longer knows what was sent before."""
+    """The host no longer has the data that was sent earlier."""
 
 
 class Classified(NamedTuple):
@@ -52,11 +52,11 @@ class Classified(NamedTuple):
 
 
 class Host:
-    """A connection to `imgcalc-host`. Several threads can use it at once.
+    """A connection to `imgcalc-host`. Several threads can use it concurrently.
 
     `address` is "host:port" or "https://host:port". `model` is the name of a net, by default the only one that the host
-    serves. `token` is one of the host's tokens, and `ca` a file with the certificate of the authority that signed the host's.
-    Requests that the host has no time for, or that get lost, are retried for up to `patience` seconds.
+    serves. `token` is one of the host's tokens, and `ca` is the certificate file of the CA that signed the host's
+    certificate. Requests that get lost, or that the host is too busy for, are retried for up to `patience` seconds.
     """
 
     def __init__(
@@ -86,11 +86,11 @@ class Host:
     def classify(self, images: collections.abc.Iterable, *, timeout: float | None = None) -> list[Classified]:
         """Returns the class of each image, in order.
 
-        An image is a path, the content of an image file as `bytes`, or pixels: uint8, rows x columns x 3 (RGB) or rows x
-        columns (grey). Pixels are encoded here in the format of the net, many images together, so that little is sent. If the
+        An image is a path, the contents of an image file as `bytes`, or pixels: uint8, rows x columns x 3 (RGB) or rows x
+        columns (grey). Pixels are encoded locally in the net's format, in batches, so that little data is sent. If the
         net was deployed with `--incremental`, the high frequencies are sent only for images for which the first
-        answer is uncertain. Answers are needed within `timeout` seconds. If the host cannot answer in time, it refuses at
-        once.
+        answer is uncertain. `timeout` is the time limit for the answers, in seconds. If the host cannot answer in time, it
+        refuses the request immediately.
         """
         end = None if timeout is None else time.monotonic() + timeout
         images = [_loaded(image) for image in images]
@@ -98,7 +98,7 @@ class Host:
         try:
             return self._classify(images, end)
         except _Refused:
-            # A package with another format may have taken over.
+            # The package may have been replaced by one with a different format.
             self._load(before["name"])
             if self.package == before:
                 raise
@@ -152,7 +152,7 @@ class Host:
         return [found[at] for at in range(len(images))]
 
     def _infer(self, files: list[bytes], end: float | None, doubts: str | None = None) -> dict[str, Any]:
-        # Triton's extension for binary data: the files follow the JSON, each after its length.
+        # Triton's extension for binary data: the files follow the JSON, each preceded by its length.
         data = b"".join(part for file in files for part in (struct.pack("<I", len(file)), file))
         tensor = {"name": "image", "datatype": "BYTES", "shape": [len(files)]}
         inputs = [{**tensor, "parameters": {"binary_data_size": len(data)}}]
@@ -167,7 +167,7 @@ class Host:
         return self._ask("POST", f"{_path(self.package['name'])}/infer", request, end)
 
     def _ask(self, method: str, path: str, request=lambda: (None, {}), end: float | None = None):
-        """Sends what `request` returns, body and headers, until the host answers or the time is up."""
+        """Sends the body and headers that `request` returns, retrying until the host answers or the time is up."""
         deadline = time.monotonic() + self._patience
         end = deadline if end is None else min(end, deadline)
         pause = _PAUSE_FIRST
@@ -188,22 +188,22 @@ class Host:
                     raise (_Refused if answer.status in (400, 404) else HostError)(why)
             except ssl.SSLCertVerificationError as error:
                 why = f"the host's certificate is not accepted: {error.verify_message}"
-                raise HostError(f"{why}; pass the file with its authority's certificate as `ca`") from None
+                raise HostError(f"{why}; pass the certificate file of its CA as `ca`") from None
             except (OSError, http.client.HTTPException) as error:
                 self._open.connection = None
-                why = f"{self._place[0]}:{self._place[1]} does not answer: {error}"
+                why = f"{self._place[0]}:{self._place[1]} is not responding: {error}"
                 if not is_new and time.monotonic() < end:
-                    # The host closes connections that are not used for a while.
+                    # The host closes connections that have been idle for a while.
                     continue
             if time.monotonic() + pause > end:
                 raise HostError(why)
-            # Clients that were refused together must not come back together.
+            # Clients that were refused together must not all retry at the same moment.
             time.sleep(pause * random.uniform(0.5, 1))
             pause = min(2 * pause, _PAUSE_MAX)
 
     def _connection(self, end: float) -> http.client.HTTPConnection:
-        """The open connection of this thread."""
-        # The host may know the same limit. Its refusal says more than a timeout, so wait a little longer for it.
+        """This thread's open connection."""
+        # The host may have the same deadline. Its refusal is more informative than a timeout, so wait a little longer.
         timeout = max(0, end - time.monotonic()) + _MARGIN
         connection = getattr(self._open, "connection", None)
         if connection is not None and self._open.process != os.getpid():
@@ -227,7 +227,7 @@ def _path(model: str) -> str:
 
 
 def _loaded(image) -> bytes | np.ndarray:
-    """The content of an image file, or pixels."""
+    """The contents of an image file, or pixels."""
     if isinstance(image, str | os.PathLike):
         with open(image, "rb") as file:
             return file.read()

@@ -22,7 +22,7 @@ class Image(NamedTuple):
 
 
 def decode(data: Any) -> Image:
-    """Decodes an `.ic` file, given as `bytes` or another object with the buffer protocol, to planes.
+    """Decodes an `.ic` file, given as `bytes` or any other object that supports the buffer protocol, to planes.
 
     The values are the same as in a dataset: int16, channels x rows x columns.
     Raises :class:`DataError` if the data is damaged or is not an `.ic` file.

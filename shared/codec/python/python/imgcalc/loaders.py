@@ -36,11 +36,11 @@ class Indexed(Dataset[Any]):
 
 
 class Stream(IterableDataset[Any]):
-    """An iterable dataset: reads one row group after the other and distributes the images over a loader's workers.
+    """An iterable dataset: reads one row group after another and distributes the images over a loader's workers.
 
     An epoch is one sequence of images. It is cut into shards, then into batches, and each worker yields some of a
     shard's batches. So batch sizes and counts do not depend on how many workers there are or where row groups
-    end. Where the parts of two workers meet within a row group, both read it.
+    end. Where two workers' ranges meet within a row group, both read it.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class Stream(IterableDataset[Any]):
     ) -> None:
         index, count = shard
         if not 0 <= index < count:
-            raise ValueError(f"shard=({index}, {count}) is invalid; write (i, n) with 0 <= i < n")
+            raise ValueError(f"shard=({index}, {count}) is invalid; use (i, n) with 0 <= i < n")
         if shuffle and seed is None and count > 1:
             raise ValueError("all shards must be shuffled in the same way: give them the same seed")
         if buffer < 1 or (batch_size is not None and batch_size < 1):
@@ -81,7 +81,7 @@ class Stream(IterableDataset[Any]):
         self._epoch[0] = epoch
 
     def __len__(self) -> int:
-        """Number of batches per epoch, or of images if `batch_size` is not set, from all workers of the loader together."""
+        """Number of batches per epoch, or of images if `batch_size` is not set, across all of the loader's workers."""
         return self._batches
 
     def __iter__(self) -> Iterator[tuple[Any, Any]]:
@@ -128,7 +128,7 @@ class Stream(IterableDataset[Any]):
         ends = np.cumsum(lengths[order])
         starts = ends - lengths[order]
         mine = np.flatnonzero((starts < end) & (ends > start))
-        # Each part has its own generator for the order of the images within the buffer.
+        # Each worker's range has its own generator for the order of the images within the buffer.
         dice = np.random.default_rng([seed, 1, start])
         window: list[tuple[Any, Any, Any]] = []
         for place, (planes, labels) in zip(mine.tolist(), self.source.row_groups(order[mine].tolist())):
@@ -158,8 +158,8 @@ class Stream(IterableDataset[Any]):
         if self.seed is not None:
             return _combined(self.seed, int(self._epoch[0]))
         if info is not None:
-            # The loader draws a seed when it starts its workers and adds the number of the worker to it. Persistent
-            # workers keep theirs, so the epochs are counted as well.
+            # The loader draws a seed when it starts its workers and adds each worker's id to it. Persistent
+            # workers keep their seeds, so the epochs are counted as well.
             self._begun += 1
             return _combined(info.seed - info.id, self._begun)
         return int(torch.empty((), dtype=torch.int64).random_()) % (1 << 64)
@@ -168,8 +168,8 @@ class Stream(IterableDataset[Any]):
 def _cut(images: int, size: int, drop_last: bool, index: int, count: int) -> tuple[int, int, int]:
     """Returns where a shard starts and ends in an epoch, and its number of batches of this size.
 
-    All shards have the same number of batches, because distributed training waits until each has taken a step. The
-    exception is a size of 1: some shards may then have one image more.
+    All shards have the same number of batches, because distributed training waits for every shard at each step. The
+    exception is a size of 1: some shards may then have one extra image.
     """
     fewest, most = images // count, -(-images // count)
     if fewest == 0:
@@ -177,17 +177,17 @@ def _cut(images: int, size: int, drop_last: bool, index: int, count: int) -> tup
     if drop_last:
         batches = fewest // size
         if batches == 0:
-            raise ValueError(f"drop_last leaves no batch: {fewest} images are fewer than batch_size={size}")
+            raise ValueError(f"drop_last leaves no batches: there are only {fewest} images, but batch_size={size}")
         return index * batches * size, (index + 1) * batches * size, batches
     start, end = images * index // count, images * (index + 1) // count
     if size == 1:
         return start, end, end - start
-    # Batch normalisation refuses a batch of one image, so each batch gets two or more if there are enough.
+    # Batch normalisation rejects a batch of one image, so each batch gets two or more if there are enough.
     return start, end, max(min(-(-most // size), fewest // 2), 1)
 
 
 def _shared() -> Any:
-    """A number, at first 0, in memory that all workers of a loader share."""
+    """A number, initially 0, in memory that all workers of a loader share."""
     return torch.zeros(1, dtype=torch.int64).share_memory_()
 
 

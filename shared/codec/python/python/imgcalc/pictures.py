@@ -38,7 +38,7 @@ class Pictures:
         side = format.side
         frequency, pixel = np.arange(side)[:, None], np.arange(side)[None]
         waves = np.cos(np.pi * frequency * (2 * pixel + 1) / (2 * side)) * np.where(frequency == 0, 1, np.sqrt(2))
-        # This matrix is applied twice, to rows and to columns. So √q undoes the factor, and √(1 / block) keeps the brightness.
+        # This matrix is applied to both rows and columns, so √q undoes the factor, and √(1 / block) preserves brightness.
         self._inverse = (waves * np.sqrt(format.quant / format.block)).astype(np.float32)
         self._mean, self._std = np.asarray(mean, float), np.asarray(std, float)
 

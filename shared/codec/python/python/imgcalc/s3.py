@@ -13,16 +13,16 @@ import numpy as np
 from . import settings
 from .base import Base, Bytes, StorageError
 
-#: What to do about the error codes of a store.
+#: Advice for each error code from a store.
 _ADVICE = {
-    "AccessDenied": "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and what they are allowed to do there",
+    "AccessDenied": "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the permissions they grant",
     "ExpiredToken": "get new credentials",
     "InvalidAccessKeyId": "the store does not know this key: check AWS_ACCESS_KEY_ID and AWS_ENDPOINT",
     "NoSuchBucket": "check the URL and AWS_ENDPOINT",
     "RequestTimeTooSkewed": "set this machine's clock, for example with NTP",
     "SignatureDoesNotMatch": "check AWS_SECRET_ACCESS_KEY",
 }
-#: How many times to request an object if the connection breaks in the middle of the answer.
+#: How many times to request an object if the connection breaks in the middle of the response.
 READS_MAX = 4
 
 
@@ -55,7 +55,7 @@ class Store(Base):
                 if _answer(error).get("ResponseMetadata", {}).get("HTTPStatusCode") == 416:
                     # The range begins after the end of the object.
                     return np.empty(0, np.uint8)
-                # botocore repeats a request only until its answer begins.
+                # botocore retries a request only if the response has not yet started.
                 if body is None or left == 0:
                     raise self._failed(f"cannot read {key}", key, error) from error
 
@@ -82,7 +82,7 @@ class Store(Base):
         return StorageError(f"{what} in {self.url}: {error}{_advice(error)}")
 
     def _connected(self) -> Any:
-        """Returns the client of this process. A forked process must not share connections with its parent."""
+        """Returns this process's client. A forked process must not share connections with its parent."""
         with self._lock:
             if self._client is None or self._client[0] != os.getpid():
                 self._client = (os.getpid(), _client(self.url))
@@ -117,12 +117,12 @@ def _client(url: str) -> Any:
 
 
 def _answer(error: Exception) -> dict[str, Any]:
-    """Returns the store's answer, or nothing if the connection failed before it."""
+    """Returns the store's response, or an empty dictionary if the connection failed before one arrived."""
     return getattr(error, "response", None) or {}
 
 
 def _advice(error: Exception) -> str:
-    """Returns what to check or change, if that follows from the error."""
+    """Returns what to check or change, if the error suggests a remedy."""
     response = _answer(error)
     code = response.get("Error", {}).get("Code", "")
     headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})

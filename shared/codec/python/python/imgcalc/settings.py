@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from .base import StorageError
 
-#: The first one that is set counts.
+#: The first one that is set is used.
 ENDPOINTS = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
 REGIONS = ("AWS_REGION", "AWS_DEFAULT_REGION")
 KEYS = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
@@ -39,17 +39,17 @@ def endpoint(session: Any) -> str | None:
     if "@" in value:
         raise StorageError(f"{name}: credentials do not belong there; set {KEYS[0]} and {KEYS[1]}")
     if not value.lower().startswith(("http://", "https://")):
-        raise StorageError(f'{name} is "{value}": write https:// or http:// in front of it')
+        raise StorageError(f'{name} is "{value}": put https:// or http:// in front of it')
     try:
         parts = urlsplit(value)
         valid = bool(parts.hostname) and (parts.port or 1) > 0
     except ValueError:
         valid = False
     if not valid:
-        raise StorageError(f'{name} is "{value}": it is not a valid address; write it like https://host:9000')
+        raise StorageError(f'{name} is "{value}": it is not a valid address; use the form https://host:9000')
     if parts.scheme == "http" and not flag("AWS_ALLOW_HTTP"):
         raise StorageError(
-            f'{name} is "{value}", an address without encryption: write https://, or allow it with AWS_ALLOW_HTTP=true'
+            f'{name} is "{value}", an unencrypted address: use https://, or allow it with AWS_ALLOW_HTTP=true'
         )
     return value
 
@@ -65,7 +65,7 @@ def region(session: Any, endpoint: str | None) -> str:
 
 
 def setting(*names: str) -> str | None:
-    """Returns the value of the first variable that is set. An empty one counts as not set, as is usual in env files."""
+    """Returns the value of the first variable that is set. An empty one is treated as unset, as is usual in env files."""
     values = (os.environ.get(name, "") for name in names)
     return next((value for value in values if value.strip()), None)
 
@@ -76,7 +76,7 @@ def flag(name: str) -> bool:
         return True
     if value.lower() in ("0", "false", "off", "no", "n"):
         return False
-    raise StorageError(f'{name} is "{value}": write true or false')
+    raise StorageError(f'{name} is "{value}": use true or false')
 
 
 def _checked(name: str, value: str | None) -> None:
@@ -86,4 +86,4 @@ def _checked(name: str, value: str | None) -> None:
     if value != value.strip():
         raise StorageError(f"{shown}: remove the space or line break at its start or end")
     if value[0] == value[-1] and value[0] in "'\"":
-        raise StorageError(f"{shown}: remove the quotes, which some readers of env files keep")
+        raise StorageError(f"{shown}: remove the quotes, which some env file parsers keep")

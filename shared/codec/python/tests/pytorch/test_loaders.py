@@ -15,7 +15,7 @@ from torch.utils.data import DataLoader
 import imgcalc
 
 FORMAT = "1x1-b8-k5-q20"
-# Newer versions of Python warn about forking a process in which threads of torch are running.
+# Newer versions of Python warn about forking a process in which torch threads are running.
 pytestmark = pytest.mark.filterwarnings("ignore")
 
 
@@ -76,7 +76,7 @@ def test_the_order_depends_on_seed_and_epoch(ds, expected):
     assert order(1, 0) == order(1, 0) and order(1, 0, workers=2) == order(1, 0, workers=2)
     orders = [tuple(order(seed, epoch)) for seed in (1, 2, -3, 2**70) for epoch in (0, 1)]
     assert len(set(orders)) == len(orders)
-    # Images of two row groups are mixed, unless the buffer has only one.
+    # Images from two row groups are mixed, unless the buffer holds only one row group.
     places = {pair: place for place, pair in enumerate(expected)}
     assert len(places) == len(expected), "all images must be different"
 

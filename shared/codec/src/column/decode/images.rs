@@ -1,8 +1,8 @@
-//! Extracts whole images from chunks, each of which contains a part of every image.
+//! Extracts whole images from chunks, each of which contains part of every image.
 //!
-//! If the buffers hold all values, the chunks are decoded one after the other and the images are extracted
-//! afterwards. Otherwise all chunks are decoded side by side, one batch of images at a time. This limits the
-//! memory, but it is slower because it keeps switching between the tables of the chunks.
+//! If all values fit in the buffers, the chunks are decoded one after the other and the images are extracted
+//! afterwards. Otherwise all chunks are decoded in lockstep, one batch of images at a time. This limits memory
+//! use, but it is slower because it keeps switching between the chunks' tables.
 
 use super::super::{ColumnError, Footer};
 use super::{Decoding, VerifiedChunk};
@@ -10,13 +10,13 @@ use crate::coding::{PIECE_VALUES, RunDecoder, Workspace};
 use crate::{Layout, Quantiser};
 use std::ops::Range;
 
-/// Approximate number of values in a batch. They fit into the cache of a processor.
+/// Approximate number of values in a batch, chosen to fit in the CPU cache.
 const BATCH_VALUES: usize = 1 << 19;
-/// Number of values of the images that are extracted together.
+/// Total number of values in the images that are extracted together.
 const GATHERED_VALUES: usize = 1 << 17;
 
 impl Footer {
-    /// Calls `visit` for each image of a range with its runs: one per chunk, in storage order.
+    /// Calls `visit` for each image in a range, passing the image's runs: one per chunk, in storage order.
     pub(super) fn each_image(
         &self,
         prefix: &[u8],
@@ -112,10 +112,10 @@ impl Footer {
     }
 }
 
-/// Calls `visit` for the wanted images. `values` contains the values of all images, chunk after chunk.
+/// Calls `visit` for the requested images. `values` contains the values of all images, chunk after chunk.
 ///
-/// The runs of an image are far apart in memory, so each one causes a cache miss. If runs are short, those of
-/// a few neighbouring images are therefore copied together first.
+/// The runs of an image are far apart in memory, so each one causes a cache miss. So if the runs are short, those of
+/// a few neighbouring images are first gathered in one buffer.
 fn visit_each(
     chunks: &[VerifiedChunk],
     values: &[i16],

@@ -65,8 +65,7 @@ impl Files {
                 return Ok(None);
             };
             let labels = find(labels)?;
-            let labels =
-                labels.with_context(|| format!("there are no labels beside {}", images.display()))?;
+            let labels = labels.with_context(|| format!("there are no labels for {}", images.display()))?;
             Ok(Some([images, labels]))
         };
         Ok(Files {
@@ -103,14 +102,14 @@ fn meaning(name: &str) -> Option<(&str, Role)> {
     Some((name[..start].trim_end_matches(['-', '.', '_']), role))
 }
 
-/// Chooses between copies of one file, preferring one that is not compressed. Fails if the names mean different files.
+/// Chooses between copies of one file, preferring one that is not compressed. Fails if the files are not copies.
 fn one_of(names: &[String]) -> anyhow::Result<Option<&String>> {
     let same = |name: &String| with_hyphens(name.trim_end_matches(".gz"));
     if let Some(first) = names.first() {
         let other = names.iter().find(|name| same(name) != same(first));
         ensure!(
             other.is_none(),
-            "{first} and {} could both be meant; keep only one of them",
+            "it is unclear whether to use {first} or {}; keep only one of them",
             other.map_or("", String::as_str)
         );
     }

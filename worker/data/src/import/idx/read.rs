@@ -21,7 +21,7 @@ pub(super) struct Array {
 pub(super) fn read(path: &Path, dimensions: u8) -> anyhow::Result<Array> {
     let open = || -> anyhow::Result<Array> {
         let mut file = BufReader::new(File::open(path)?);
-        // Recognised by content, because unpacked files often keep their .gz extension.
+        // Recognised by content, because decompressed files often keep their .gz extension.
         if file.fill_buf()?.starts_with(&[0x1F, 0x8B]) {
             parse(&mut MultiGzDecoder::new(file), dimensions)
         } else {
@@ -40,7 +40,7 @@ fn parse(file: &mut impl Read, dimensions: u8) -> anyhow::Result<Array> {
     );
     ensure!(
         start != *b"vers",
-        "it only names a file in Git LFS; fetch that file with `git lfs pull`"
+        "it is only a Git LFS pointer; fetch the real file with `git lfs pull`"
     );
     let expected = 0x0000_0800 + u32::from(dimensions);
     let what = if dimensions == 3 { "images" } else { "labels" };
@@ -52,23 +52,23 @@ fn parse(file: &mut impl Read, dimensions: u8) -> anyhow::Result<Array> {
     ensure!(lengths[0] > 0, "it is empty");
     ensure!(
         lengths[1..].iter().all(|side| (1..=SIDE_MAX).contains(side)),
-        "its images have the sides {:?}, but each side must have 1 to {SIDE_MAX} pixels",
+        "its images have dimensions {:?}, but each side must be 1 to {SIDE_MAX} pixels",
         &lengths[1..]
     );
     // Sides are at most 2^12 and the count is below 2^32, so this cannot overflow.
     let bytes = lengths.iter().map(|&length| u64::from(length)).product::<u64>();
     ensure!(
         bytes <= BYTES_MAX,
-        "its header states {bytes} bytes, but at most {BYTES_MAX} are allowed"
+        "its header specifies {bytes} bytes, but at most {BYTES_MAX} are allowed"
     );
     let mut values = Vec::new();
-    // Reads one byte more than expected, to detect surplus content. The buffer grows as bytes arrive,
+    // Reads one byte more than expected, to detect trailing data. The buffer grows as bytes arrive,
     // whatever the header claims.
     match file.take(bytes + 1).read_to_end(&mut values) {
         Err(error) if error.kind() != ErrorKind::UnexpectedEof => return Err(error).context("it is damaged"),
         _ if (values.len() as u64) < bytes => {
             bail!(
-                "it is truncated: {} of {bytes} bytes of {what} are there",
+                "it is truncated: {} of {bytes} bytes of {what} are present",
                 values.len()
             )
         }
