@@ -1,7 +1,7 @@
 //! The decisions of the leading peer: which worker gets which task, when a lease is lost, when a build is over.
 //!
 //! A [`Core`] lives for one term of leadership. It starts from the replicated state. Everything else it knows
-//! (workers, last reports, back-offs) is soft state that a new leader learns again. It has no clock and no
+//! (workers, last reports, backoffs) is soft state that a new leader learns again. It has no clock and no
 //! sockets, and the only files it writes are the logs of builds. Requests and the time go in; commands to
 //! propose, and the answers that are waiting for them, come out.
 

@@ -9,6 +9,7 @@
 mod confirmed;
 mod drive;
 mod entry;
+mod input;
 pub(crate) mod node;
 #[cfg(test)]
 mod removal;
@@ -29,12 +30,12 @@ use crate::ledger::{Record, State, Wanted};
 use crate::replica::log::{EntryKind, FolderDisk, Log, LogError, Recovered};
 use crate::replica::{self, Change, Identity, IdentityError, Message, Timing};
 use crate::view::{BuildView, Demand, Members, Metrics, Overview, PoolView, Removal};
-use drive::Input;
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_proto::security::Credentials;
 use imgcalc_shared::attempt::{Reads, Verdict};
 use imgcalc_shared::task::{Failure, Outcome, TaskId};
+use input::Input;
 use node::{Node, unreadable};
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};

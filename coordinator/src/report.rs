@@ -32,7 +32,7 @@ mod tests;
 
 use imgcalc_planning::explore::{Answer, BytesRead, Recommendation};
 use imgcalc_shared::task::{Codec, Encoding, Files};
-use scatter::Over;
+use scatter::CostAxis;
 pub(crate) use style::colours;
 use text::{bytes, count, escape, number, percent, ratio};
 
@@ -70,8 +70,8 @@ pub fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportF
         tiles(answer, facts),
         tables::recommendations(answer, recommendations),
         sensitivity::figures(answer),
-        scatter::figure(answer, &front, recommendations, Over::Time),
-        scatter::figure(answer, &front, recommendations, Over::Bytes),
+        scatter::figure(answer, &front, recommendations, CostAxis::Time),
+        scatter::figure(answer, &front, recommendations, CostAxis::Bytes),
         embedding::map(answer),
         buckets::figure(answer),
         chain::figure(answer),

@@ -18,6 +18,9 @@
 //! ```text
 //! IMGCALC_SIMULATE_DAYS=20 cargo test -p imgcalc-coordinator --lib simulation::tests::day -- --nocapture
 //! ```
+//!
+//! `World` in `world.rs` holds the state of every participant, and each participant's file adds the methods that
+//! handle its events. These files and `world.rs` therefore import each other.
 
 mod ask;
 mod builds;

@@ -27,3 +27,6 @@ pub use folder::Credentials;
 pub use line::{Bearer, Line, LineError, endpoint, may_listen, server_tls};
 pub use role::Role;
 pub use token::{AcceptedTokens, Token, bearer};
+
+/// Maximum size of a file in a credentials folder, in bytes.
+const FILE_BYTES_MAX: u64 = 1 << 20;

@@ -29,6 +29,9 @@ pub use design::{BadDesign, choose};
 pub use grid::{Primitive, levels_in_words};
 pub use recommended::{Change, Recommended, Why};
 
+/// Probability that the true value lies beyond a given end of an interval.
+const RISK: f64 = 0.025;
+
 /// Which formats are trained.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -1,4 +1,4 @@
-//! Parses and formats times, sizes and shares.
+//! Parses and formats times, sizes and shares. Times and sizes are formatted by the same functions as in the report.
 
 use bytesize::Unit;
 use imgcalc_planning::time_budget::{TimeBudget, number_and_unit};
@@ -6,7 +6,7 @@ use imgcalc_shared::dataset::SIDE_MAX;
 use imgcalc_shared::format::Size;
 use std::time::{Duration, UNIX_EPOCH};
 
-pub(super) use crate::report::text::bytes;
+pub(super) use crate::report::text::{bytes, duration, measured, time};
 
 /// Parses a size, for example `300B` or `1.5KiB`, and returns bytes. Fractions are allowed, because a mean image size need
 /// not be a whole number.
@@ -61,19 +61,6 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
     }
 }
 
-/// Formats a time in µs.
-pub(super) fn time(us: f64) -> String {
-    let (value, decimals, unit) = match us {
-        us if us < 10.0 => (us, 2, "µs"),
-        us if us < 1e3 => (us, 1, "µs"),
-        us if us < 1e6 => (us / 1e3, 2, "ms"),
-        us if us < 90e6 => (us / 1e6, 0, "s"),
-        us if us < 5400e6 => (us / 60e6, 0, "min"),
-        us => (us / 3600e6, 1, "h"),
-    };
-    format!("{value:.decimals$} {unit}")
-}
-
 /// Formats an energy value in µJ.
 pub(super) fn energy(uj: f64) -> String {
     match uj {
@@ -83,23 +70,12 @@ pub(super) fn energy(uj: f64) -> String {
     }
 }
 
-/// Formats a measured time. A question mark indicates that other work probably interfered with the measurement.
-pub(super) fn measured(us: f64, doubtful: bool) -> String {
-    let mark = if doubtful { "?" } else { "" };
-    time(us) + mark
-}
-
 /// Formats a time budget in µs, followed by what the user wrote if that was a multiple of a measured time.
 pub(super) fn budget(us: f64, written: Option<TimeBudget>) -> String {
     match written.filter(|written| written.is_relative()) {
         Some(written) => format!("{} ({written})", time(us)),
         None => time(us),
     }
-}
-
-/// Formats a time in seconds.
-pub(super) fn duration(seconds: f64) -> String {
-    time(seconds * 1e6)
 }
 
 /// Formats a large integer with few digits, for example `1.23 M`.

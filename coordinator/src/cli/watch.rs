@@ -112,7 +112,13 @@ impl Watch {
                 let count = match planned.stage {
                     Stage::Trials => trial_count(plan),
                     Stage::Nets => net_search::stage_words(plan).unwrap_or_default(),
-                    _ => format!("{chain}/{} of the chain", plan.chain_expected),
+                    Stage::Profile
+                    | Stage::Embedding
+                    | Stage::Columns
+                    | Stage::Chain
+                    | Stage::Compared
+                    | Stage::Baseline
+                    | Stage::Final => format!("{chain}/{} of the chain", plan.chain_expected),
                 };
                 let what = match net_search::of_task(plan, planned.id) {
                     Some((at, candidate)) => format!("train net {at}, {}", candidate.words()),
@@ -128,14 +134,11 @@ impl Watch {
         if self.bars.is_some() {
             return;
         }
-        for stage in [Stage::Profile, Stage::Columns] {
+        let stages: BTreeSet<Stage> = plan.tasks.iter().map(|planned| planned.stage).collect();
+        for stage in stages {
+            let Some(name) = reported_as(stage) else { continue };
             let now = plan.progress(stage);
-            if self.stages.insert(stage, now) != Some(now) && now.0 == now.1 && now.1 > 0 {
-                let name = if stage == Stage::Profile {
-                    "profile"
-                } else {
-                    "columns"
-                };
+            if self.stages.insert(stage, now) != Some(now) && now.0 == now.1 {
                 note!("{name}: {} of {} done", now.0, now.1);
             }
         }
@@ -153,6 +156,21 @@ impl Drop for Watch {
         if let Some(bars) = &self.bars {
             let _ = bars.all.clear();
         }
+    }
+}
+
+/// The name of a stage that gets a line when all its tasks have ended. Trainings get a line each instead.
+fn reported_as(stage: Stage) -> Option<&'static str> {
+    match stage {
+        Stage::Profile => Some("profile"),
+        Stage::Columns => Some("columns"),
+        Stage::Embedding
+        | Stage::Chain
+        | Stage::Nets
+        | Stage::Trials
+        | Stage::Compared
+        | Stage::Baseline
+        | Stage::Final => None,
     }
 }
 

@@ -184,7 +184,14 @@ impl Agenda {
         let was_last = *left == 0;
         match self.tasks[at].stage {
             Stage::Trials => !self.resume(results, free),
-            _ => was_last || self.tasks[at].decides,
+            Stage::Profile
+            | Stage::Embedding
+            | Stage::Columns
+            | Stage::Chain
+            | Stage::Nets
+            | Stage::Compared
+            | Stage::Baseline
+            | Stage::Final => was_last || self.tasks[at].decides,
         }
     }
 

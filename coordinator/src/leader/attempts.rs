@@ -7,9 +7,9 @@ use crate::ledger::{Command, Effect};
 use imgcalc_shared::attempt::Verdict;
 use imgcalc_shared::task::{ColumnsMade, Failure, FailureClass, Outcome, TaskId};
 
-/// Initial back-off for a failed task, in ms. It doubles with every further failure of the same class.
-const BACK_OFF_MS: u64 = 1_000;
-const BACK_OFF_MS_MAX: u64 = 60_000;
+/// Initial backoff for a failed task, in ms. It doubles with every further failure of the same class.
+const BACKOFF_MS: u64 = 1_000;
+const BACKOFF_MS_MAX: u64 = 60_000;
 /// A task can be leased again immediately if it has lost no more than this many workers.
 const LOST_MAX: usize = 3;
 
@@ -105,7 +105,7 @@ impl Core {
         });
         let given_up = matches!(effect, Effect::Quarantined { .. });
         if given_up || matches!(effect, Effect::Reopened { .. }) {
-            self.back_off(task, failure.class, now_ms);
+            self.start_backoff(task, failure.class, now_ms);
         }
         if let Some(held) = held {
             let end = if given_up { "; given up" } else { "" };
@@ -115,7 +115,7 @@ impl Core {
     }
 
     /// After a failed attempt, keeps the task from being leased again too soon, or to the same worker.
-    fn back_off(&mut self, task: TaskId, class: FailureClass, now_ms: u64) {
+    fn start_backoff(&mut self, task: TaskId, class: FailureClass, now_ms: u64) {
         let record = &self.state.tasks()[&task];
         let failures = record.workers_failed(class).len();
         let counted = match class {
@@ -128,9 +128,9 @@ impl Core {
             | FailureClass::Application => failures,
         };
         if counted > 0 {
-            let pause = BACK_OFF_MS.saturating_mul(1 << (counted - 1).min(16));
+            let pause = BACKOFF_MS.saturating_mul(1 << (counted - 1).min(16));
             self.not_before_ms
-                .insert(task, now_ms + pause.min(BACK_OFF_MS_MAX));
+                .insert(task, now_ms + pause.min(BACKOFF_MS_MAX));
         }
         if let Some(attempt) = record.attempts.last() {
             self.exclusions.failed(&self.state, task, attempt);
@@ -181,6 +181,12 @@ fn outcome_words(outcome: &Outcome) -> String {
         Outcome::Columns(ColumnsMade { objects, bytes }) => {
             format!(", {objects} objects, {bytes} bytes in total")
         }
-        _ => String::new(),
+        Outcome::ProfileAccess { .. }
+        | Outcome::ProfileExecute(_)
+        | Outcome::ProfileFiles { .. }
+        | Outcome::ProfileTraining { .. }
+        | Outcome::Proxies(_)
+        | Outcome::Supernet(_)
+        | Outcome::Embed(_) => String::new(),
     }
 }

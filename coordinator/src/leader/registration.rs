@@ -6,20 +6,12 @@
 
 use super::core::Core;
 use super::request::{LeaderError, Reply, WorkReply, WorkerFacts, WorkerId};
+use super::workers::Claim;
 use imgcalc_shared::task::{Failure, FailureClass, TaskId};
 use std::time::Duration;
 
 /// A process that is silent for this many heartbeats loses its name to a new process.
 const SILENT_HEARTBEATS: u32 = 3;
-
-/// A process that wants a name held by another process.
-#[derive(Debug)]
-pub(super) struct Claim {
-    facts: WorkerFacts,
-    pub(super) reply: Reply<()>,
-    /// When this process gets the name, unless the other one is heard from first.
-    until_ms: u64,
-}
 
 impl Core {
     pub(super) fn register(&mut self, facts: WorkerFacts, reply: Reply<()>, now_ms: u64) {

@@ -140,7 +140,13 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
             let mut formats = plan.feasible.iter();
             formats.any(|format| build.shape(*format) == task.shape)
         }
-        _ => quarantined.stage == Stage::Profile,
+        Task::Columns(_)
+        | Task::ProfileAccess(_)
+        | Task::ProfileTraining(_)
+        | Task::Proxies(_)
+        | Task::Supernet(_)
+        | Task::Train(_)
+        | Task::Embed(_) => quarantined.stage == Stage::Profile,
     };
     measures_formats && !plan.findings.chain.is_empty()
 }

@@ -3,7 +3,7 @@
 use super::core::Core;
 use super::held::Held;
 use super::request::WorkReply;
-use super::workers::Known;
+use super::workers::KnownWorker;
 use crate::view::{Demand, PoolView, Waiting};
 use imgcalc_cluster::{READY_AFTER, workers_for};
 use imgcalc_planning::build::BuildId;
@@ -213,7 +213,7 @@ impl Core {
 
     /// Whether a worker can reach one of these bases and is currently allowed to take that base's tasks.
     fn can_help(&self, worker: &str, bases: &BTreeSet<String>, now_ms: u64) -> bool {
-        let Some(Known { facts, .. }) = self.workers.known.get(worker) else {
+        let Some(KnownWorker { facts, .. }) = self.workers.known.get(worker) else {
             return false;
         };
         let troubles = self.exclusions.of(worker, &facts.machine);

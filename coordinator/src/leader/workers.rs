@@ -1,7 +1,6 @@
 //! The workers that a leader knows, and what each holds. All of it is soft state that a new leader learns again.
 
 use super::held::{Held, HeldAttempts};
-use super::registration::Claim;
 use super::request::{LeaderError, Reply, WorkReply, WorkerFacts, WorkerId};
 use imgcalc_planning::build::BuildId;
 use imgcalc_shared::attempt::Reads;
@@ -25,7 +24,7 @@ const SILENT_MS_MAX: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Workers {
-    pub(super) known: BTreeMap<String, Known>,
+    pub(super) known: BTreeMap<String, KnownWorker>,
     /// Workers with an open request for work.
     asking: BTreeSet<String>,
     /// Workers that have just finished a task and will probably ask for work soon.
@@ -42,7 +41,7 @@ pub(super) struct Workers {
 }
 
 #[derive(Debug)]
-pub(super) struct Known {
+pub(super) struct KnownWorker {
     pub(super) facts: WorkerFacts,
     registered_at_ms: u64,
     pub(super) heard_at_ms: u64,
@@ -54,6 +53,15 @@ pub(super) struct Known {
     pub(super) finished: Option<Finished>,
     /// What its ended attempts have read.
     reads: Reads,
+}
+
+/// A process that wants a name held by another process.
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) facts: WorkerFacts,
+    pub(super) reply: Reply<()>,
+    /// When this process gets the name, unless the other one is heard from first.
+    pub(super) until_ms: u64,
 }
 
 /// A worker's open request for work.
@@ -74,7 +82,7 @@ pub(super) struct Finished {
     pub(super) at_ms: u64,
 }
 
-impl Known {
+impl KnownWorker {
     /// Whether it has just finished a task and will probably ask for work soon.
     pub(super) fn returns(&self, now_ms: u64) -> bool {
         let finished = self.finished.as_ref();
@@ -84,7 +92,7 @@ impl Known {
 
 impl Workers {
     pub(super) fn register(&mut self, facts: WorkerFacts, now_ms: u64) {
-        let known = Known {
+        let known = KnownWorker {
             facts,
             registered_at_ms: now_ms,
             heard_at_ms: now_ms,
@@ -204,7 +212,7 @@ impl Workers {
 
     /// The workers that are waiting for work: temporary ones that may be told to shut down, and all others.
     pub(super) fn idle(&self, now_ms: u64) -> (Vec<String>, Vec<String>) {
-        let may_end = |known: &Known| {
+        let may_end = |known: &KnownWorker| {
             known.facts.temporary
                 && known.registered_at_ms + REGISTERED_MS_MIN <= now_ms
                 && known

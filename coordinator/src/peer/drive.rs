@@ -1,11 +1,10 @@
 //! The task that owns a node. It passes requests, messages and time to the node, and sends the node's outgoing messages.
 
+use super::input::Input;
 use super::node::Node;
 use super::transport::Transport;
-use crate::leader::{Reply, Request};
+use crate::replica::Image;
 use crate::replica::log::{Disk, LogError};
-use crate::replica::{Change, Image, Message, PeerId};
-use crate::view::Members;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -15,24 +14,6 @@ use tokio::time::MissedTickBehavior;
 const BATCH_MAX: usize = 512;
 /// A leader that is shutting down waits at most this long for another peer to take over.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
-
-#[derive(Debug)]
-pub(super) enum Input {
-    /// A request to the leader.
-    Request(Request),
-    /// A request for a membership change.
-    Change { change: Change, reply: Reply<()> },
-    /// A request for the list of members.
-    Members(oneshot::Sender<Members>),
-    /// A message from another peer.
-    Message(Message),
-    /// Another peer cannot be reached.
-    Unreachable(PeerId),
-    /// A snapshot was sent to a peer, or could not be sent.
-    SnapshotSent { peer: PeerId, arrived: bool },
-    /// A request to shut down cleanly.
-    Close(oneshot::Sender<()>),
-}
 
 pub(super) async fn drive<D: Disk + Send + 'static>(
     mut node: Node<D>,

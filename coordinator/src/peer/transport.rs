@@ -2,7 +2,7 @@
 //! Raft tolerates this, but is notified so that it can react.
 
 use super::Options;
-use super::drive::Input;
+use super::input::Input;
 use crate::replica::{Message, PeerId};
 use imgcalc_proto::security::{self, Credentials};
 use imgcalc_proto::v1::PeerFrame;

@@ -91,6 +91,10 @@ pub const SEGMENT_BYTES: u64 = 8 << 20;
 
 /// Format version of segments and snapshots.
 const VERSION: u32 = 1;
+/// A disk writes this many bytes completely or not at all.
+const SECTOR_BYTES: u64 = 512;
+/// Suffix of unfinished files.
+const UNFINISHED: &str = ".new";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {

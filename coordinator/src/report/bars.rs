@@ -3,7 +3,7 @@
 use super::files_name;
 use super::plot::{Area, Mark, Plot, WIDTH, figure as section, nothing};
 use super::scale::Scale;
-use super::text::{micros, percent, trimmed};
+use super::text::{percent, time, trimmed};
 use imgcalc_planning::explore::{Answer, Candidate};
 use imgcalc_shared::profile::InferenceTime;
 
@@ -112,7 +112,7 @@ fn row(
     let mut before = 0.0;
     for (part, us) in named {
         let us = us.max(0.0);
-        let title = format!("{name}: {part} {} ({})", micros(us), percent(us / total));
+        let title = format!("{name}: {part} {} ({})", time(us), percent(us / total));
         let bars = [(times, before, us), (shares, before / total, us / total)];
         before += us;
         for (scale, from, length) in bars {
@@ -131,7 +131,7 @@ fn row(
         }
     }
     if let Some(end) = times.at(total) {
-        plot.text("tick", (end + 6.0, top + 15.0), &micros(total));
+        plot.text("tick", (end + 6.0, top + 15.0), &time(total));
     }
 }
 
@@ -149,6 +149,6 @@ fn time_text(us: f64) -> String {
     if us == 0.0 {
         "0".to_string()
     } else {
-        trimmed(&micros(us))
+        trimmed(&time(us))
     }
 }

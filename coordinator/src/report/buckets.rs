@@ -2,7 +2,7 @@
 
 use super::plot::{Area, Axis, Mark, Plot, figure as section, nothing};
 use super::scale::Scale;
-use super::text::{count, micros, percent, trimmed};
+use super::text::{count, percent, time, trimmed};
 use imgcalc_planning::explore::{Answer, BucketFacts};
 
 const HEADING: &str = "Buckets";
@@ -36,7 +36,7 @@ pub(super) fn figure(answer: &Answer) -> String {
     let times = buckets
         .iter()
         .flat_map(|bucket| [bucket.time_us_low, bucket.time_us_high]);
-    let time = Scale::log(times, TIME.bottom, TIME.top);
+    let time_scale = Scale::log(times, TIME.bottom, TIME.top);
 
     let mut plot = Plot::new(HEIGHT, HEADING);
     let share_text = |share: f64| trimmed(&format!("{:.2} %", share * 100.0));
@@ -52,9 +52,9 @@ pub(super) fn figure(answer: &Answer) -> String {
     plot.y_axis(
         TIME,
         Axis {
-            scale: &time,
+            scale: &time_scale,
             title: "inference time per image (log)",
-            text: |us| trimmed(&micros(us)),
+            text: |us| trimmed(&time(us)),
             ticks: 5,
         },
     );
@@ -88,7 +88,7 @@ pub(super) fn figure(answer: &Answer) -> String {
         {
             let middle = ACCURACY.left + (index as f64 + 0.5) * step;
             let name = middle - named >= 14.0;
-            draw(&mut plot, index, bucket, (middle, step, name), &y, &time);
+            draw(&mut plot, index, bucket, (middle, step, name), &y, &time_scale);
             if name {
                 named = middle;
             }
@@ -130,15 +130,15 @@ fn draw(
     bucket: &BucketFacts,
     (middle, step, name): (f64, f64, bool),
     y: &Scale,
-    time: &Scale,
+    time_scale: &Scale,
 ) {
     let words = |what: Option<f64>| what.map_or("–".to_string(), percent);
     let title = format!(
         "bucket {index}: {} formats, {} trained · {}–{}{}{} · measured {} · interpolated {}",
         count(bucket.formats as u64),
         count(bucket.trained as u64),
-        micros(bucket.time_us_low),
-        micros(bucket.time_us_high),
+        time(bucket.time_us_low),
+        time(bucket.time_us_high),
         bucket
             .round
             .map_or(String::new(), |round| format!(" · round {round}")),
@@ -148,7 +148,10 @@ fn draw(
         words(bucket.best_measured),
         words(bucket.best_interpolated),
     );
-    if let (Some(low), Some(high)) = (time.at(bucket.time_us_low), time.at(bucket.time_us_high)) {
+    if let (Some(low), Some(high)) = (
+        time_scale.at(bucket.time_us_low),
+        time_scale.at(bucket.time_us_high),
+    ) {
         let half = (0.36 * step).min(14.0);
         // A very short range gets a minimum height, so that it stays visible.
         let padding = ((2.0 - (low - high)) / 2.0).max(0.0);

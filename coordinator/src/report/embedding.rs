@@ -3,7 +3,7 @@
 use super::plot::{Area, Mark, Plot, Side, figure};
 use super::scale::Scale;
 use super::tables::status;
-use super::text::{micros, percent};
+use super::text::{percent, time};
 use imgcalc_planning::embedding::Step;
 use imgcalc_planning::explore::{Answer, Candidate};
 use imgcalc_shared::format::Format;
@@ -34,7 +34,7 @@ pub(super) fn map(answer: &Answer) -> String {
             let accuracy = candidate.accuracy.map_or(String::new(), |accuracy| {
                 format!(", accuracy {} ({})", percent(accuracy), status(candidate))
             });
-            format!("{format}: {}{accuracy}", micros(candidate.time_us))
+            format!("{format}: {}{accuracy}", time(candidate.time_us))
         }
         None => format.to_string(),
     };

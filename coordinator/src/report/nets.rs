@@ -5,7 +5,7 @@ mod course;
 use super::plot::{Area, Axis, Mark, Plot, Side, figure};
 use super::scale::Scale;
 use super::tables::table;
-use super::text::{count, escape, measured, micros, percent, trimmed};
+use super::text::{count, escape, measured, percent, time, trimmed};
 use imgcalc_planning::explore::{Answer, Candidate, NetCandidate, NetSearchFacts, NetStatus};
 use imgcalc_planning::spec::net_table;
 use std::collections::BTreeSet;
@@ -44,7 +44,7 @@ fn summary(facts: &NetSearchFacts) -> String {
         let written = written.map_or(String::new(), |time| format!(" ({time})"));
         format!(
             " within {}{written} for format and net combined",
-            trimmed(&micros(budget))
+            trimmed(&time(budget))
         )
     });
     let statuses = [
@@ -103,19 +103,19 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
         AREA.top + 4.0,
     );
     let mut plot = Plot::new(HEIGHT, "accuracy of nets versus inference time");
-    let time = Axis {
+    let time_axis = Axis {
         scale: &x,
         title: "inference time per image, format plus net (log)",
-        text: |us| trimmed(&micros(us)),
+        text: |us| trimmed(&time(us)),
         ticks: 8,
     };
-    plot.axes(AREA, time, accuracies(&y));
+    plot.axes(AREA, time_axis, accuracies(&y));
     plot.text("small end", (AREA.left - 7.0, RUG + 3.0), "untrained");
     if let Some(left) = facts.time_us.and_then(|budget| x.at(budget)) {
         plot.line("jpegline", (left, AREA.top), (left, AREA.bottom));
     }
     for (at, candidate) in facts.candidates.iter().enumerate() {
-        let left = candidate.time_us.and_then(|time| x.at(time));
+        let left = candidate.time_us.and_then(|us| x.at(us));
         if let (Some(left), None) = (left, candidate.accuracy) {
             plot.dot("o", (left, RUG), 3.0, &in_words(facts, at, candidate));
         }
@@ -129,7 +129,7 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
     plot.steps(&places, AREA.right);
     let on_front: BTreeSet<usize> = front.iter().map(|(at, _)| *at).collect();
     for &(at, candidate, accuracy) in ranked.iter().rev() {
-        let place = candidate.time_us.and_then(|time| x.at(time)).zip(y.at(accuracy));
+        let place = candidate.time_us.and_then(|us| x.at(us)).zip(y.at(accuracy));
         let Some(place) = place else { continue };
         let (class, radius) = if on_front.contains(&at) {
             ("fm", 4.6)
@@ -152,7 +152,7 @@ fn over_time(answer: &Answer, facts: &NetSearchFacts) -> String {
         let title = format!(
             "the spec's own net: {} · {}",
             percent(accuracy),
-            micros(candidate.time_us)
+            time(candidate.time_us)
         );
         plot.diamond("jpeg", place, 6.5, &title);
         plot.keep_clear(place, place, 7.0);
@@ -218,7 +218,7 @@ fn trained(facts: &NetSearchFacts) -> String {
             count(candidate.flops),
             candidate
                 .time_us
-                .map_or("–".to_string(), |time| measured(time, candidate.doubtful)),
+                .map_or("–".to_string(), |us| measured(us, candidate.doubtful)),
             percent(accuracy),
         ];
         cells.extend(tested.then(|| candidate.test_accuracy.map_or("–".to_string(), percent)));
@@ -247,8 +247,8 @@ fn in_words(facts: &NetSearchFacts, at: usize, candidate: &NetCandidate) -> Stri
         Some(accuracy) => format!("net {at}: {}", percent(accuracy)),
         None => format!("net {at} ({})", facts.status(candidate)),
     };
-    if let Some(time) = candidate.time_us {
-        words += &format!(" · {}", micros(time));
+    if let Some(us) = candidate.time_us {
+        words += &format!(" · {}", time(us));
     }
     words += &format!(
         " · {} · {} parameters",

@@ -4,14 +4,14 @@ use super::files_name;
 use super::plot::{Area, Axis, Mark, Plot, Side, WIDTH, figure as section, nothing};
 use super::scale::Scale;
 use super::tables::in_words;
-use super::text::{bytes, count, micros, percent, trimmed};
+use super::text::{bytes, count, percent, time, trimmed};
 use imgcalc_planning::explore::{Answer, Baseline, Candidate, Recommendation};
 use imgcalc_shared::format::Format;
 use std::collections::BTreeSet;
 
 /// The quantity on the x axis.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Over {
+pub(super) enum CostAxis {
     /// Inference time per image.
     Time,
     /// Bytes per image.
@@ -26,29 +26,29 @@ const AREA: Area = Area {
     bottom: 412.0,
 };
 
-impl Over {
+impl CostAxis {
     fn of(self, candidate: &Candidate) -> f64 {
         match self {
-            Over::Time => candidate.time_us,
-            Over::Bytes => candidate.bytes,
+            CostAxis::Time => candidate.time_us,
+            CostAxis::Bytes => candidate.bytes,
         }
     }
 
     fn of_baseline(self, baseline: &Baseline) -> f64 {
         match self {
-            Over::Time => baseline.time_us,
-            Over::Bytes => baseline.bytes,
+            CostAxis::Time => baseline.time_us,
+            CostAxis::Bytes => baseline.bytes,
         }
     }
 
     fn words(self) -> (&'static str, &'static str, &'static str) {
         match self {
-            Over::Time => (
+            CostAxis::Time => (
                 "Accuracy versus inference time",
                 "inference time per image (log)",
                 "time",
             ),
-            Over::Bytes => (
+            CostAxis::Bytes => (
                 "Accuracy versus bytes per image",
                 "bytes per image in columns (log)",
                 "size",
@@ -58,15 +58,15 @@ impl Over {
 
     fn text(self) -> fn(f64) -> String {
         match self {
-            Over::Time => |us| trimmed(&micros(us)),
-            Over::Bytes => |size| trimmed(&bytes(size)),
+            CostAxis::Time => |us| trimmed(&time(us)),
+            CostAxis::Bytes => |size| trimmed(&bytes(size)),
         }
     }
 
     fn has_budget(self, recommendation: &Recommendation) -> bool {
         match self {
-            Over::Time => recommendation.query.time_us.is_some(),
-            Over::Bytes => recommendation.query.bytes.is_some(),
+            CostAxis::Time => recommendation.query.time_us.is_some(),
+            CostAxis::Bytes => recommendation.query.bytes.is_some(),
         }
     }
 }
@@ -76,9 +76,9 @@ pub(super) fn figure(
     answer: &Answer,
     front: &[&Candidate],
     recommendations: &[Recommendation],
-    over: Over,
+    axis: CostAxis,
 ) -> String {
-    let (heading, x_title, cost) = over.words();
+    let (heading, x_title, cost) = axis.words();
     let known: Vec<(&Candidate, f64)> = answer
         .candidates
         .iter()
@@ -87,9 +87,9 @@ pub(super) fn figure(
     if known.is_empty() {
         return nothing(heading, "No format has an accuracy yet.");
     }
-    let line = best_within(front, over);
-    let (x, y) = scales(answer, &known, &line, over);
-    let at = |candidate: &Candidate, accuracy: f64| Some((x.at(over.of(candidate))?, y.at(accuracy)?));
+    let line = best_within(front, axis);
+    let (x, y) = scales(answer, &known, &line, axis);
+    let at = |candidate: &Candidate, accuracy: f64| Some((x.at(axis.of(candidate))?, y.at(accuracy)?));
 
     let mut plot = Plot::new(HEIGHT, heading);
     plot.axes(
@@ -97,7 +97,7 @@ pub(super) fn figure(
         Axis {
             scale: &x,
             title: x_title,
-            text: over.text(),
+            text: axis.text(),
             ticks: 8,
         },
         Axis {
@@ -130,12 +130,12 @@ pub(super) fn figure(
     under
         .iter()
         .for_each(|(candidate, accuracy)| dot(&mut plot, candidate, *accuracy));
-    draw_line(&mut plot, &line, &x, &y, over);
+    draw_line(&mut plot, &line, &x, &y, axis);
     over_line
         .iter()
         .for_each(|(candidate, accuracy)| dot(&mut plot, candidate, *accuracy));
 
-    draw_baselines(&mut plot, answer, &x, &y, over);
+    draw_baselines(&mut plot, answer, &x, &y, axis);
     for candidate in front {
         if let Some(place) = candidate.accuracy.and_then(|accuracy| at(candidate, accuracy)) {
             plot.keep_clear(place, place, 5.0);
@@ -144,7 +144,7 @@ pub(super) fn figure(
     let mut named = BTreeSet::new();
     let recommended = recommendations
         .iter()
-        .filter(|one| over.has_budget(one))
+        .filter(|one| axis.has_budget(one))
         .filter_map(|one| one.best);
     for candidate in recommended.filter(|candidate| named.insert(candidate.format)) {
         if let Some(place) = candidate.accuracy.and_then(|accuracy| at(candidate, accuracy)) {
@@ -180,14 +180,14 @@ pub(super) fn figure(
 }
 
 /// The formats on the front that are more accurate than every cheaper one, cheapest first.
-pub(super) fn best_within<'a>(front: &[&'a Candidate], over: Over) -> Vec<(&'a Candidate, f64)> {
+pub(super) fn best_within<'a>(front: &[&'a Candidate], axis: CostAxis) -> Vec<(&'a Candidate, f64)> {
     let mut sorted: Vec<(&Candidate, f64)> = front
         .iter()
         .filter_map(|&candidate| Some((candidate, candidate.accuracy.filter(|a| a.is_finite())?)))
         .collect();
     sorted.sort_by(|(a, a_accuracy), (b, b_accuracy)| {
-        over.of(a)
-            .total_cmp(&over.of(b))
+        axis.of(a)
+            .total_cmp(&axis.of(b))
             .then(b_accuracy.total_cmp(a_accuracy))
     });
     let mut best = f64::NEG_INFINITY;
@@ -203,10 +203,10 @@ fn scales(
     answer: &Answer,
     known: &[(&Candidate, f64)],
     line: &[(&Candidate, f64)],
-    over: Over,
+    axis: CostAxis,
 ) -> (Scale, Scale) {
-    let costs = known.iter().map(|(candidate, _)| over.of(candidate));
-    let costs = costs.chain(answer.baselines.iter().map(|baseline| over.of_baseline(baseline)));
+    let costs = known.iter().map(|(candidate, _)| axis.of(candidate));
+    let costs = costs.chain(answer.baselines.iter().map(|baseline| axis.of_baseline(baseline)));
     let ends = line
         .iter()
         .flat_map(|(candidate, _)| [candidate.accuracy_low, candidate.accuracy_high]);
@@ -214,18 +214,18 @@ fn scales(
     let shares = shares.chain(answer.baselines.iter().filter_map(|baseline| baseline.accuracy));
     let (left, right) = (AREA.left + 8.0, AREA.right - 8.0);
     (
-        match over {
-            Over::Time => Scale::log(costs, left, right),
-            Over::Bytes => Scale::log_bytes(costs, left, right),
+        match axis {
+            CostAxis::Time => Scale::log(costs, left, right),
+            CostAxis::Bytes => Scale::log_bytes(costs, left, right),
         },
         Scale::share(shares, AREA.bottom - 4.0, AREA.top + 4.0),
     )
 }
 
-fn draw_line(plot: &mut Plot, line: &[(&Candidate, f64)], x: &Scale, y: &Scale, over: Over) {
+fn draw_line(plot: &mut Plot, line: &[(&Candidate, f64)], x: &Scale, y: &Scale, axis: CostAxis) {
     let mut points = Vec::new();
     for (candidate, accuracy) in line {
-        let (Some(left), Some(up)) = (x.at(over.of(candidate)), y.at(*accuracy)) else {
+        let (Some(left), Some(up)) = (x.at(axis.of(candidate)), y.at(*accuracy)) else {
             continue;
         };
         points.push((left, up));
@@ -241,11 +241,11 @@ fn draw_line(plot: &mut Plot, line: &[(&Candidate, f64)], x: &Scale, y: &Scale, 
 }
 
 /// Draws a baseline with a known accuracy as a diamond, and one without as a vertical line at its cost.
-fn draw_baselines(plot: &mut Plot, answer: &Answer, x: &Scale, y: &Scale, over: Over) {
+fn draw_baselines(plot: &mut Plot, answer: &Answer, x: &Scale, y: &Scale, axis: CostAxis) {
     let mut labels = Vec::new();
     for baseline in &answer.baselines {
         let name = files_name(baseline.files);
-        let Some(left) = x.at(over.of_baseline(baseline)) else {
+        let Some(left) = x.at(axis.of_baseline(baseline)) else {
             continue;
         };
         let title = format!(
@@ -253,7 +253,7 @@ fn draw_baselines(plot: &mut Plot, answer: &Answer, x: &Scale, y: &Scale, over: 
             baseline
                 .accuracy
                 .map_or("accuracy not measured".to_string(), percent),
-            micros(baseline.time_us),
+            time(baseline.time_us),
             bytes(baseline.bytes)
         );
         let place = match baseline.accuracy.and_then(|accuracy| y.at(accuracy)) {

@@ -3,7 +3,7 @@
 use super::plot::{Area, Mark, Plot, figure as section, nothing};
 use super::scale::Scale;
 use super::tables;
-use super::text::{bytes, escape, micros, percent, ratio};
+use super::text::{bytes, escape, percent, ratio, time};
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::sensitivity::{Estimate, PrimitiveFacts, SensitivityFacts};
 
@@ -105,7 +105,7 @@ fn levels(primitives: &[PrimitiveFacts]) -> String {
                 escape(&level.level),
                 percent(level.accuracy.value),
                 super::text::interval(level.accuracy.low, level.accuracy.high),
-                micros(level.time_us),
+                time(level.time_us),
                 bytes(level.bytes),
             ]
         })

@@ -1,6 +1,6 @@
 //! The numbers behind the plots: recommended formats for each budget, the front, JPEG, and what is missing.
 
-use super::text::{bytes, count, escape, interval, measured, micros, percent};
+use super::text::{bytes, count, escape, interval, measured, percent, time};
 use super::{files_name, less};
 use imgcalc_planning::explore::{Answer, Candidate, Recommendation};
 
@@ -21,7 +21,7 @@ pub(super) fn in_words(candidate: &Candidate, accuracy: f64) -> String {
         percent(accuracy),
         interval(candidate.accuracy_low, candidate.accuracy_high),
         status(candidate),
-        micros(candidate.time_us),
+        time(candidate.time_us),
         bytes(candidate.bytes)
     )
 }
@@ -73,7 +73,7 @@ pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation
         Some(baseline) => format!(
             "The most accurate format within each budget. Faster and smaller: compared with {} at {} and {} per image.",
             files_name(baseline.files),
-            micros(baseline.time_us),
+            time(baseline.time_us),
             bytes(baseline.bytes)
         ),
         None => "The most accurate format within each budget. No JPEG baseline was measured.".to_string(),
@@ -93,8 +93,8 @@ pub(super) fn front(front: &[&Candidate]) -> String {
             interval(format.accuracy_low, format.accuracy_high),
             status(format).to_string(),
             measured(format.time_us, format.doubtful),
-            micros(format.time_us_p95),
-            micros(format.latency_us),
+            time(format.time_us_p95),
+            time(format.latency_us),
             bytes(format.bytes),
             bytes(format.image_bytes),
             format.bucket.to_string(),
@@ -129,8 +129,8 @@ pub(super) fn baselines(answer: &Answer) -> String {
             files_name(baseline.files),
             baseline.accuracy.map_or("–".to_string(), percent),
             measured(baseline.time_us, baseline.doubtful),
-            micros(baseline.time_us_p95),
-            micros(baseline.latency_us),
+            time(baseline.time_us_p95),
+            time(baseline.latency_us),
             bytes(baseline.bytes),
         ]
     });
@@ -156,7 +156,7 @@ fn budget(recommendation: &Recommendation) -> String {
     let written = recommendation.time.filter(|time| time.is_relative());
     let written = written.map_or(String::new(), |time| format!(" ({time})"));
     let parts = [
-        query.time_us.map(|us| format!("≤ {}{written}", micros(us))),
+        query.time_us.map(|us| format!("≤ {}{written}", time(us))),
         query.bytes.map(|size| format!("≤ {}", bytes(size))),
         query.min_accuracy.map(|share| format!("≥ {}", percent(share))),
     ];

@@ -227,8 +227,8 @@ fn the_whole_space_fits_into_three_megabytes() {
 #[test]
 fn the_line_of_a_plot_rises() {
     let answer = sample::answer(384, 24, 2);
-    for over in [Over::Time, Over::Bytes] {
-        let line = scatter::best_within(&answer.front(), over);
+    for axis in [CostAxis::Time, CostAxis::Bytes] {
+        let line = scatter::best_within(&answer.front(), axis);
         assert!(line.is_sorted_by(|a, b| a.1 < b.1));
         assert_eq!(
             line.last().unwrap().1,

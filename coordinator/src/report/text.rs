@@ -24,23 +24,28 @@ pub(super) fn escape(text: &str) -> String {
 }
 
 /// Formats a time in µs.
-pub(super) fn micros(us: f64) -> String {
-    let units = [(1e6, "s"), (1e3, "ms"), (1.0, "µs"), (1e-3, "ns")];
-    with_unit(us, &units)
+pub(crate) fn time(us: f64) -> String {
+    let (value, decimals, unit) = match us {
+        us if !us.is_finite() => return NONE.to_string(),
+        us if us < 10.0 => (us, 2, "µs"),
+        us if us < 1e3 => (us, 1, "µs"),
+        us if us < 1e6 => (us / 1e3, 2, "ms"),
+        us if us < 90e6 => (us / 1e6, 0, "s"),
+        us if us < 5400e6 => (us / 60e6, 0, "min"),
+        us => (us / 3600e6, 1, "h"),
+    };
+    format!("{value:.decimals$} {unit}")
 }
 
-/// Formats a measured time in µs. A question mark means that other work probably interfered with the measurement.
-pub(super) fn measured(us: f64, doubtful: bool) -> String {
-    micros(us) + if doubtful { "?" } else { "" }
+/// Formats a measured time. A question mark indicates that other work probably interfered with the measurement.
+pub(crate) fn measured(us: f64, doubtful: bool) -> String {
+    let mark = if doubtful { "?" } else { "" };
+    time(us) + mark
 }
 
-/// Formats a duration in seconds.
-pub(super) fn duration(seconds: f64) -> String {
-    let units = [(86_400.0, "d"), (3600.0, "h"), (60.0, "min")];
-    match units.iter().find(|(size, _)| seconds >= 2.0 * size) {
-        Some((size, unit)) => format!("{} {unit}", number(seconds / size)),
-        None => format!("{} s", number(seconds)),
-    }
+/// Formats a time in seconds.
+pub(crate) fn duration(seconds: f64) -> String {
+    time(seconds * 1e6)
 }
 
 /// Formats a number of bytes, which may be a mean, for the page and the command line.
@@ -118,17 +123,6 @@ pub(super) fn trimmed(text: &str) -> String {
     }
 }
 
-fn with_unit(value: f64, units: &[(f64, &str)]) -> String {
-    if !value.is_finite() {
-        return NONE.to_string();
-    }
-    let smallest = units[units.len() - 1];
-    // 999.6 of a unit rounds to 1000, which is 1 of the next unit.
-    let fits = |&&(size, _): &&(f64, &str)| value.abs() >= 0.9995 * size;
-    let &(size, unit) = units.iter().find(fits).unwrap_or(&smallest);
-    format!("{} {unit}", significant(value / size))
-}
-
 /// About three significant digits, without an exponent.
 fn significant(value: f64) -> String {
     let decimals = match value.abs() {
@@ -145,16 +139,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_three_digits_and_a_suitable_unit() {
-        assert_eq!(micros(12.345), "12.3 µs");
-        assert_eq!(micros(999.7), "1.00 ms");
-        assert_eq!(micros(0.25), "250 ns");
+    fn numbers_have_few_digits_and_a_suitable_unit() {
         assert_eq!(
             [0.0, 299.6, 1536.0, 1_234_567.0].map(bytes),
             ["0 B", "300 B", "1.5 KiB", "1.2 MiB"]
         );
         assert_eq!(trimmed(&bytes(2048.0)), "2 KiB");
-        assert_eq!(trimmed(&micros(20.0)), "20 µs");
+        assert_eq!(trimmed(&time(20.0)), "20 µs");
         assert_eq!(trimmed("100 µs"), "100 µs");
         assert_eq!(percent(0.9126), "91.3 %");
         assert_eq!(count(3_744), "3,744");
@@ -165,7 +156,7 @@ mod tests {
     #[test]
     fn values_that_are_not_finite_become_a_dash() {
         for bad in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY] {
-            let texts = [micros(bad), bytes(bad), percent(bad), ratio(bad), number(bad)];
+            let texts = [time(bad), bytes(bad), percent(bad), ratio(bad), number(bad)];
             assert_eq!(texts, [NONE; 5]);
         }
         assert_eq!(interval(Some(0.5), Some(f64::NAN)), NONE);

@@ -1,7 +1,7 @@
 //! The faults that occur, chosen by the seed, until everything is healed.
 
 use super::World;
-use super::net::{Net, Place};
+use super::net::{Endpoint, Net};
 use super::world::Event;
 use crate::replica::PeerId;
 use crate::replica::log::DiskFault;
@@ -61,10 +61,12 @@ impl World {
             3 => self.partition(until),
             4 => {
                 for peer in living {
-                    self.cut_both(Place::Worker(worker), Place::Peer(peer), until);
+                    self.cut_both(Endpoint::Worker(worker), Endpoint::Peer(peer), until);
                 }
             }
-            5 => self.net.cut(Place::Worker(worker), Place::Peer(victim), until),
+            5 => self
+                .net
+                .cut(Endpoint::Worker(worker), Endpoint::Peer(victim), until),
             6 => self.end_peer(victim, false, down_ms),
             7 => self.end_peer(victim, true, down_ms),
             8 | 9 => self.fail_disk(victim, changes, DiskFault::Off),
@@ -107,7 +109,7 @@ impl World {
         self.workers[worker].paused_until_ms = until;
     }
 
-    fn cut_both(&mut self, a: Place, b: Place, until: u64) {
+    fn cut_both(&mut self, a: Endpoint, b: Endpoint, until: u64) {
         self.net.cut(a, b, until);
         self.net.cut(b, a, until);
     }
@@ -120,14 +122,14 @@ impl World {
             self.peers.get_mut(&peer).expect("the peer exists").slow_until_ms = until;
         }
         for other in self.living_peers() {
-            self.net.cut(Place::Peer(peer), Place::Peer(other), until);
+            self.net.cut(Endpoint::Peer(peer), Endpoint::Peer(other), until);
             if !one_way {
-                self.net.cut(Place::Peer(other), Place::Peer(peer), until);
+                self.net.cut(Endpoint::Peer(other), Endpoint::Peer(peer), until);
             }
         }
         if workers_too {
             for worker in 0..self.workers.len() {
-                self.cut_both(Place::Worker(worker), Place::Peer(peer), until);
+                self.cut_both(Endpoint::Worker(worker), Endpoint::Peer(peer), until);
             }
         }
     }
@@ -138,7 +140,7 @@ impl World {
         for (a, left) in peers.iter().zip(&sides) {
             for (b, right) in peers.iter().zip(&sides) {
                 if left != right {
-                    self.net.cut(Place::Peer(*a), Place::Peer(*b), until);
+                    self.net.cut(Endpoint::Peer(*a), Endpoint::Peer(*b), until);
                 }
             }
         }

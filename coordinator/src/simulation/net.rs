@@ -12,7 +12,7 @@ const CONNECT_LIMIT_MS: u64 = 3_000;
 
 /// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Place {
+pub(super) enum Endpoint {
     Peer(PeerId),
     Worker(usize),
     Person,
@@ -27,9 +27,9 @@ pub(super) struct Net {
     pub(super) delay_ms: u64,
     /// Messages per thousand that are delayed much longer, so that others overtake them.
     pub(super) late_per_mille: u64,
-    cuts: BTreeMap<(Place, Place), u64>,
+    cuts: BTreeMap<(Endpoint, Endpoint), u64>,
     /// Beginning and end of each stall.
-    stalls: BTreeMap<(Place, Place), (u64, u64)>,
+    stalls: BTreeMap<(Endpoint, Endpoint), (u64, u64)>,
 }
 
 /// The state of a connection in one direction.
@@ -52,21 +52,21 @@ impl Net {
     }
 
     /// Drops all messages in one direction for a while.
-    pub(super) fn cut(&mut self, from: Place, to: Place, until_ms: u64) {
+    pub(super) fn cut(&mut self, from: Endpoint, to: Endpoint, until_ms: u64) {
         self.cuts.insert((from, to), until_ms);
     }
 
     /// Holds up all messages that are sent in one direction for a while. They arrive afterwards or are lost.
-    pub(super) fn stall(&mut self, from: Place, to: Place, since_ms: u64, until_ms: u64) {
+    pub(super) fn stall(&mut self, from: Endpoint, to: Endpoint, since_ms: u64, until_ms: u64) {
         self.stalls.insert((from, to), (since_ms, until_ms));
     }
 
-    pub(super) fn is_cut(&self, from: Place, to: Place, now_ms: u64) -> bool {
+    pub(super) fn is_cut(&self, from: Endpoint, to: Endpoint, now_ms: u64) -> bool {
         self.cuts.get(&(from, to)).is_some_and(|until| *until > now_ms)
     }
 
     /// The delays after which a message arrives: one, two if it is duplicated, or none if it is lost.
-    pub(super) fn delays(&self, dice: &mut Dice, from: Place, to: Place, now_ms: u64) -> Vec<u64> {
+    pub(super) fn delays(&self, dice: &mut Dice, from: Endpoint, to: Endpoint, now_ms: u64) -> Vec<u64> {
         match self.way(from, to, now_ms) {
             Way::Open => {}
             // A stalled connection is abandoned before the stall ends. A message sent meanwhile is either
@@ -88,7 +88,7 @@ impl Net {
     }
 
     /// How long both ends of a stalled connection keep waiting for an answer; `None` if it is not stalled.
-    pub(super) fn gives_up_after(&self, a: Place, b: Place, now_ms: u64) -> Option<u64> {
+    pub(super) fn gives_up_after(&self, a: Endpoint, b: Endpoint, now_ms: u64) -> Option<u64> {
         let noticed_ms = self.since(a, b, now_ms)? + NOTICED_MS;
         Some(match noticed_ms > now_ms {
             true => noticed_ms - now_ms,
@@ -96,7 +96,7 @@ impl Net {
         })
     }
 
-    fn way(&self, from: Place, to: Place, now_ms: u64) -> Way {
+    fn way(&self, from: Endpoint, to: Endpoint, now_ms: u64) -> Way {
         match (self.since(from, to, now_ms), self.stalled(from, to, now_ms)) {
             (Some(since), _) if since + NOTICED_MS <= now_ms => Way::GivenUp,
             (_, Some((_, until_ms))) => Way::Stalled { until_ms },
@@ -105,13 +105,13 @@ impl Net {
         }
     }
 
-    fn stalled(&self, from: Place, to: Place, now_ms: u64) -> Option<(u64, u64)> {
+    fn stalled(&self, from: Endpoint, to: Endpoint, now_ms: u64) -> Option<(u64, u64)> {
         let stall = self.stalls.get(&(from, to)).copied();
         stall.filter(|(since, until)| (*since..*until).contains(&now_ms))
     }
 
     /// When the current stall of a connection began, in either direction.
-    fn since(&self, a: Place, b: Place, now_ms: u64) -> Option<u64> {
+    fn since(&self, a: Endpoint, b: Endpoint, now_ms: u64) -> Option<u64> {
         let both = [self.stalled(a, b, now_ms), self.stalled(b, a, now_ms)];
         both.into_iter().flatten().map(|(since, _)| since).min()
     }

@@ -40,7 +40,7 @@ enum Fact {
 
 /// What was acknowledged at a certain time.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Known {
+pub(super) struct Acknowledged {
     facts: usize,
     phases: BTreeMap<BuildId, (Wanted, u64)>,
 }
@@ -86,11 +86,11 @@ pub(super) struct Oracle {
 }
 
 impl Oracle {
-    pub(super) fn known(&self) -> Known {
+    pub(super) fn acknowledged(&self) -> Acknowledged {
         let sure = |(id, (wanted, changes)): (&BuildId, &(Option<Wanted>, u64))| {
             wanted.map(|wanted| (id.clone(), (wanted, *changes)))
         };
-        Known {
+        Acknowledged {
             facts: self.acknowledged.len(),
             phases: self.wanted.iter().filter_map(sure).collect(),
         }
@@ -176,18 +176,18 @@ impl Oracle {
                 self.silence_ms_max = self.silence_ms_max.max(call.taken_at.saturating_sub(*heard));
                 *heard = call.taken_at.max(*heard);
             }
-            (Ask::Overview, Answer::Overview(overview)) => self.shown(overview, &call.known, now),
-            (Ask::View(_), Answer::View(view)) => self.shown_of(view, &call.known, now),
+            (Ask::Overview, Answer::Overview(overview)) => self.shown(overview, &call.acknowledged, now),
+            (Ask::View(_), Answer::View(view)) => self.shown_of(view, &call.acknowledged, now),
             _ => {}
         }
     }
 
     /// Checks that an overview is up to date with everything that was acknowledged before it was requested.
-    fn shown(&mut self, overview: &Overview, known: &Known, now: u64) {
+    fn shown(&mut self, overview: &Overview, acknowledged: &Acknowledged, now: u64) {
         self.reads += 1;
         let shown = |id: &BuildId| overview.builds.iter().find(|build| build.id == *id);
         let mut done: BTreeMap<&BuildId, BTreeSet<TaskId>> = BTreeMap::new();
-        for fact in &self.acknowledged[..known.facts] {
+        for fact in &self.acknowledged[..acknowledged.facts] {
             match fact {
                 Fact::Build(id) => assert!(shown(id).is_some(), "{STALE}: at {now} without build {id}"),
                 Fact::Result(task, id) if !self.given_up => drop(done.entry(id).or_default().insert(*task)),
@@ -201,7 +201,7 @@ impl Oracle {
                 "{STALE}: at {now} with {shown} tasks of {id} done, although {acknowledged} were acknowledged"
             );
         }
-        for (id, (wanted, changes)) in &known.phases {
+        for (id, (wanted, changes)) in &acknowledged.phases {
             if self.wanted[id].1 == *changes {
                 let phase = shown(id).map(|build| &build.phase);
                 assert!(
@@ -213,9 +213,9 @@ impl Oracle {
     }
 
     /// Like `shown`, but for the view of one build.
-    fn shown_of(&mut self, view: &BuildView, known: &Known, now: u64) {
+    fn shown_of(&mut self, view: &BuildView, acknowledged: &Acknowledged, now: u64) {
         self.reads += 1;
-        for fact in &self.acknowledged[..known.facts] {
+        for fact in &self.acknowledged[..acknowledged.facts] {
             if let Fact::Amendment(build, amendment) = fact {
                 assert!(
                     *build != view.id || !view.build.clone().amend(amendment),

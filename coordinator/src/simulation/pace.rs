@@ -29,7 +29,7 @@ pub(super) struct Pace {
     /// Longest time that a worker waits for the answer to a report.
     pub(super) report_limit_ms: u64,
     /// Longest backoff of a worker.
-    pub(super) back_off_ms_max: u64,
+    pub(super) backoff_ms_max: u64,
     /// Longest time that a person waits between two requests.
     pub(super) look_ms_max: u64,
     /// Whether trainings take minutes to hours.
@@ -50,7 +50,7 @@ impl Pace {
             lease_wait_ms: 2_000,
             call_limit_ms: 3_000,
             report_limit_ms: 1_500,
-            back_off_ms_max: 2_000,
+            backoff_ms_max: 2_000,
             look_ms_max: 1_000,
             long: false,
         }
@@ -70,7 +70,7 @@ impl Pace {
             lease_wait_ms: 20_000,
             call_limit_ms: 30_000,
             report_limit_ms: 30_000,
-            back_off_ms_max: 5_000,
+            backoff_ms_max: 5_000,
             look_ms_max: 300_000,
             long: true,
         }

@@ -1,7 +1,7 @@
 //! A network that stalls repeatedly, in whole or in part, in both directions or one, and then recovers.
 
 use super::World;
-use super::net::Place;
+use super::net::Endpoint;
 use super::world::{Caller, Event};
 use crate::replica::PeerId;
 
@@ -74,27 +74,27 @@ impl World {
     }
 
     /// The connections that stall together.
-    fn stalled_lines(&mut self) -> Vec<(Place, Place)> {
+    fn stalled_lines(&mut self) -> Vec<(Endpoint, Endpoint)> {
         let peers = self.living_peers();
         let any = self.dice.pick(&peers);
         let leader = self.leader().unwrap_or(any);
-        let workers: Vec<Place> = (0..self.workers.len()).map(Place::Worker).collect();
-        let chosen = |world: &mut World| -> Vec<Place> {
+        let workers: Vec<Endpoint> = (0..self.workers.len()).map(Endpoint::Worker).collect();
+        let chosen = |world: &mut World| -> Vec<Endpoint> {
             let first = world.dice.pick(&workers);
             let others = workers.iter().copied();
             others
                 .filter(|worker| *worker == first || world.dice.chance(400))
                 .collect()
         };
-        let to = |from: &[Place], peers: &[PeerId]| -> Vec<(Place, Place)> {
-            let ends = |from: &Place| {
+        let to = |from: &[Endpoint], peers: &[PeerId]| -> Vec<(Endpoint, Endpoint)> {
+            let ends = |from: &Endpoint| {
                 let from = *from;
-                let others = peers.iter().map(|peer| Place::Peer(*peer));
+                let others = peers.iter().map(|peer| Endpoint::Peer(*peer));
                 others.filter(move |to| *to != from).map(move |to| (from, to))
             };
             from.iter().flat_map(ends).collect()
         };
-        let between_peers = |one: PeerId| to(&[Place::Peer(one)], &peers);
+        let between_peers = |one: PeerId| to(&[Endpoint::Peer(one)], &peers);
         match self.dice.below(8) {
             0 | 1 => to(&workers, &peers),
             2 => to(&chosen(self), &peers),
@@ -112,8 +112,8 @@ impl World {
     /// Schedules the end of open calls on stalled connections: a caller gives up when its connection is abandoned.
     fn break_calls(&mut self) {
         let broken = |(id, call): (&u64, &super::world::Call)| {
-            let (place, peer) = (call.caller.place(), Place::Peer(call.peer));
-            let wait = self.net.gives_up_after(place, peer, self.now)?;
+            let (endpoint, peer) = (call.caller.endpoint(), Endpoint::Peer(call.peer));
+            let wait = self.net.gives_up_after(endpoint, peer, self.now)?;
             Some((*id, call.caller, wait))
         };
         let broken: Vec<(u64, Caller, u64)> = self.calls.iter().filter_map(broken).collect();

@@ -25,7 +25,7 @@ pub(super) struct SimWorker {
     registered: bool,
     drained: bool,
     sequence: u64,
-    back_off_ms: u64,
+    backoff_ms: u64,
     /// Its open request.
     call: Option<u64>,
     /// Its open progress report.
@@ -88,7 +88,7 @@ impl World {
             registered: false,
             drained: false,
             sequence: 0,
-            back_off_ms: 100,
+            backoff_ms: 100,
             call: None,
             beat: None,
             next_beat_ms: 0,
@@ -269,7 +269,7 @@ impl World {
         *slot = None;
         let wait = match answer {
             Ok(answer) => {
-                (worker.hints, worker.back_off_ms) = (0, 100);
+                (worker.hints, worker.backoff_ms) = (0, 100);
                 self.worker_hears(number, answer);
                 1
             }
@@ -283,8 +283,8 @@ impl World {
                 let worker = &mut self.workers[number];
                 let next = peers.iter().find(|peer| **peer > worker.at);
                 worker.at = *next.unwrap_or(&peers[0]);
-                worker.back_off_ms = (worker.back_off_ms * 2).min(pace.back_off_ms_max);
-                let step = worker.back_off_ms;
+                worker.backoff_ms = (worker.backoff_ms * 2).min(pace.backoff_ms_max);
+                let step = worker.backoff_ms;
                 self.dice.between(step / 2, step)
             }
         };

@@ -5,8 +5,8 @@ use super::ask::{Answer, Ask, Input, Pending};
 use super::dice::Dice;
 use super::faults::Trouble;
 use super::members::Operator;
-use super::net::{Net, Place};
-use super::oracle::{Known, Oracle};
+use super::net::{Endpoint, Net};
+use super::oracle::{Acknowledged, Oracle};
 use super::peers::{SimPeer, silence};
 use super::person::Person;
 use super::stalls::Stalls;
@@ -61,10 +61,10 @@ pub(super) enum Caller {
 }
 
 impl Caller {
-    pub(super) fn place(self) -> Place {
+    pub(super) fn endpoint(self) -> Endpoint {
         match self {
-            Caller::Worker(worker, ..) => Place::Worker(worker),
-            _ => Place::Person,
+            Caller::Worker(worker, ..) => Endpoint::Worker(worker),
+            _ => Endpoint::Person,
         }
     }
 }
@@ -78,7 +78,7 @@ pub(super) struct Call {
     /// When the peer received it.
     pub(super) taken_at: u64,
     /// What had been acknowledged when the request was made.
-    pub(super) known: Known,
+    pub(super) acknowledged: Acknowledged,
 }
 
 /// See the module documentation.
@@ -208,7 +208,7 @@ impl World {
     pub(super) fn send(&mut self, from: PeerId, message: Message) {
         let (to, bytes) = (message.to(), message.encode());
         self.note(to ^ (bytes.len() as u64) << 8);
-        let (here, there) = (Place::Peer(from), Place::Peer(to));
+        let (here, there) = (Endpoint::Peer(from), Endpoint::Peer(to));
         let runs = self.peers.get(&to).is_some_and(|peer| peer.node.is_some());
         let mut delays = self.net.delays(&mut self.dice, here, there, self.now);
         if !runs {
@@ -243,8 +243,8 @@ impl World {
         self.next_call += 1;
         let id = self.next_call;
         self.oracle.asked(&ask);
-        let known = self.oracle.known();
-        let (here, there) = (caller.place(), Place::Peer(peer));
+        let acknowledged = self.oracle.acknowledged();
+        let (here, there) = (caller.endpoint(), Endpoint::Peer(peer));
         let mut delays = self.net.delays(&mut self.dice, here, there, self.now);
         // A gRPC connection never duplicates messages.
         delays.truncate(1);
@@ -255,7 +255,7 @@ impl World {
                 ask,
                 pending: None,
                 taken_at: 0,
-                known,
+                acknowledged,
             };
             self.calls.insert(id, call);
             self.after(wait, Event::Arrive(id));
@@ -333,9 +333,12 @@ impl World {
             let call = self.calls.remove(&id).expect("it is there");
             self.oracle.answered(&call, &answer, open, self.now);
             self.note(id << 1 | u64::from(answer.is_ok()));
-            let delays = self
-                .net
-                .delays(&mut self.dice, Place::Peer(peer), call.caller.place(), self.now);
+            let delays = self.net.delays(
+                &mut self.dice,
+                Endpoint::Peer(peer),
+                call.caller.endpoint(),
+                self.now,
+            );
             if let Some(wait) = delays.first() {
                 self.after(*wait, Event::Answered(id, call.caller, answer));
             }

@@ -1,6 +1,6 @@
 //! Problems with a credentials folder.
 
-use super::folder::FILE_BYTES_MAX;
+use super::FILE_BYTES_MAX;
 use super::role::Role;
 use std::path::PathBuf;
 

@@ -1,5 +1,6 @@
 //! Reads a credentials folder and checks it before use.
 
+use super::FILE_BYTES_MAX;
 use super::error::CredentialsError;
 use super::role::Role;
 use super::token::{AcceptedTokens, Token};
@@ -17,8 +18,6 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Maximum size of a file in the folder, in bytes.
-pub(super) const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Permission bits that must not be set on a secret, because they give access to other users.
 const OTHERS: u32 = 0o077;
 /// The same for a root-owned secret that is read by another user. Group read access is allowed, because Kubernetes mounts

@@ -9,7 +9,6 @@ mod contact;
 mod credentials;
 mod errors;
 mod explain;
-mod known;
 mod limits;
 mod open;
 mod profile;
@@ -17,6 +16,7 @@ mod proxy;
 mod read;
 mod reason;
 mod s3;
+mod seen;
 mod settings;
 mod sweep;
 mod transfer;
@@ -37,8 +37,8 @@ use reason::{Kind, Reason};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-pub(crate) use known::{Identity, Known, Tail};
 pub use limits::Limits;
+pub(crate) use seen::{SeenObjects, Tail};
 pub(crate) use sweep::is_unfinished;
 pub use sweep::{Object, now_ms};
 
@@ -68,7 +68,7 @@ struct Inner {
     place_seen: AtomicBool,
     /// Whether the store was found to support conditional puts.
     conditions_seen: AtomicBool,
-    known: Known,
+    seen: SeenObjects,
     meter: Meter,
 }
 
@@ -114,7 +114,7 @@ impl Base {
                 read_limits,
                 place_seen: AtomicBool::new(false),
                 conditions_seen: AtomicBool::new(false),
-                known: Known::default(),
+                seen: SeenObjects::default(),
                 meter: Meter::default(),
             }),
         })

@@ -1,7 +1,7 @@
 //! A cache on local disk for data that many tasks read from remote bases: prefixes of column objects, and whole
 //! objects such as pixels.
 //!
-//! A file is named after the identity of its original, so a rewritten object gets a new file. Files are
+//! A file is named after the version of its original, so a rewritten object gets a new file. Files are
 //! verified when they are read. Any number of processes may share the folder: a file appears under its name
 //! only when it is complete, and if one disappears, the base is read instead. Cache errors never fail
 //! a task.
@@ -9,7 +9,7 @@
 mod copy;
 mod room;
 
-use super::base::Identity;
+use crate::object_version::ObjectVersion;
 use copy::Fault;
 use imgcalc_shared::digest::Digest;
 use room::Room;
@@ -50,15 +50,15 @@ pub struct Cache {
     damage_reported: AtomicBool,
 }
 
-/// Name of a copy: a hash of the identity of its original.
+/// Name of a copy: a hash of the version of its original.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name(Digest);
 
 impl Name {
     /// Names the copy of an object's prefix. `None` if the store provides no entity tag.
-    pub(crate) fn of_object(base: &str, key: &str, identity: &Identity) -> Option<Name> {
-        let tag = identity.tag.as_ref()?;
-        Some(Name(Digest::of_value(&(base, key, identity.length, tag))))
+    pub(crate) fn of_object(base: &str, key: &str, version: &ObjectVersion) -> Option<Name> {
+        let tag = version.tag.as_ref()?;
+        Some(Name(Digest::of_value(&(base, key, version.length, tag))))
     }
 
     /// Names the copy of a whole object with this content, wherever the object is stored.

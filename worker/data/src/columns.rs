@@ -12,7 +12,8 @@ mod many;
 mod object;
 mod stored;
 
-use super::base::{Base, Identity};
+use super::base::Base;
+use super::object_version::ObjectVersion;
 use bytes::Bytes;
 use imgcalc_codec::column::{self, Choice, Footer, Header};
 use imgcalc_codec::{CodecError, Layout};
@@ -61,7 +62,7 @@ pub fn stored_for(
     images: Splits,
 ) -> Result<Choice, Failure> {
     let folder = column::folder(&manifest.digest);
-    let existing: HashMap<String, Identity> = base.list_identities(&folder)?.into_iter().collect();
+    let existing: HashMap<String, ObjectVersion> = base.list_versions(&folder)?.into_iter().collect();
     let ranges = manifest.subset(images);
     let wanted: u64 = ranges.iter().map(|range| range.len() as u64).sum();
     let choice = Choice::new(manifest, existing.keys().map(String::as_str), format, &ranges);
@@ -80,7 +81,7 @@ pub fn stored_for(
         // These columns are about to be read. Recording them here saves looking them up again if they were read
         // before or are cached.
         let key = column::key_of(manifest, choice.stored, object);
-        base.known().see(&key, existing[&key].clone());
+        base.seen().see(&key, existing[&key].clone());
     }
     Ok(choice)
 }

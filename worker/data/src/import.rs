@@ -7,6 +7,7 @@
 
 mod columns;
 mod copies;
+mod cursor;
 mod folder;
 mod groups;
 mod idx;
@@ -20,7 +21,6 @@ mod source;
 mod split;
 mod table;
 mod taker;
-mod walk;
 mod writer;
 
 use crate::sizes::ColumnsSizes;
@@ -32,8 +32,10 @@ use plan::Plan;
 pub(crate) use record::RECORDS;
 use source::Source;
 pub use split::Split;
-use std::path::PathBuf;
-pub(crate) use writer::PREFIX as CONTENT;
+use std::path::{Path, PathBuf};
+
+/// Key prefix for pixels, labels and kept files. The rest of each key is the digest.
+pub(crate) const CONTENT: &str = "datasets/objects";
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -84,7 +86,7 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
         options.limit != Some(0),
         "a limit of 0 leaves no images; use at least 1"
     );
-    let source = Source::open(options, base.folder().as_deref())
+    let source = open_source(options, base.folder().as_deref())
         .with_context(|| format!("cannot import {}", options.source.display()))?;
     let channels = if options.grey.unwrap_or(source.grey) { 1 } else { 3 };
     let size = options.size.unwrap_or(source.size);
@@ -116,4 +118,23 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
         resumed: written.resumed,
         columns,
     })
+}
+
+/// Opens the source of an import. `written` is the folder of the base, if it has one.
+fn open_source(options: &Options, written: Option<&Path>) -> anyhow::Result<Source> {
+    let path = &options.source;
+    let metadata = std::fs::metadata(path).context("it cannot be read")?;
+    if !metadata.is_dir() {
+        bail!("it is not a folder; import the folder that holds the class folders or IDX files");
+    }
+    if let Some(source) = idx::open(path, options)? {
+        return Ok(source);
+    }
+    if !options.classes.is_empty() {
+        bail!("class names are for IDX files; the classes of other files come from their folders or a table");
+    }
+    if let Some(prefix) = &options.prefix {
+        bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
+    }
+    folder::open(path, written)
 }

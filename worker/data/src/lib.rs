@@ -25,6 +25,7 @@ pub mod local_files;
 mod meter;
 pub mod nets;
 pub mod npy;
+mod object_version;
 mod observer;
 pub mod pixels;
 pub mod prepare;

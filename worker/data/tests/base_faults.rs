@@ -47,8 +47,8 @@ impl World {
 /// Many retries with short pauses.
 fn patient() -> Limits {
     Limits {
-        back_off_first: Duration::from_millis(2),
-        back_off_max: Duration::from_millis(50),
+        backoff_first: Duration::from_millis(2),
+        backoff_max: Duration::from_millis(50),
         retries_max: 1000,
         ..limits()
     }

@@ -156,8 +156,8 @@ fn a_store_that_never_worked_is_soon_given_up_on() {
     let limits = Limits {
         first_contact_max: Duration::from_millis(300),
         silence_max: Duration::from_millis(100),
-        back_off_first: Duration::from_millis(2),
-        back_off_max: Duration::from_millis(50),
+        backoff_first: Duration::from_millis(2),
+        backoff_max: Duration::from_millis(50),
         retries_max: 1000,
         ..limits()
     };

@@ -13,7 +13,6 @@
 //! input is standardised by frequency, and its normalisation layers use the statistics of the batch, during training and
 //! afterwards. It can therefore read formats that it never saw in training, each on its own scale.
 
-mod checkpoint;
 mod codes;
 mod run;
 mod vectors;
@@ -25,7 +24,7 @@ use imgcalc_codec::Picture;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{AgreementPoint, FormatVector};
 use imgcalc_shared::training::Embedding;
-use run::Run;
+use run::{Run, checkpoint};
 
 /// Trains the net on `pictures` and embeds each format with the probes. Returns one vector per format, in the
 /// same order, and the training curve. With `resume`, the training continues from a checkpoint of the same

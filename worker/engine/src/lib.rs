@@ -4,7 +4,6 @@
 //! checkpoints as bytes. Invalid input causes an [`EngineError`] that says what is wrong, never a panic.
 
 mod augment;
-mod checkpoint;
 mod container;
 mod data;
 mod device;

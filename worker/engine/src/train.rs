@@ -8,11 +8,12 @@ mod sandwich;
 mod supernet;
 
 use crate::data::Feeds;
-use crate::{Definition, EngineError, checkpoint, device, weights};
+use crate::{Definition, EngineError, device, weights};
 pub use course::Course;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::task::EpochPoint;
-pub(crate) use run::{PartialEpoch, Run};
+pub(crate) use run::Run;
+use run::checkpoint;
 pub use supernet::supernet;
 
 /// Where the initial weights come from.

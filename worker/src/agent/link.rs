@@ -1,5 +1,5 @@
 //! The link to the coordinators. The worker keeps its id when another coordinator takes over, and for up to
-//! [`Terms::orphan`] while none is responding.
+//! [`Intervals::orphan`] while none is responding.
 //!
 //! Running workers must have different names. If a worker's name is taken, it chooses another one, unless it has just
 //! started and was named explicitly: in that case it waits for the other worker to exit.
@@ -33,7 +33,7 @@ pub(super) struct Patience {
 
 /// Settings that a coordinator sends at registration.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Terms {
+pub(super) struct Intervals {
     /// Maximum interval between updates on an attempt.
     pub(super) heartbeat: Duration,
     /// How long a worker continues without a coordinator.
@@ -58,7 +58,7 @@ struct State {
     silence_logged: bool,
     /// Whether a coordinator has ever accepted this worker. Its credentials are then known to be valid.
     served: bool,
-    terms: Terms,
+    intervals: Intervals,
 }
 
 /// Backoff between tries to reach a coordinator.
@@ -75,7 +75,7 @@ impl Link {
         patience: Patience,
     ) -> Result<Self, LineError> {
         // Defaults until a coordinator sends its own.
-        let terms = Terms {
+        let intervals = Intervals {
             heartbeat: Duration::from_secs(2),
             orphan: patience.connect,
         };
@@ -88,14 +88,14 @@ impl Link {
                 name_taken_since: None,
                 silence_logged: false,
                 served: false,
-                terms,
+                intervals,
             }),
             identity,
         })
     }
 
-    pub(super) fn terms(&self) -> Terms {
-        self.with(|state| state.terms)
+    pub(super) fn intervals(&self) -> Intervals {
+        self.with(|state| state.intervals)
     }
 
     /// Calls a method until a coordinator answers, and registers first if necessary. `request` builds the
@@ -146,7 +146,7 @@ impl Link {
             return Ok(());
         }
         let missed = self.client.missed(status)?;
-        let (served, orphan) = self.with(|state| (state.served, state.terms.orphan));
+        let (served, orphan) = self.with(|state| (state.served, state.intervals.orphan));
         // Wrong credentials are not an outage: they are reported immediately, not just when the worker gives up.
         if let (Some(why), true, false) = (&missed.explained, missed.silent.is_zero(), served) {
             tracing::warn!("{why}");
@@ -226,7 +226,7 @@ impl Link {
             .call_once(CALL_LIMIT, WorkersClient::register, identity);
         let reply = reply.await?;
         // A heartbeat interval of 0 would cause a busy loop.
-        let terms = Terms {
+        let intervals = Intervals {
             heartbeat: Duration::from_millis(reply.heartbeat_ms.max(10)),
             orphan: self
                 .patience
@@ -236,7 +236,7 @@ impl Link {
         tracing::info!(worker = reply.worker, name, "registered");
         self.with(|state| {
             state.worker = Some(reply.worker.clone());
-            (state.served, state.terms) = (true, terms);
+            (state.served, state.intervals) = (true, intervals);
         });
         Ok(reply.worker)
     }

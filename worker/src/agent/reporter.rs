@@ -212,7 +212,7 @@ async fn converse(link: &Link, desk: &Desk, news: &mpsc::Sender<News>) -> Result
         .call_once(CALL_LIMIT, WorkersClient::progress, stream)
         .await;
     let mut directives = opened.inspect_err(|_| desk.put_back(&log))?;
-    let mut heartbeat = tokio::time::interval(link.terms().heartbeat);
+    let mut heartbeat = tokio::time::interval(link.intervals().heartbeat);
     heartbeat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     heartbeat.tick().await;
     let mut last_sent = Instant::now();

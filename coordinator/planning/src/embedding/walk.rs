@@ -104,7 +104,7 @@ pub fn trace(
         return Err(TraceError::NoTime { format: densest });
     }
     let times: Vec<(Format, f64)> = known.values().map(|cost| (cost.format, cost.time_us)).collect();
-    let walk = Walk {
+    let walk = FormatWalk {
         buckets: Buckets::cut(&times, count.max(1)),
         common: common(&vectors),
         vectors,
@@ -124,7 +124,7 @@ pub fn best_within(steps: &[Step], time_us: f64) -> Option<&Step> {
     })
 }
 
-struct Walk {
+struct FormatWalk {
     buckets: Buckets,
     common: Vec<f64>,
     vectors: BTreeMap<Format, Vec<f64>>,
@@ -132,7 +132,7 @@ struct Walk {
     densest: Format,
 }
 
-impl Walk {
+impl FormatWalk {
     fn steps(&self) -> Vec<Step> {
         let order: Vec<(usize, Format)> = self.buckets.iter().collect();
         let start = order.iter().position(|(_, format)| *format == self.densest);

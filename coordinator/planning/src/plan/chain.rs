@@ -209,15 +209,15 @@ impl Rounds<'_, '_> {
             train.hyper.seed += more;
         }
         let wanted = draft.want(task, Stage::Chain);
-        match wanted.outcome {
-            Some(Outcome::Train(trained)) => draft.findings.repeated.push((format, trained.accuracy)),
-            _ if wanted.has_ended() => {
+        match wanted.outcome.and_then(Outcome::trained) {
+            Some(trained) => draft.findings.repeated.push((format, trained.accuracy)),
+            None if wanted.has_ended() => {
                 draft
                     .findings
                     .missing
                     .push(format!("training {} of {format}", more + 1));
             }
-            _ => {}
+            None => {}
         }
         wanted.has_ended()
     }
@@ -308,7 +308,14 @@ impl Rounds<'_, '_> {
         let track = &mut self.tracks[index];
         let missing = match track.stage {
             Stage::Chain => format!("the training of {}", link.format),
-            _ => format!("the training of {} ({})", link.format, track.strategy.words()),
+            Stage::Profile
+            | Stage::Embedding
+            | Stage::Columns
+            | Stage::Nets
+            | Stage::Trials
+            | Stage::Compared
+            | Stage::Baseline
+            | Stage::Final => format!("the training of {} ({})", link.format, track.strategy.words()),
         };
         if self.draft.columns(link.format.family()).status == Readiness::Quarantined {
             if track.stage == Stage::Chain {

@@ -23,7 +23,7 @@ pub(super) struct Draft<'a> {
 
 /// The state of a planned task, according to the results so far.
 #[derive(Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct WantedTask<'a> {
     pub(super) id: TaskId,
     /// Whether this call added the task to the plan.
     pub(super) is_new: bool,
@@ -31,7 +31,7 @@ pub(super) struct Wanted<'a> {
     pub(super) outcome: Option<&'a Outcome>,
 }
 
-impl Wanted<'_> {
+impl WantedTask<'_> {
     pub(super) fn has_ended(&self) -> bool {
         self.status.has_ended()
     }
@@ -57,7 +57,7 @@ impl<'a> Draft<'a> {
 
     /// Adds a task to the plan. Its dependencies follow from the task itself: the columns that it reads and
     /// the training that it starts from.
-    pub(super) fn want(&mut self, task: Task, stage: Stage) -> Wanted<'a> {
+    pub(super) fn want(&mut self, task: Task, stage: Stage) -> WantedTask<'a> {
         let columns = match &task {
             Task::Columns(_) => None,
             task => task.family().map(|family| self.columns(family).id),
@@ -66,7 +66,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Like [`Draft::want`], for a task that reads the columns made by the task `columns`.
-    pub(super) fn want_after(&mut self, columns: Option<TaskId>, task: Task, stage: Stage) -> Wanted<'a> {
+    pub(super) fn want_after(&mut self, columns: Option<TaskId>, task: Task, stage: Stage) -> WantedTask<'a> {
         let id = task.id();
         if let Some(&at) = self.index.get(&id) {
             self.planned[at].decides |= stage.decides();
@@ -102,7 +102,7 @@ impl<'a> Draft<'a> {
     /// The task that makes the columns of a family; added to the plan on first use. It makes the columns for
     /// all quantisation factors, each with the largest keep in the space, because reading and transforming
     /// the images is most of the work.
-    pub(super) fn columns(&mut self, family: Family) -> Wanted<'a> {
+    pub(super) fn columns(&mut self, family: Family) -> WantedTask<'a> {
         if let Some(&id) = self.columns.get(&family) {
             return self.wanted(id, self.planned[self.index[&id]].status, false);
         }
@@ -139,8 +139,8 @@ impl<'a> Draft<'a> {
         (planned, self.findings)
     }
 
-    fn wanted(&self, id: TaskId, status: Readiness, is_new: bool) -> Wanted<'a> {
-        Wanted {
+    fn wanted(&self, id: TaskId, status: Readiness, is_new: bool) -> WantedTask<'a> {
+        WantedTask {
             id,
             is_new,
             status,

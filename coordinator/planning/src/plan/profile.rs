@@ -148,6 +148,15 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
         }
         (Outcome::ProfileTraining { rows }, _) => findings.batch = best_batch(rows),
         // The ledger only commits outcomes that match their task.
-        _ => {}
+        (Outcome::ProfileFiles { .. }, _) => {}
+        // These are not profiles.
+        (
+            Outcome::Columns(_)
+            | Outcome::Proxies(_)
+            | Outcome::Supernet(_)
+            | Outcome::Train(_)
+            | Outcome::Embed(_),
+            _,
+        ) => {}
     }
 }

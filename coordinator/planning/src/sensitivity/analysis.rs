@@ -3,13 +3,10 @@
 use super::grid::{Grid, Primitive};
 use super::model::{Fit, Model, Pair};
 use super::recommended::{Evidence, Recommended};
-use super::{Cost, Design, Sensitivity};
+use super::{Cost, Design, RISK, Sensitivity};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::space::Space;
 use serde::{Deserialize, Serialize};
-
-/// Probability that the true value lies beyond a given end of an interval.
-pub(super) const RISK: f64 = 0.025;
 
 /// The results of a sensitivity analysis so far.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -5,10 +5,9 @@
 //! is added beyond the edge of the space if the outermost level is more accurate than its neighbour, or cheaper and no
 //! less accurate. Both changes need evidence: if the trainings are inconclusive, the space stays as it is.
 
-use super::analysis::RISK;
 use super::grid::{Grid, Primitive, TRIANGLE};
 use super::model::{Fit, student};
-use super::{Cost, Sensitivity};
+use super::{Cost, RISK, Sensitivity};
 use imgcalc_shared::format::{BLOCK_MAX, Family, Format, QUANT_MAX, Sampling, Size};
 use imgcalc_shared::space::{Keeps, Space, feasibility};
 use serde::{Deserialize, Serialize};

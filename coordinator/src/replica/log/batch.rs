@@ -5,10 +5,10 @@
 //! So every sector of a batch is written with at least two non-zero bytes: a single flipped bit never makes a
 //! written sector look unwritten.
 
+use super::SECTOR_BYTES;
 use super::bytes::{checksum, mixed, put_u32, put_u64, u32_at, u64_at};
 use super::error::{Fault, damaged};
 use super::record::{self, Record};
-use super::segment::SECTOR_BYTES;
 
 const MAGIC: [u8; 4] = *b"btch";
 const TRAILER: [u8; 8] = *b"endbatch";

@@ -1,5 +1,8 @@
 //! Little-endian numbers at fixed positions, and checksums.
 
+use super::VERSION;
+use super::error::{Fault, damaged};
+
 /// The number must lie within `bytes`.
 pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
@@ -36,4 +39,25 @@ pub(super) fn mixed(number: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)
+}
+
+/// Puts the checksum of a sector into its last 8 bytes.
+pub(super) fn seal(sector: &mut [u8]) {
+    let at = sector.len() - 8;
+    let sum = checksum(&sector[..at]);
+    put_u64(sector, at, sum);
+}
+
+/// Checks the magic, checksum and version of a sealed sector. These are at the same offsets in every version.
+pub(super) fn check_sealed(sector: &[u8], magic: [u8; 8]) -> Result<(), Fault> {
+    let at = sector.len() - 8;
+    if !sector.starts_with(&magic) || checksum(&sector[..at]) != u64_at(sector, at) {
+        return damaged("its head does not match its checksum");
+    }
+    match u32_at(sector, 8) {
+        VERSION => Ok(()),
+        version => Err(Fault::OtherRelease(format!(
+            "it has version {version}, but this release reads version {VERSION}"
+        ))),
+    }
 }

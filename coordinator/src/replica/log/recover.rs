@@ -5,13 +5,11 @@ use super::error::Fault;
 use super::record::Record;
 use super::segment::{BATCHES_AT, SEGMENT_BYTES_MAX, Segment};
 use super::snapshot;
-use super::{Entry, LogError, Recovered};
+use super::{Entry, LogError, Recovered, UNFINISHED};
 use std::collections::BTreeSet;
 
 /// This file shows that a log was created here, so that a log without any segments is not mistaken for a new one.
 pub(super) const MADE: &str = "made";
-/// Suffix of unfinished files.
-pub(super) const UNFINISHED: &str = ".new";
 
 pub(super) fn segment_name(sequence: u64) -> String {
     format!("segment-{sequence:020}")

@@ -1,17 +1,15 @@
 //! A segment file: its head, its two marks, and its batches. [`super`] shows the format.
 
 use super::batch::{self, HEADER_BYTES, Position, Seen};
-use super::bytes::{checksum, put_u32, put_u64, u32_at, u64_at};
+use super::bytes::{check_sealed, checksum, put_u32, put_u64, seal, u64_at};
 use super::error::{Fault, damaged};
 use super::record::Record;
 use super::snapshot::SnapshotName;
-use super::{ENTRY_BYTES_MAX, HardState, VERSION};
+use super::{ENTRY_BYTES_MAX, HardState, SECTOR_BYTES, VERSION};
 
 const MAGIC: [u8; 8] = *b"imgc-log";
 const MARK_MAGIC: [u8; 8] = *b"imgcmark";
 
-/// A disk writes this many bytes completely or not at all.
-pub(super) const SECTOR_BYTES: u64 = 512;
 /// Position of the first batch in a segment, in bytes.
 pub(super) const BATCHES_AT: u64 = 4 * SECTOR_BYTES;
 /// Maximum length of a segment file, in bytes: enough for the longest batch plus overhead.
@@ -113,27 +111,6 @@ impl Head {
             number: self.number,
             before: self.before,
         }
-    }
-}
-
-/// Puts the checksum of a sector into its last 8 bytes.
-pub(super) fn seal(sector: &mut [u8]) {
-    let at = sector.len() - 8;
-    let sum = checksum(&sector[..at]);
-    put_u64(sector, at, sum);
-}
-
-/// Checks the magic, checksum and version of a sealed sector. These are at the same offsets in every version.
-pub(super) fn check_sealed(sector: &[u8], magic: [u8; 8]) -> Result<(), Fault> {
-    let at = sector.len() - 8;
-    if !sector.starts_with(&magic) || checksum(&sector[..at]) != u64_at(sector, at) {
-        return damaged("its head does not match its checksum");
-    }
-    match u32_at(sector, 8) {
-        VERSION => Ok(()),
-        version => Err(Fault::OtherRelease(format!(
-            "it has version {version}, but this release reads version {VERSION}"
-        ))),
     }
 }
 

@@ -1,11 +1,9 @@
 //! A snapshot file. [`super`] shows the format.
 
-use super::bytes::{checksum, put_u32, put_u64, u64_at};
+use super::bytes::{check_sealed, checksum, put_u32, put_u64, seal, u64_at};
 use super::disk::{Disk, DiskFile};
 use super::error::{Fault, damaged};
-use super::recover::UNFINISHED;
-use super::segment::{check_sealed, seal};
-use super::{LogError, Snapshot, VERSION};
+use super::{LogError, Snapshot, UNFINISHED, VERSION};
 
 const MAGIC: [u8; 8] = *b"imgcsnap";
 const HEAD_BYTES: usize = 80;

@@ -3,10 +3,10 @@
 use super::batch::{self, HEADER_BYTES, Position};
 use super::disk::{Disk, DiskFile};
 use super::record::{self, CONTINUED_BYTES, ENTRY_HEAD_BYTES, HARD_STATE_BYTES};
-use super::recover::{self, Found, MADE, Span, UNFINISHED, segment_name};
-use super::segment::{BATCHES_AT, Head, Mark, SECTOR_BYTES};
+use super::recover::{self, Found, MADE, Span, segment_name};
+use super::segment::{BATCHES_AT, Head, Mark};
 use super::snapshot::{self, Draft, SnapshotName};
-use super::{ENTRY_BYTES_MAX, Entry, HardState, LogError, Recovered, Snapshot};
+use super::{ENTRY_BYTES_MAX, Entry, HardState, LogError, Recovered, SECTOR_BYTES, Snapshot, UNFINISHED};
 use std::io;
 
 /// Maximum number of bytes of entries in one batch; a longer append is split. One entry always fits.

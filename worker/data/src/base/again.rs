@@ -17,8 +17,8 @@ pub(super) async fn persist<T, F: Future<Output = object_store::Result<T>>>(
     // Jitter lengthens each delay by up to 100 %, so that clients hit by one fault do not all retry at the same
     // moment.
     let backoff = ExponentialBuilder::new()
-        .with_min_delay(limits.back_off_first / 2)
-        .with_max_delay(limits.back_off_max / 2)
+        .with_min_delay(limits.backoff_first / 2)
+        .with_max_delay(limits.backoff_max / 2)
         .with_max_times(limits.retries_max)
         .with_jitter();
     operation

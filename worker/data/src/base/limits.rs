@@ -25,11 +25,11 @@ pub struct Limits {
     pub first_contact_max: Duration,
     /// After this long without a response, a warning is logged.
     pub silence_max: Duration,
-    /// Back-off before the first retry. Each subsequent back-off is up to twice as long, with jitter. A `Retry-After`
-    /// from the store is ignored: the growing back-off soon gives the store enough time.
-    pub back_off_first: Duration,
-    /// Longest back-off between two tries.
-    pub back_off_max: Duration,
+    /// Backoff before the first retry. Each subsequent backoff is up to twice as long, with jitter. A `Retry-After`
+    /// from the store is ignored: the growing backoff soon gives the store enough time.
+    pub backoff_first: Duration,
+    /// Longest backoff between two tries.
+    pub backoff_max: Duration,
     /// Larger objects and ranges are transferred in pieces.
     pub request_bytes_max: u64,
     /// S3 requires at least 5 MiB per piece and at most 10,000 pieces: 78 GiB in pieces of 8 MiB.
@@ -47,8 +47,8 @@ impl Default for Limits {
             retries_max: 40,
             first_contact_max: Duration::from_secs(30),
             silence_max: Duration::from_secs(5),
-            back_off_first: Duration::from_millis(200),
-            back_off_max: Duration::from_secs(15),
+            backoff_first: Duration::from_millis(200),
+            backoff_max: Duration::from_secs(15),
             request_bytes_max: 32 * MEBI,
             piece_bytes: 8 * MEBI,
             pieces_at_once: 4,
@@ -66,8 +66,8 @@ impl Limits {
     pub(super) fn retry(&self) -> RetryConfig {
         RetryConfig {
             backoff: BackoffConfig {
-                init_backoff: self.back_off_first,
-                max_backoff: self.back_off_max,
+                init_backoff: self.backoff_first,
+                max_backoff: self.backoff_max,
                 base: 2.0,
             },
             max_retries: self.retries_max,

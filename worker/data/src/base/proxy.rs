@@ -1,21 +1,9 @@
 //! Finds the HTTP proxy that is used to reach a store, so that errors can name it.
 
-use super::settings::Settings;
+use super::settings::{PROXIES, Settings};
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 use std::fmt;
-
-/// The standard proxy variables, which other programs also use.
-pub(super) const VARIABLES: [&str; 8] = [
-    "HTTP_PROXY",
-    "http_proxy",
-    "HTTPS_PROXY",
-    "https_proxy",
-    "ALL_PROXY",
-    "all_proxy",
-    "NO_PROXY",
-    "no_proxy",
-];
 
 /// A proxy. Shown without its credentials.
 #[derive(Clone)]
@@ -39,7 +27,7 @@ impl Proxy {
             all_lower,
             none,
             none_lower,
-        ] = VARIABLES;
+        ] = PROXIES;
         let of_scheme = match address.scheme_str() {
             Some("https") => [https, https_lower],
             _ => [http, http_lower],

@@ -1,9 +1,10 @@
 //! Reads from a base.
 
-use super::known::{Identity, Known};
 use super::reason::Reason;
+use super::seen::SeenObjects;
 use super::{Base, path, transfer};
 use crate::cache::{Cache, Name};
+use crate::object_version::ObjectVersion;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use imgcalc_shared::dataset::ObjectRef;
@@ -67,22 +68,22 @@ impl Base {
         Ok(bytes)
     }
 
-    /// Reads the last `bytes` bytes of an object (all of it if it is shorter) and its identity.
-    pub(crate) fn read_end(&self, key: &str, bytes: u64) -> Result<(Bytes, Identity), Failure> {
+    /// Reads the last `bytes` bytes of an object (all of it if it is shorter) and its version.
+    pub(crate) fn read_end(&self, key: &str, bytes: u64) -> Result<(Bytes, ObjectVersion), Failure> {
         let path = path(key)?;
         self.wait(async || transfer::read_end(self.store(), &path, bytes, &self.inner.meter).await)
             .map_err(|error| self.failed_range(key, 0..1, error))
     }
 
-    /// Reads the byte range `range` of an object if it still has this identity. `None` if the object has changed.
+    /// Reads the byte range `range` of an object if it still has this version. `None` if the object has changed.
     pub(crate) fn read_known(
         &self,
         key: &str,
         range: Range<u64>,
-        identity: &Identity,
+        version: &ObjectVersion,
     ) -> Result<Option<Bytes>, Failure> {
         let path = path(key)?;
-        let read = async || match self.range(&path, range.clone(), identity.tag.clone()).await {
+        let read = async || match self.range(&path, range.clone(), version.tag.clone()).await {
             Ok(bytes) => Ok(Some(bytes)),
             Err(StoreError::Precondition { .. }) => Ok(None),
             Err(error) => Err(error),
@@ -130,8 +131,8 @@ impl Base {
 
     /// Keys and lengths of the objects under a folder, sorted by key.
     pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, Failure> {
-        let objects = self.list_identities(prefix)?.into_iter();
-        Ok(objects.map(|(key, identity)| (key, identity.length)).collect())
+        let objects = self.list_versions(prefix)?.into_iter();
+        Ok(objects.map(|(key, version)| (key, version.length)).collect())
     }
 
     /// Keys of the objects under a folder, sorted and without the folder prefix.
@@ -141,8 +142,8 @@ impl Base {
         Ok(keys.iter().filter_map(|(key, _)| name(key)).collect())
     }
 
-    /// Keys and identities of the objects under a folder, sorted by key.
-    pub(crate) fn list_identities(&self, prefix: &str) -> Result<Vec<(String, Identity)>, Failure> {
+    /// Keys and versions of the objects under a folder, sorted by key.
+    pub(crate) fn list_versions(&self, prefix: &str) -> Result<Vec<(String, ObjectVersion)>, Failure> {
         let path = path(prefix)?;
         let list = async || {
             self.inner.meter.request();
@@ -152,27 +153,27 @@ impl Base {
             .wait(list)
             .map_err(|error| self.failed("list", prefix, error))?;
         let object = |meta: ObjectMeta| {
-            let identity = Identity {
+            let version = ObjectVersion {
                 length: meta.size,
                 tag: meta.e_tag,
             };
-            (meta.location.to_string(), identity)
+            (meta.location.to_string(), version)
         };
-        let mut keys: Vec<(String, Identity)> = found.into_iter().map(object).collect();
+        let mut keys: Vec<(String, ObjectVersion)> = found.into_iter().map(object).collect();
         keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         Ok(keys)
     }
 
     /// What is known about objects from earlier reads.
-    pub(crate) fn known(&self) -> &Known {
-        &self.inner.known
+    pub(crate) fn seen(&self) -> &SeenObjects {
+        &self.inner.seen
     }
 
     /// The cache and the name of this object's copy there. `None` without a cache, or if the store gives no
     /// entity tag.
-    pub(crate) fn cached_as(&self, key: &str, identity: &Identity) -> Option<(&Cache, Name)> {
+    pub(crate) fn cached_as(&self, key: &str, version: &ObjectVersion) -> Option<(&Cache, Name)> {
         let cache = self.cache.as_deref()?;
-        Some((cache, Name::of_object(self.url(), key, identity)?))
+        Some((cache, Name::of_object(self.url(), key, version)?))
     }
 
     /// Counts bytes that a caller needed and got from [`Base::read_end`], [`Base::read_known`] or the cache.

@@ -2,7 +2,6 @@
 //! values, ignores others, and takes minutes to give up on the rest.
 
 use super::profile::{self, Profiles};
-use super::proxy;
 use object_store::aws::AmazonS3ConfigKey;
 use std::collections::BTreeMap;
 use url::Url;
@@ -14,6 +13,18 @@ pub(super) type Setting = (String, String);
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 
 const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+
+/// The standard proxy variables, which other programs also use.
+pub(super) const PROXIES: [&str; 8] = [
+    "HTTP_PROXY",
+    "http_proxy",
+    "HTTPS_PROXY",
+    "https_proxy",
+    "ALL_PROXY",
+    "all_proxy",
+    "NO_PROXY",
+    "no_proxy",
+];
 
 /// The variables for an access key and its secret.
 pub(super) const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
@@ -64,7 +75,7 @@ pub(super) fn from_env() -> Vec<Setting> {
         )
     });
     let mut settings: Vec<Setting> = variables
-        .filter(|(name, _)| name.starts_with("AWS_") || proxy::VARIABLES.contains(&name.as_str()))
+        .filter(|(name, _)| name.starts_with("AWS_") || PROXIES.contains(&name.as_str()))
         .collect();
     for (name, path) in profile::FILES {
         let set = settings

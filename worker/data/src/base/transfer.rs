@@ -1,9 +1,9 @@
 //! Transfers objects and ranges, in pieces if they are too large for one request. Readers never see a
 //! partly written object.
 
-use super::known::Identity;
 use super::limits::Limits;
 use crate::meter::Meter;
+use crate::object_version::ObjectVersion;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
@@ -56,24 +56,24 @@ pub(super) async fn read_range(
     read_pieces(store, path, existing, meta.e_tag, limits, meter).await
 }
 
-/// Reads the last `bytes` bytes of an object (all of it if it is shorter) and its identity in one request.
+/// Reads the last `bytes` bytes of an object (all of it if it is shorter) and its version in one request.
 pub(super) async fn read_end(
     store: &dyn ObjectStore,
     path: &Path,
     bytes: u64,
     meter: &Meter,
-) -> Result<(Bytes, Identity)> {
+) -> Result<(Bytes, ObjectVersion)> {
     let options = GetOptions {
         range: Some(GetRange::Suffix(bytes)),
         ..GetOptions::default()
     };
     meter.request();
     let got = store.get_opts(path, options).await?;
-    let identity = Identity {
+    let version = ObjectVersion {
         length: got.meta.size,
         tag: got.meta.e_tag.clone(),
     };
-    Ok((read_body(got, meter).await?, identity))
+    Ok((read_body(got, meter).await?, version))
 }
 
 /// Writes an object. A large one is sent in pieces that become visible together. After a failure, the pieces

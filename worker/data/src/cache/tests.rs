@@ -7,11 +7,11 @@ use std::time::Duration;
 const PAGE: usize = 1 << 20;
 
 fn name(number: u32) -> Name {
-    let identity = Identity {
+    let version = ObjectVersion {
         length: 1 << 40,
         tag: Some("tag".into()),
     };
-    Name::of_object("s3://place", &format!("columns/{number}"), &identity).unwrap()
+    Name::of_object("s3://place", &format!("columns/{number}"), &version).unwrap()
 }
 
 fn content(length: usize) -> Vec<u8> {
@@ -58,23 +58,23 @@ fn a_longer_prefix_serves_a_shorter_one_and_replaces_it() {
 
 #[test]
 fn different_objects_have_different_names() {
-    let identity = |length, tag: &str| Identity {
+    let version = |length, tag: &str| ObjectVersion {
         length,
         tag: Some(tag.into()),
     };
     let names = [
-        Name::of_object("s3://a", "x", &identity(5, "t")),
-        Name::of_object("s3://b", "x", &identity(5, "t")),
-        Name::of_object("s3://a", "y", &identity(5, "t")),
-        Name::of_object("s3://a", "x", &identity(6, "t")),
-        Name::of_object("s3://a", "x", &identity(5, "u")),
+        Name::of_object("s3://a", "x", &version(5, "t")),
+        Name::of_object("s3://b", "x", &version(5, "t")),
+        Name::of_object("s3://a", "y", &version(5, "t")),
+        Name::of_object("s3://a", "x", &version(6, "t")),
+        Name::of_object("s3://a", "x", &version(5, "u")),
         Some(Name::of_content(&Digest::of(b"x"), 5)),
         Some(Name::of_content(&Digest::of(b"y"), 5)),
     ];
     for (at, name) in names.iter().enumerate() {
         assert!(name.is_some() && !names[..at].contains(name), "{at}");
     }
-    let unmarked = Identity { length: 5, tag: None };
+    let unmarked = ObjectVersion { length: 5, tag: None };
     assert_eq!(Name::of_object("s3://a", "x", &unmarked), None);
 }
 

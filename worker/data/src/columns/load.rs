@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 /// The requested images in one object, and where their values go.
-type Wanted<'a> = Vec<(Range<u32>, &'a mut [i16])>;
+type Destinations<'a> = Vec<(Range<u32>, &'a mut [i16])>;
 
 /// Loads a run of images from the columns that were chosen for this format. The order is images × channels ×
 /// rows × columns, with zeros outside the triangle.
@@ -86,7 +86,7 @@ fn fill<'a>(
 ) -> Result<(), Failure> {
     let (keep, quant) = (format.keep(), format.quant());
     let image_values = image_values(manifest, format)?;
-    let mut jobs: BTreeMap<(u32, u32), Wanted> = BTreeMap::new();
+    let mut jobs: BTreeMap<(u32, u32), Destinations> = BTreeMap::new();
     for (images, mut rest) in runs {
         for part in manifest.cut(&images) {
             let object = columns.object(manifest, &part).ok_or_else(|| {
@@ -104,7 +104,7 @@ fn fill<'a>(
     // One buffer for each concurrent decode. Buffers are reused rather than reallocated.
     let buffers: Mutex<Vec<Decoding>> = Mutex::default();
     let free = || buffers.lock().unwrap_or_else(PoisonError::into_inner);
-    let decode = |((start, end), mut wanted): ((u32, u32), Wanted), gates: &Gates| {
+    let decode = |((start, end), mut wanted): ((u32, u32), Destinations), gates: &Gates| {
         let object = Object {
             base,
             key: &key_of(manifest, columns.stored, &(start..end)),

@@ -3,7 +3,8 @@
 
 use super::ahead::Gates;
 use super::{Base, Header, check_header, damaged};
-use crate::base::{Identity, Tail};
+use crate::base::Tail;
+use crate::object_version::ObjectVersion;
 use bytes::Bytes;
 use imgcalc_codec::column::{ColumnError, Footer};
 use imgcalc_shared::task::Failure;
@@ -62,8 +63,8 @@ impl Object<'_> {
         for _ in 0..TRIES_MAX {
             let remembered = remember.then(|| self.remembered()).flatten();
             let fresh = remembered.is_none();
-            let (identity, tail, whole) = match remembered {
-                Some((identity, tail)) => (identity, tail, None),
+            let (version, tail, whole) = match remembered {
+                Some((version, tail)) => (version, tail, None),
                 None => self.read_end(keep)?,
             };
             let bytes = match self.prefix_bytes(&tail.footer, keep) {
@@ -75,7 +76,7 @@ impl Object<'_> {
                 }
             };
             let _memory = gates.bytes.pass(bytes);
-            let cached = remember.then(|| self.cached(&identity, bytes)).flatten();
+            let cached = remember.then(|| self.cached(&version, bytes)).flatten();
             if let Some(prefix) = cached {
                 return Ok(Read {
                     tail,
@@ -87,10 +88,10 @@ impl Object<'_> {
             }
             let prefix = match whole {
                 Some(whole) => Some(whole.slice(..bytes as usize)),
-                None => self.base.read_known(self.key, 0..bytes, &identity)?,
+                None => self.base.read_known(self.key, 0..bytes, &version)?,
             };
             if let Some(prefix) = prefix {
-                self.put(&identity, &prefix, &tail);
+                self.put(&version, &prefix, &tail);
                 return Ok(Read {
                     tail,
                     prefix,
@@ -106,35 +107,35 @@ impl Object<'_> {
     }
 
     /// The tail of the object as last seen, from memory or from the cache.
-    fn remembered(&self) -> Option<(Identity, Arc<Tail>)> {
-        let (identity, tail) = self.base.known().get(self.key)?;
+    fn remembered(&self) -> Option<(ObjectVersion, Arc<Tail>)> {
+        let (version, tail) = self.base.seen().get(self.key)?;
         if let Some(tail) = tail {
-            return Some((identity, tail));
+            return Some((version, tail));
         }
-        let (cache, name) = self.base.cached_as(self.key, &identity)?;
+        let (cache, name) = self.base.cached_as(self.key, &version)?;
         let bytes = cache.find(&name)?.tail().clone();
-        let footer = Footer::read(identity.length, &bytes).ok()?;
+        let footer = Footer::read(version.length, &bytes).ok()?;
         let tail = Arc::new(Tail { footer, bytes });
-        self.base.known().learn(self.key, identity.clone(), tail.clone());
-        Some((identity, tail))
+        self.base.seen().learn(self.key, version.clone(), tail.clone());
+        Some((version, tail))
     }
 
     /// Reads the current tail of the object. Also returns the whole object if `keep` needs all of it and it
     /// is known to be small.
-    fn read_end(&self, keep: u16) -> Result<(Identity, Arc<Tail>, Option<Bytes>), Failure> {
+    fn read_end(&self, keep: u16) -> Result<(ObjectVersion, Arc<Tail>, Option<Bytes>), Failure> {
         let own = self.expected.tail_bytes();
-        let listed = self.base.known().get(self.key);
-        let length = listed.map_or(u64::MAX, |(identity, _)| identity.length);
+        let listed = self.base.seen().get(self.key);
+        let length = listed.map_or(u64::MAX, |(version, _)| version.length);
         let at_once = keep == self.expected.keep && length <= AT_ONCE_BYTES_MAX;
         let wanted = if at_once { length.max(own) } else { own };
-        let (bytes, identity) = self.base.read_end(self.key, wanted)?;
-        let footer = Footer::read(identity.length, &bytes).map_err(|error| self.damaged(&error))?;
+        let (bytes, version) = self.base.read_end(self.key, wanted)?;
+        let footer = Footer::read(version.length, &bytes).map_err(|error| self.damaged(&error))?;
         // Copied, so that the columns before it are not kept in memory.
         let own = Bytes::copy_from_slice(&bytes[bytes.len().saturating_sub(own as usize)..]);
         let tail = Arc::new(Tail { footer, bytes: own });
-        self.base.known().learn(self.key, identity.clone(), tail.clone());
-        let whole = (bytes.len() as u64 == identity.length).then_some(bytes);
-        Ok((identity, tail, whole))
+        self.base.seen().learn(self.key, version.clone(), tail.clone());
+        let whole = (bytes.len() as u64 == version.length).then_some(bytes);
+        Ok((version, tail, whole))
     }
 
     fn prefix_bytes(&self, footer: &Footer, keep: u16) -> Result<u64, Failure> {
@@ -143,13 +144,13 @@ impl Object<'_> {
         Ok(range.end)
     }
 
-    fn cached(&self, identity: &Identity, bytes: u64) -> Option<Bytes> {
-        let (cache, name) = self.base.cached_as(self.key, identity)?;
+    fn cached(&self, version: &ObjectVersion, bytes: u64) -> Option<Bytes> {
+        let (cache, name) = self.base.cached_as(self.key, version)?;
         cache.find(&name)?.prefix(bytes)
     }
 
-    fn put(&self, identity: &Identity, prefix: &[u8], tail: &Tail) {
-        if let Some((cache, name)) = self.base.cached_as(self.key, identity) {
+    fn put(&self, version: &ObjectVersion, prefix: &[u8], tail: &Tail) {
+        if let Some((cache, name)) = self.base.cached_as(self.key, version) {
             cache.put(&name, prefix, &tail.bytes);
         }
     }

@@ -1,6 +1,6 @@
 //! Imports image files. Their classes and splits come from their folders or from a table.
 
-use super::layout::{self, Layout, Place};
+use super::layout::{self, FolderRole, Layout};
 use super::loaded::Loaded;
 use super::note::note;
 use super::scan::{Found, Scan, look_alikes};
@@ -36,10 +36,10 @@ pub(super) fn open(root: &Path, written: Option<&Path>) -> anyhow::Result<Source
     let folders: BTreeSet<&str> = scan.images.iter().map(|file| folder_of(&file.name)).collect();
     let names: Vec<Vec<&str>> = folders.iter().map(|folder| names(folder)).collect();
     let layout = layout::of(&names);
-    let places: BTreeMap<&str, &Place> = folders.into_iter().zip(&layout.places).collect();
+    let roles: BTreeMap<&str, &FolderRole> = folders.into_iter().zip(&layout.roles).collect();
 
     let mut notes = Vec::new();
-    let meanings = meanings(&scan, &places, &mut notes)?;
+    let meanings = meanings(&scan, &roles, &mut notes)?;
     let classes: BTreeSet<&str> = meanings
         .iter()
         .flatten()
@@ -56,9 +56,9 @@ pub(super) fn open(root: &Path, written: Option<&Path>) -> anyhow::Result<Source
 
     let mut skipped = scan.skipped.clone();
     let in_class = |name: &&String| {
-        places
+        roles
             .get(folder_of(name))
-            .is_some_and(|place| place.class.is_some())
+            .is_some_and(|role| role.class.is_some())
     };
     skipped.extend(scan.others.iter().filter(in_class).map(|name| Skipped {
         name: name.clone(),
@@ -149,19 +149,18 @@ fn assumptions(scan: &Scan, layout: &Layout, meanings: &[Meaning]) -> Vec<Note> 
 /// The split and class of each image: from its folder or, if there is at most one class folder, from a table.
 fn meanings(
     scan: &Scan,
-    places: &BTreeMap<&str, &Place>,
+    roles: &BTreeMap<&str, &FolderRole>,
     notes: &mut Vec<Note>,
 ) -> anyhow::Result<Vec<Meaning>> {
-    let place = |file: &Found| places[folder_of(&file.name)];
-    let in_split = |place: &Place| {
-        place
-            .part
+    let role = |file: &Found| roles[folder_of(&file.name)];
+    let in_split = |role: &FolderRole| {
+        role.part
             .ok_or("its folder does not correspond to a split, but other folders do".to_string())
     };
     let by_folder = |file: &Found| -> Meaning {
-        let place = place(file);
-        let class = place.class.clone().ok_or("it is not in a class folder")?;
-        Ok((in_split(place)?, class))
+        let role = role(file);
+        let class = role.class.clone().ok_or("it is not in a class folder")?;
+        Ok((in_split(role)?, class))
     };
     let meanings: Vec<Meaning> = scan.images.iter().map(by_folder).collect();
     let classes: BTreeSet<&str> = meanings
@@ -180,7 +179,7 @@ fn meanings(
     let images: Vec<_> = scan
         .images
         .iter()
-        .map(|file| (file.name.as_str(), place(file).part))
+        .map(|file| (file.name.as_str(), role(file).part))
         .collect();
     if let Some(labels) = table::labels(&scan.tables, &images)? {
         let Labels {
@@ -190,7 +189,7 @@ fn meanings(
         notes.extend(found);
         let by_table = |(file, label): (&Found, Result<table::Label, String>)| -> Meaning {
             let label = label?;
-            Ok((label.part.map_or_else(|| in_split(place(file)), Ok)?, label.class))
+            Ok((label.part.map_or_else(|| in_split(role(file)), Ok)?, label.class))
         };
         return Ok(scan.images.iter().zip(classes).map(by_table).collect());
     }

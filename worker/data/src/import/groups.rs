@@ -1,8 +1,8 @@
 //! Compresses and writes a row group while the next one is being decoded.
 
+use super::CONTENT;
 use super::loaded::Remarks;
 use super::record::{LeftOut, Record, Records};
-use super::writer::PREFIX;
 use crate::Base;
 use crate::pixels::{self, Image};
 use imgcalc_shared::dataset::ObjectRef;
@@ -66,7 +66,7 @@ fn write_all(target: Target<'_>, groups: Receiver<Group>) -> Result<Vec<ObjectRe
     for group in groups {
         let packed = pixels::write(target.size, target.channels, &group.images);
         drop(group.images);
-        let object = target.base.put_content(PREFIX, packed)?;
+        let object = target.base.put_content(CONTENT, packed)?;
         let record = Record {
             object: object.clone(),
             last: group.last,

@@ -17,7 +17,7 @@ const FILLERS: [&str; 10] = [
 
 /// The meaning of the folders that directly contain images, in the order in which they were given.
 pub(super) struct Layout {
-    pub(super) places: Vec<Place>,
+    pub(super) roles: Vec<FolderRole>,
     /// Names of the folders that stand for splits.
     pub(super) splits: BTreeSet<String>,
     /// Names of the folders that merely contain all the others.
@@ -27,7 +27,7 @@ pub(super) struct Layout {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct FolderRole {
     /// `None` if its split is unknown although others have one.
     pub(super) part: Option<Part>,
     pub(super) class: Option<String>,
@@ -53,9 +53,9 @@ pub(super) fn of(folders: &[Vec<&str>]) -> Layout {
         splits = assign(folders, level + 1, &mut parts);
     }
     let class = |names: &Vec<&str>| names.get(level).map(|name| name.to_string());
-    let places = folders.iter().map(class).zip(parts);
+    let roles = folders.iter().map(class).zip(parts);
     Layout {
-        places: places.map(|(class, part)| Place { part, class }).collect(),
+        roles: roles.map(|(class, part)| FolderRole { part, class }).collect(),
         splits,
         above,
         level,
@@ -126,23 +126,23 @@ mod tests {
     use super::*;
 
     /// The split and class of each folder, written like `cat` or `v:cat`, and the names above the classes.
-    fn places(folders: &str) -> (String, String) {
+    fn roles(folders: &str) -> (String, String) {
         let folders: Vec<Vec<&str>> = folders
             .split(' ')
             .map(|folder| folder.split('/').collect())
             .collect();
         let layout = of(&folders);
-        let place = |place: &Place| {
-            let part = match place.part {
+        let role = |role: &FolderRole| {
+            let part = match role.part {
                 Some(Part::Main) => "",
                 Some(Part::Validation) => "v:",
                 Some(Part::Test) => "t:",
                 None => "?:",
             };
-            format!("{part}{}", place.class.as_deref().unwrap_or("-"))
+            format!("{part}{}", role.class.as_deref().unwrap_or("-"))
         };
-        let places: Vec<String> = layout.places.iter().map(place).collect();
-        (places.join(" "), layout.above.join("/"))
+        let roles: Vec<String> = layout.roles.iter().map(role).collect();
+        (roles.join(" "), layout.above.join("/"))
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
             ("cat", "cat", ""),
             ("cat cat/old", "cat cat", ""),
         ] {
-            assert_eq!(places(folders), (expected.into(), above.into()), "{folders}");
+            assert_eq!(roles(folders), (expected.into(), above.into()), "{folders}");
         }
     }
 }

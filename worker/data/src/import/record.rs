@@ -6,9 +6,9 @@
 //! one after the source has changed. The records are deleted when the dataset is complete. Each record is
 //! checked, and everything from the first invalid one on is imported again.
 
-use super::Options;
 use super::loaded::Remarks;
 use super::source::{Part, Source};
+use super::{CONTENT, Options};
 use crate::Base;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
@@ -132,7 +132,7 @@ impl Records {
         let object = &record.object;
         // The content is verified whenever it is read. Here it is enough that the object exists with the
         // right length.
-        if object.key != format!("{}/{}", super::writer::PREFIX, object.digest) {
+        if object.key != format!("{CONTENT}/{}", object.digest) {
             return Ok(Err(format!("{:?} is not the key of a pixel object", object.key)));
         }
         match base.head(&object.key)? {

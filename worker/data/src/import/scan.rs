@@ -54,23 +54,23 @@ pub(super) struct Scan {
 }
 
 /// Identifies a file or folder, whatever path leads to it.
-type Identity = (u64, u64);
+type FileId = (u64, u64);
 
 impl Scan {
     /// Searches `root`, except for bases and the folder `written`.
     pub(super) fn of(root: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
         let written = written.and_then(|path| std::fs::metadata(path).ok());
         let mut scan = Scan::default();
-        let place = Place {
+        let scope = Scope {
             root,
-            written: written.as_ref().map(identity),
+            written: written.as_ref().map(file_id),
         };
-        scan.enter(&place, root, &mut vec![identity(&std::fs::metadata(root)?)])?;
+        scan.enter(&scope, root, &mut vec![file_id(&std::fs::metadata(root)?)])?;
         Ok(scan)
     }
 
     /// Searches a folder. `above` holds the folders from the root down to this one.
-    fn enter(&mut self, place: &Place, folder: &Path, above: &mut Vec<Identity>) -> anyhow::Result<()> {
+    fn enter(&mut self, scope: &Scope, folder: &Path, above: &mut Vec<FileId>) -> anyhow::Result<()> {
         self.folders += 1;
         ensure!(
             self.folders <= FOLDERS_MAX,
@@ -84,30 +84,30 @@ impl Scan {
             }
             match std::fs::metadata(&path) {
                 Ok(metadata) if metadata.is_dir() => {
-                    let identity = identity(&metadata);
-                    if above.contains(&identity) {
-                        self.skip(place, &path, "it is a link to a folder that holds it".into());
-                    } else if place.written != Some(identity) && !is_base(&path) {
-                        above.push(identity);
-                        self.enter(place, &path, above)?;
+                    let file_id = file_id(&metadata);
+                    if above.contains(&file_id) {
+                        self.skip(scope, &path, "it is a link to a folder that holds it".into());
+                    } else if scope.written != Some(file_id) && !is_base(&path) {
+                        above.push(file_id);
+                        self.enter(scope, &path, above)?;
                         above.pop();
                     }
                 }
-                Ok(metadata) if metadata.is_file() => self.add(place, path, &metadata),
+                Ok(metadata) if metadata.is_file() => self.add(scope, path, &metadata),
                 // Reading a pipe or a device would block forever.
-                Ok(_) => self.skip(place, &path, "it is not a regular file".into()),
-                Err(error) => self.skip(place, &path, why_unreadable(&path, &error)),
+                Ok(_) => self.skip(scope, &path, "it is not a regular file".into()),
+                Err(error) => self.skip(scope, &path, why_unreadable(&path, &error)),
             }
         }
-        if self.images.len() == images && folder != place.root {
+        if self.images.len() == images && folder != scope.root {
             self.empty.truncate(empty);
-            self.empty.push(place.name(folder));
+            self.empty.push(scope.name(folder));
         }
         Ok(())
     }
 
-    fn add(&mut self, place: &Place, path: PathBuf, metadata: &Metadata) {
-        let name = place.name(&path);
+    fn add(&mut self, scope: &Scope, path: PathBuf, metadata: &Metadata) {
+        let name = scope.name(&path);
         let last = path.file_name().unwrap_or_default().as_encoded_bytes();
         if last.contains(&b'\\') {
             self.backslashes.push(printable(last));
@@ -118,7 +118,7 @@ impl Scan {
             return;
         }
         if metadata.len() == 0 {
-            self.skip(place, &path, "it is empty".into());
+            self.skip(scope, &path, "it is empty".into());
             return;
         }
         let found = Found {
@@ -134,19 +134,19 @@ impl Scan {
         }
     }
 
-    fn skip(&mut self, place: &Place, path: &Path, reason: String) {
-        let name = place.name(path);
+    fn skip(&mut self, scope: &Scope, path: &Path, reason: String) {
+        let name = scope.name(path);
         self.skipped.push(Skipped { name, reason });
     }
 }
 
-struct Place<'a> {
+struct Scope<'a> {
     root: &'a Path,
     /// The base that the import writes to.
-    written: Option<Identity>,
+    written: Option<FileId>,
 }
 
-impl Place<'_> {
+impl Scope<'_> {
     /// The name of a file below the root. A backslash separates folders: Windows creates archives that way, and
     /// some programs then unpack `cat\1.jpg` as a single file name.
     fn name(&self, path: &Path) -> String {
@@ -189,7 +189,7 @@ fn why_unreadable(path: &Path, error: &std::io::Error) -> String {
     }
 }
 
-fn identity(metadata: &Metadata) -> Identity {
+fn file_id(metadata: &Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 

@@ -1,14 +1,10 @@
 //! The source of an import, as numbered candidates.
 
-use super::Options;
 use super::loaded::Loaded;
-use super::{folder, idx};
-use anyhow::{Context, bail};
 use imgcalc_shared::dataset::{Note, Skipped};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
 
 pub(super) struct Source {
     pub(super) classes: Vec<String>,
@@ -69,27 +65,6 @@ pub(super) trait Pixels: Sync {
 }
 
 impl Source {
-    /// Opens the source of an import. `written` is the folder of the base, if it has one.
-    pub(super) fn open(options: &Options, written: Option<&Path>) -> anyhow::Result<Source> {
-        let path = &options.source;
-        let metadata = std::fs::metadata(path).context("it cannot be read")?;
-        if !metadata.is_dir() {
-            bail!("it is not a folder; import the folder that holds the class folders or IDX files");
-        }
-        if let Some(source) = idx::open(path, options)? {
-            return Ok(source);
-        }
-        if !options.classes.is_empty() {
-            bail!(
-                "class names are for IDX files; the classes of other files come from their folders or a table"
-            );
-        }
-        if let Some(prefix) = &options.prefix {
-            bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
-        }
-        folder::open(path, written)
-    }
-
     pub(super) fn candidate(&self, part: Part, index: u32) -> &Candidate {
         &self.candidates[part as usize][index as usize]
     }

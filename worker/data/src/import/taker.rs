@@ -1,13 +1,12 @@
 //! Takes or leaves out each candidate, and keeps track of the result.
 
-use super::Options;
+use super::cursor::PlanCursor;
 use super::loaded::Remarks;
 use super::note::note;
 use super::plan::Plan;
 use super::record::{LeftOut, Record, Records};
 use super::source::{Part, Source};
-use super::walk::Walk;
-use super::writer::PREFIX;
+use super::{CONTENT, Options};
 use crate::{Base, files};
 use anyhow::bail;
 use imgcalc_shared::dataset::{Manifest, Note, ObjectRef, Skipped, Splits};
@@ -28,7 +27,7 @@ pub(super) struct Taker<'a> {
     pub(super) source: &'a Source,
     /// Whether an unusable image fails the import.
     refuse: bool,
-    pub(super) walk: Walk<'a>,
+    pub(super) cursor: PlanCursor<'a>,
     pub(super) row_group: usize,
     pub(super) labels: Vec<u16>,
     /// The candidate behind each image.
@@ -53,7 +52,7 @@ impl<'a> Taker<'a> {
         let mut taker = Taker {
             source,
             refuse: options.refuse_bad,
-            walk: Walk::new(source, plan),
+            cursor: PlanCursor::new(source, plan),
             row_group,
             labels: Vec::new(),
             origins: Vec::new(),
@@ -82,7 +81,7 @@ impl<'a> Taker<'a> {
             let end = self.labels.len() + self.row_group;
             let mut left_out = record.left_out.into_iter().peekable();
             while let Some((part, index)) = self
-                .walk
+                .cursor
                 .next()
                 .filter(|_| record.last || self.labels.len() < end)
             {
@@ -100,13 +99,13 @@ impl<'a> Taker<'a> {
 
     /// Checks whether a record fits the next candidates. Changes nothing.
     fn fits(&self, record: &Record) -> Result<(), String> {
-        let mut walk = self.walk.clone();
+        let mut cursor = self.cursor.clone();
         let mut left_out = record.left_out.iter().peekable();
         let mut images = 0;
-        while let Some((part, index)) = walk.next().filter(|_| record.last || images < self.row_group) {
+        while let Some((part, index)) = cursor.next().filter(|_| record.last || images < self.row_group) {
             let good = left_out.next_if(|left| left.is(part, index)).is_none();
             images += usize::from(good);
-            walk.pass(good);
+            cursor.pass(good);
         }
         if images == 0 || images > self.row_group || (!record.last && images < self.row_group) {
             return Err(format!("it cannot hold {images} images"));
@@ -122,12 +121,12 @@ impl<'a> Taker<'a> {
 
     /// Uses the next candidate as the next image.
     pub(super) fn take(&mut self) {
-        if let Some((part, index)) = self.walk.next() {
+        if let Some((part, index)) = self.cursor.next() {
             let candidate = self.source.candidate(part, index);
             self.labels.push(candidate.label);
             self.origins.push((part, index));
             self.source_bytes += candidate.bytes;
-            self.walk.pass(true);
+            self.cursor.pass(true);
         }
     }
 
@@ -140,13 +139,13 @@ impl<'a> Taker<'a> {
 
     /// Leaves out the next candidate. Fails if unusable images are refused.
     pub(super) fn leave_out(&mut self, reason: String) -> anyhow::Result<()> {
-        if let Some((part, index)) = self.walk.next() {
+        if let Some((part, index)) = self.cursor.next() {
             self.left_out.push(LeftOut {
                 part,
                 index,
                 reason: reason.clone(),
             });
-            self.walk.pass(false);
+            self.cursor.pass(false);
             self.note(Skipped {
                 name: self.source.candidate(part, index).name.clone(),
                 reason,
@@ -186,7 +185,7 @@ impl<'a> Taker<'a> {
                 self.skipped_count
             );
         }
-        let splits = self.walk.splits();
+        let splits = self.cursor.splits();
         let classes = self.keep_used_classes();
         let missing = missing_classes(&classes, &self.labels, splits);
         self.notes.extend(missing);
@@ -204,7 +203,7 @@ impl<'a> Taker<'a> {
             splits,
             row_group: self.row_group as u32,
             images: groups,
-            labels: base.put_content(PREFIX, labels)?,
+            labels: base.put_content(CONTENT, labels)?,
             jpeg_files,
             skipped: self.skipped,
             skipped_count: self.skipped_count,
@@ -251,7 +250,7 @@ impl<'a> Taker<'a> {
         if kept.is_empty() {
             return Ok(None);
         }
-        Ok(Some(base.put_content(PREFIX, files::write(&kept))?))
+        Ok(Some(base.put_content(CONTENT, files::write(&kept))?))
     }
 }
 

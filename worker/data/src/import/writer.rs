@@ -23,8 +23,6 @@ use imgcalc_shared::format::Size;
 const AHEAD_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of decoded images that are waiting for an earlier one.
 const AHEAD_IMAGES_MAX: usize = 512;
-/// Key prefix for pixels, labels and kept files. The rest of each key is the digest.
-pub(crate) const PREFIX: &str = "datasets/objects";
 
 pub(super) struct Written {
     pub(super) manifest: Manifest,
@@ -51,7 +49,7 @@ pub(super) fn write(
     let mut taker = Taker::new(source, plan, row_group, options)?;
     let mut groups = taker.resume(base, &records)?;
     let resumed = taker.labels.len() as u64;
-    let (done, all) = taker.walk.progress();
+    let (done, all) = taker.cursor.progress();
     let mut decoding = Decoding {
         step: Step::start(observer, "importing images", all, done),
         decoded: 0,
@@ -104,7 +102,7 @@ impl Decoding<'_> {
         let ahead = (AHEAD_BYTES_MAX / pixels::image_bytes(size, channels)).min(AHEAD_IMAGES_MAX);
         let ahead = ahead.max(rayon::current_num_threads());
         let source = taker.source;
-        while let Some((part, rest)) = taker.walk.rest() {
+        while let Some((part, rest)) = taker.cursor.rest() {
             let rest = rest.to_vec();
             let load = |number: usize| source.pixels.load(part, rest[number], size, channels);
             in_order(rest.len(), ahead, rest.len(), load, |number, loaded| {
@@ -121,12 +119,12 @@ impl Decoding<'_> {
                     }
                     Err(reason) => taker.leave_out(reason)?,
                 }
-                let (done, all) = taker.walk.progress();
+                let (done, all) = taker.cursor.progress();
                 self.step.reach(done, all);
                 if self.images.len() == taker.row_group {
                     self.hand_over(taker, writer)?;
                 }
-                Ok::<usize, anyhow::Error>(taker.walk.wanted(part))
+                Ok::<usize, anyhow::Error>(taker.cursor.wanted(part))
             })?;
         }
         match self.images.is_empty() {
@@ -141,7 +139,7 @@ impl Decoding<'_> {
             images: std::mem::take(&mut self.images),
             left_out: std::mem::take(&mut taker.left_out),
             remarks: std::mem::take(&mut self.remarks),
-            last: taker.walk.next().is_none(),
+            last: taker.cursor.next().is_none(),
         });
         // The writer returns the cause.
         ensure!(taken, "row groups cannot be written");

@@ -34,7 +34,7 @@ pub(super) fn write(size: Size, channels: u16, images: &[Image]) -> Vec<u8> {
 }
 
 /// Where an image is stored in a page.
-enum Place<'a> {
+enum StoredImage<'a> {
     File(&'a [u8]),
     /// Its index among the images that are stored as pixels.
     Pixels(usize),
@@ -49,35 +49,38 @@ pub(super) fn read(
     wanted: Range<usize>,
 ) -> Result<Vec<Vec<u8>>, String> {
     let (lengths, mut rest) = page.split_at_checked(4 * count).ok_or("it is too short")?;
-    let mut places = Vec::with_capacity(count);
+    let mut stored_images = Vec::with_capacity(count);
     let mut of_pixels = 0;
     for length in lengths.as_chunks::<4>().0 {
         match u32::from_le_bytes(*length) as usize {
             0 => {
-                places.push(Place::Pixels(of_pixels));
+                stored_images.push(StoredImage::Pixels(of_pixels));
                 of_pixels += 1;
             }
             length => {
                 let (file, after) = rest
                     .split_at_checked(length)
                     .ok_or("it is shorter than its files")?;
-                places.push(Place::File(file));
+                stored_images.push(StoredImage::File(file));
                 rest = after;
             }
         }
     }
-    let wanted = &places[wanted];
+    let wanted = &stored_images[wanted];
     let bytes = image_bytes(size, channels);
-    let ordered = match wanted.iter().any(|place| matches!(place, Place::Pixels(_))) {
+    let ordered = match wanted
+        .iter()
+        .any(|stored| matches!(stored, StoredImage::Pixels(_)))
+    {
         true => unpack(rest, of_pixels * bytes)?,
         false => Vec::new(),
     };
-    let image = |place: &Place| match place {
-        Place::Pixels(number) => {
+    let image = |stored: &StoredImage| match stored {
+        StoredImage::Pixels(number) => {
             let ordered = &ordered[number * bytes..][..bytes];
             Ok(order::restore(ordered, size.width as usize, channels))
         }
-        Place::File(file) => image_file::decode(file, Some(size), Some(channels))
+        StoredImage::File(file) => image_file::decode(file, Some(size), Some(channels))
             .map(|decoded| decoded.picture.samples)
             .map_err(|why| format!("a file in it cannot be decoded: {why}")),
     };

@@ -31,12 +31,10 @@ pub enum Fault {
 /// Which requests get a fault.
 #[derive(Clone, Debug, Default)]
 pub enum Plan {
-    /// None.
     #[default]
     Calm,
     /// The next n requests.
     Next(u32, Fault),
-    /// All.
     Always(Fault),
     /// All requests whose first line contains this text.
     Matching(&'static str, Fault),
@@ -87,9 +85,6 @@ struct State {
 
 impl FaultProxy {
     /// Starts a proxy without faults in front of the store at this address.
-    ///
-    /// # Panics
-    /// If there is no free port.
     pub fn start(store: &str) -> FaultProxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener
@@ -115,7 +110,6 @@ impl FaultProxy {
         FaultProxy { address, shared }
     }
 
-    /// The address on which the proxy listens.
     pub fn address(&self) -> String {
         self.address.clone()
     }

@@ -42,8 +42,8 @@ pub fn limits() -> Limits {
 pub fn impatient() -> Limits {
     Limits {
         retries_max: 1,
-        back_off_first: Duration::from_millis(2),
-        back_off_max: Duration::from_millis(20),
+        backoff_first: Duration::from_millis(2),
+        backoff_max: Duration::from_millis(20),
         ..limits()
     }
 }

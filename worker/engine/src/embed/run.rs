@@ -1,6 +1,7 @@
 //! An embedding's training in progress.
 
-use super::checkpoint::{self, Identity, PartialRound};
+pub(super) mod checkpoint;
+
 use super::{codes, views};
 use crate::device;
 use crate::net::{Network, Pass};
@@ -8,6 +9,7 @@ use crate::optimizer::Optimizer;
 use crate::random::Random;
 use crate::train::{self, Observer, Position};
 use crate::{Definition, EngineError};
+use checkpoint::{EmbeddingInputs, PartialRound};
 use imgcalc_codec::Picture;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::format::Format;
@@ -22,7 +24,7 @@ const ROUNDS: u32 = 20;
 const STEPS_UNSEEN_MAX: usize = 8;
 /// Share of the steps during which the learning rate rises.
 const WARM_UP: f64 = 1.0 / 15.0;
-pub(super) const OPTIMIZER: training::Optimizer = training::Optimizer::AdamW;
+const OPTIMIZER: training::Optimizer = training::Optimizer::AdamW;
 /// Decay rate of the optimiser's first moment.
 const MOMENTUM: f64 = 0.9;
 const WEIGHT_DECAY: f64 = 1e-4;
@@ -33,12 +35,12 @@ pub(super) struct Run<'a> {
     /// Formats used in training, by family.
     families: Vec<Vec<Format>>,
     device: Device,
-    pub(super) identity: Identity,
+    identity: EmbeddingInputs,
     pub(super) network: Network,
     pub(super) optimizer: Optimizer,
     pub(super) curve: Vec<AgreementPoint>,
     /// Progress within the current round, which is not yet in `curve`.
-    pub(super) present: PartialRound,
+    present: PartialRound,
     /// Loss and share of matched images for each step whose results are still on the device.
     unseen: Vec<[Tensor; 2]>,
     steps_here: u64, // since this process started or resumed the training
@@ -74,7 +76,7 @@ impl<'a> Run<'a> {
             pictures,
             families: embedding.seen_formats(formats),
             device,
-            identity: Identity::new(formats, embedding, pictures),
+            identity: EmbeddingInputs::new(formats, embedding, pictures),
             optimizer: Optimizer::new(&mut network, &hyper)?,
             network,
             curve: Vec::new(),

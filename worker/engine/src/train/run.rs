@@ -1,16 +1,18 @@
 //! A running training: the state that changes from step to step.
 
+pub(super) mod checkpoint;
+
 use super::health::{self, Guesser};
 use super::sandwich::Sandwich;
 use super::{Course, Observer, Position, Trained};
 use crate::augment::Augmenter;
-use crate::checkpoint::{self, Identity};
 use crate::data::{Feeds, Input, Standardisation};
 use crate::device::Bfloat16;
 use crate::net::{Definition, Network, Pass};
 use crate::optimizer::Optimizer;
 use crate::random::Random;
 use crate::{EngineError, device, evaluate, schedule, weights};
+use checkpoint::TrainingInputs;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::net::Shares;
 use imgcalc_shared::task::EpochPoint;
@@ -48,7 +50,7 @@ struct Unseen {
 
 pub(crate) struct Run<'a> {
     pub(crate) course: Course<'a>,
-    pub(crate) identity: Identity,
+    pub(crate) identity: TrainingInputs,
     pub(crate) network: Network,
     pub(crate) optimizer: Optimizer,
     /// Steps since the optimiser's state was initialised.
@@ -78,7 +80,12 @@ impl<'a> Run<'a> {
         let side = feeds.train.blocks().side();
         let shape = course.hyper.representation.shape(feeds.train.shape(), side);
         let network = Network::new(net, shape, feeds.classes, device::device())?;
-        Run::of(network, Identity::new(net.net(), course, feeds), course, feeds)
+        Run::of(
+            network,
+            TrainingInputs::new(net.net(), course, feeds),
+            course,
+            feeds,
+        )
     }
 
     /// A training of the largest net together with the nets that share its weights.
@@ -89,7 +96,7 @@ impl<'a> Run<'a> {
     ) -> Result<Self, EngineError> {
         device::set_deterministic(course.hyper.deterministic);
         let network = Network::shared(&shares, feeds.train.shape(), feeds.classes, device::device())?;
-        let identity = Identity::sharing(&shares, course, feeds);
+        let identity = TrainingInputs::sharing(&shares, course, feeds);
         let run = Run::of(network, identity, course, feeds)?;
         Ok(Run {
             sandwich: Some(Sandwich::new(shares, feeds.train.shape().channels, feeds.classes)),
@@ -99,7 +106,7 @@ impl<'a> Run<'a> {
 
     fn of(
         mut network: Network,
-        identity: Identity,
+        identity: TrainingInputs,
         course: Course<'a>,
         feeds: &mut Feeds,
     ) -> Result<Self, EngineError> {

@@ -5,10 +5,10 @@
 //! a few training images without augmentation, and is scored on the validation images. Scores are not part of
 //! a checkpoint: a run that resumes from the end of the training computes them again.
 
-use super::run::steps;
+use super::run::{checkpoint, steps};
 use super::{Course, Observer, Run, Wish};
 use crate::data::Feeds;
-use crate::{EngineError, checkpoint, device, evaluate};
+use crate::{EngineError, device, evaluate};
 use imgcalc_shared::net::Shares;
 use imgcalc_shared::task::EpochPoint;
 use imgcalc_shared::training::{Hyper, Net};

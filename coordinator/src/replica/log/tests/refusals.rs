@@ -51,7 +51,7 @@ fn what_a_newer_release_wrote_is_not_touched() {
         let mut bytes = std::fs::read(disk.path(name)).unwrap();
         bytes[8] = 2;
         let sealed = if name.starts_with("seg") { 512 } else { 80 };
-        segment::seal(&mut bytes[..sealed]);
+        bytes::seal(&mut bytes[..sealed]);
         std::fs::write(disk.path(name), &bytes).unwrap();
         match refusal(Log::open(disk.clone())) {
             LogError::OtherRelease { path, what } => {

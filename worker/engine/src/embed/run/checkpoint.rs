@@ -2,7 +2,7 @@
 //! so the weights, running statistics, moments, the curve and the sums for the current round make up the complete
 //! state.
 
-use super::run::{OPTIMIZER, Run};
+use super::{OPTIMIZER, Run};
 use crate::net::Values;
 use crate::{EngineError, container, optimizer};
 use imgcalc_codec::Picture;
@@ -16,7 +16,7 @@ const MAGIC: &str = "imgcalc-embedding";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Identity {
+pub(super) struct EmbeddingInputs {
     embedding: Embedding,
     formats: Digest,
     pictures: String,
@@ -35,18 +35,18 @@ pub(super) struct PartialRound {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Body {
-    identity: Identity,
+    identity: EmbeddingInputs,
     curve: Vec<AgreementPoint>,
     present: PartialRound,
 }
 
-impl Identity {
+impl EmbeddingInputs {
     pub(super) fn new(formats: &[Format], embedding: &Embedding, pictures: &[Picture]) -> Self {
         let mut hasher = blake3::Hasher::new();
         for picture in pictures {
             hasher.update(&picture.samples);
         }
-        Identity {
+        EmbeddingInputs {
             embedding: embedding.clone(),
             formats: Digest::of_value(&formats),
             pictures: hasher.finalize().to_hex().to_string(),
@@ -64,7 +64,7 @@ pub(super) fn write(run: &Run) -> Result<Vec<u8>, EngineError> {
     container::write(MAGIC, &body, &values).map_err(EngineError::BadCheckpoint)
 }
 
-pub(super) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
+pub(in crate::embed) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
     let (body, values) = read(bytes, run).map_err(EngineError::BadCheckpoint)?;
     run.network.fill(&values)?;
     run.optimizer.fill(&run.network, &values)?;

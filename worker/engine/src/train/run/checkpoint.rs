@@ -5,9 +5,10 @@
 //! Another training can continue from the bytes written at the end of a leg: the next leg, or a training that
 //! uses different hyper-parameters from that point on.
 
+use super::{PartialEpoch, Run};
 use crate::data::{Blocks, Feeds};
 use crate::net::Values;
-use crate::train::{Course, PartialEpoch, Run};
+use crate::train::Course;
 use crate::{EngineError, Team, container, optimizer, weights};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::Shares;
@@ -20,7 +21,7 @@ const MAGIC: &str = "imgcalc-checkpoint";
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Body {
-    identity: Identity,
+    identity: TrainingInputs,
     /// All completed epochs of the whole training, across its legs.
     curve: Vec<EpochPoint>,
     present: PartialEpoch,
@@ -31,7 +32,7 @@ struct Body {
 /// Identifies a training. A training refuses checkpoints with any other identity.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Identity {
+pub(crate) struct TrainingInputs {
     net: Net,
     hyper: Hyper,
     shape: InputShape,
@@ -46,11 +47,11 @@ pub(crate) struct Identity {
     sharing: Option<Digest>,
 }
 
-impl Identity {
+impl TrainingInputs {
     pub(crate) fn new(net: &Net, course: Course, feeds: &Feeds) -> Self {
         let labels = feeds.train.labels().iter();
         let labels: Vec<u8> = labels.flat_map(|label| label.to_le_bytes()).collect();
-        Identity {
+        TrainingInputs {
             net: net.clone(),
             hyper: course.hyper.clone(),
             shape: feeds.train.shape(),
@@ -64,14 +65,14 @@ impl Identity {
 
     /// The identity of a training whose weights are shared by these nets.
     pub(crate) fn sharing(shares: &Shares, course: Course, feeds: &Feeds) -> Self {
-        Identity {
+        TrainingInputs {
             sharing: Some(Digest::of_value(&shares.nets())),
-            ..Identity::new(shares.largest(), course, feeds)
+            ..TrainingInputs::new(shares.largest(), course, feeds)
         }
     }
 
     /// Names the first difference from `own`, for the error message.
-    fn difference(&self, own: &Identity) -> Option<&'static str> {
+    fn difference(&self, own: &TrainingInputs) -> Option<&'static str> {
         let rest = [
             (self.hyper == own.hyper, "hyper-parameters"),
             (self.leg == own.leg, "leg"),
@@ -81,7 +82,7 @@ impl Identity {
 
     /// Names what prevents `own` from continuing this training, for the error message. Hyper-parameters and
     /// legs may differ.
-    fn obstacle(&self, own: &Identity) -> Option<&'static str> {
+    fn obstacle(&self, own: &TrainingInputs) -> Option<&'static str> {
         first_unequal(&[
             (self.net == own.net, "net"),
             (self.sharing == own.sharing, "choice of nets"),
@@ -182,7 +183,7 @@ fn read(
 ) -> Result<(Body, Values), String> {
     let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
     check(&body)?;
-    let Identity {
+    let TrainingInputs {
         shape, blocks, hyper, ..
     } = &body.identity;
     if weights::take_input(&mut values, shape.channels, blocks.side())? != run.standard {

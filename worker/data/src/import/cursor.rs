@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// Candidates are processed split by split. After each split, its unusable candidates are replaced, if the
 /// plan has spare ones of the same class.
 #[derive(Clone)]
-pub(super) struct Walk<'a> {
+pub(super) struct PlanCursor<'a> {
     source: &'a Source,
     plan: &'a Plan,
     /// Candidates of each split. Once all have been passed, their replacements take their place.
@@ -29,9 +29,9 @@ pub(super) struct Walk<'a> {
     spare_used: BTreeMap<(Part, u16), usize>,
 }
 
-impl<'a> Walk<'a> {
-    pub(super) fn new(source: &'a Source, plan: &'a Plan) -> Walk<'a> {
-        let mut walk = Walk {
+impl<'a> PlanCursor<'a> {
+    pub(super) fn new(source: &'a Source, plan: &'a Plan) -> PlanCursor<'a> {
+        let mut cursor = PlanCursor {
             source,
             plan,
             orders: plan.splits.clone().map(Arc::new),
@@ -43,8 +43,8 @@ impl<'a> Walk<'a> {
             missing: Vec::new(),
             spare_used: BTreeMap::new(),
         };
-        walk.settle();
-        walk
+        cursor.settle();
+        cursor
     }
 
     /// The next candidate. Does not move past it.

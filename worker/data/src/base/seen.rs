@@ -1,5 +1,6 @@
 //! Remembers objects that were looked up, so that the next read of each takes a single request.
 
+use crate::object_version::ObjectVersion;
 use bytes::Bytes;
 use imgcalc_codec::column::Footer;
 use std::collections::HashMap;
@@ -12,14 +13,6 @@ const BYTES_MAX: usize = 64 << 20;
 const OBJECT_BYTES: usize = 512;
 const CHUNK_BYTES: usize = 48;
 
-/// Distinguishes successive versions of the object under one key.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Identity {
-    pub length: u64,
-    /// The store's entity tag (ETag) for this content, if it has one.
-    pub tag: Option<String>,
-}
-
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Tail {
     pub footer: Footer,
@@ -27,9 +20,9 @@ pub(crate) struct Tail {
     pub bytes: Bytes,
 }
 
-/// Known objects by key. Memory is bounded; forgotten objects are looked up again.
+/// Objects by key. Memory is bounded; forgotten objects are looked up again.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct SeenObjects {
     inner: Mutex<Inner>,
 }
 
@@ -41,33 +34,29 @@ struct Inner {
 
 #[derive(Debug)]
 struct Object {
-    identity: Identity,
+    version: ObjectVersion,
     tail: Option<Arc<Tail>>,
 }
 
-impl Known {
+impl SeenObjects {
     /// An object as last seen, and its footer if it was read.
-    pub(crate) fn get(&self, key: &str) -> Option<(Identity, Option<Arc<Tail>>)> {
+    pub(crate) fn get(&self, key: &str) -> Option<(ObjectVersion, Option<Arc<Tail>>)> {
         let inner = self.inner();
         let object = inner.objects.get(key)?;
-        Some((object.identity.clone(), object.tail.clone()))
+        Some((object.version.clone(), object.tail.clone()))
     }
 
     /// Records that an object was seen. If its content has changed, the old footer is forgotten.
-    pub(crate) fn see(&self, key: &str, identity: Identity) {
+    pub(crate) fn see(&self, key: &str, version: ObjectVersion) {
         let mut inner = self.inner();
-        if inner
-            .objects
-            .get(key)
-            .is_none_or(|known| known.identity != identity)
-        {
-            inner.insert(key, identity, None);
+        if inner.objects.get(key).is_none_or(|seen| seen.version != version) {
+            inner.insert(key, version, None);
         }
     }
 
     /// Records the footer of an object.
-    pub(crate) fn learn(&self, key: &str, identity: Identity, tail: Arc<Tail>) {
-        self.inner().insert(key, identity, Some(tail));
+    pub(crate) fn learn(&self, key: &str, version: ObjectVersion, tail: Arc<Tail>) {
+        self.inner().insert(key, version, Some(tail));
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -76,9 +65,9 @@ impl Known {
 }
 
 impl Inner {
-    fn insert(&mut self, key: &str, identity: Identity, tail: Option<Arc<Tail>>) {
+    fn insert(&mut self, key: &str, version: ObjectVersion, tail: Option<Arc<Tail>>) {
         self.remove(key);
-        let object = Object { identity, tail };
+        let object = Object { version, tail };
         let bytes = object.bytes(key);
         if self.bytes + bytes > BYTES_MAX {
             // Evicting only the oldest would not help a reader that cycles through this many objects.
@@ -111,8 +100,8 @@ mod tests {
     use imgcalc_codec::column::{self, Header};
     use imgcalc_shared::format::Size;
 
-    fn identity(length: u64) -> Identity {
-        Identity {
+    fn version(length: u64) -> ObjectVersion {
+        ObjectVersion {
             length,
             tag: Some(format!("tag {length}")),
         }
@@ -136,26 +125,25 @@ mod tests {
     }
 
     #[test]
-    fn a_footer_is_known_until_its_object_has_another_identity() {
-        let known = Known::default();
-        known.learn("x", identity(1), tail());
-        known.see("x", identity(1));
-        assert_eq!(known.get("x"), Some((identity(1), Some(tail()))));
-        known.see("x", identity(2));
-        assert_eq!(known.get("x"), Some((identity(2), None)));
-        assert_eq!(known.inner().bytes, OBJECT_BYTES + 1);
+    fn a_footer_is_known_until_its_object_has_another_version() {
+        let seen = SeenObjects::default();
+        seen.learn("x", version(1), tail());
+        seen.see("x", version(1));
+        assert_eq!(seen.get("x"), Some((version(1), Some(tail()))));
+        seen.see("x", version(2));
+        assert_eq!(seen.get("x"), Some((version(2), None)));
+        assert_eq!(seen.inner().bytes, OBJECT_BYTES + 1);
     }
 
     #[test]
     fn known_objects_stay_below_the_memory_limit() {
-        let known = Known::default();
+        let seen = SeenObjects::default();
         for number in 0..BYTES_MAX / OBJECT_BYTES * 2 {
-            known.see(&number.to_string(), identity(1));
-            assert!(known.inner().bytes <= BYTES_MAX);
+            seen.see(&number.to_string(), version(1));
+            assert!(seen.inner().bytes <= BYTES_MAX);
         }
         assert!(
-            known
-                .get(&(BYTES_MAX / OBJECT_BYTES * 2 - 1).to_string())
+            seen.get(&(BYTES_MAX / OBJECT_BYTES * 2 - 1).to_string())
                 .is_some()
         );
     }

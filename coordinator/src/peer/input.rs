@@ -1,0 +1,24 @@
+//! What the task that owns a node receives from handles and from the transport.
+
+use crate::leader::{Reply, Request};
+use crate::replica::{Change, Message, PeerId};
+use crate::view::Members;
+use tokio::sync::oneshot;
+
+#[derive(Debug)]
+pub(super) enum Input {
+    /// A request to the leader.
+    Request(Request),
+    /// A request for a membership change.
+    Change { change: Change, reply: Reply<()> },
+    /// A request for the list of members.
+    Members(oneshot::Sender<Members>),
+    /// A message from another peer.
+    Message(Message),
+    /// Another peer cannot be reached.
+    Unreachable(PeerId),
+    /// A snapshot was sent to a peer, or could not be sent.
+    SnapshotSent { peer: PeerId, arrived: bool },
+    /// A request to shut down cleanly.
+    Close(oneshot::Sender<()>),
+}
