@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const LINES_MAX: usize = 400;
+const README_LINES_MAX: usize = 250;
 
 struct Page {
     path: PathBuf,
@@ -101,9 +102,13 @@ impl Page {
 fn every_page_is_short_enough_to_be_read() {
     for page in pages() {
         let lines = page.text.lines().count();
+        let allowed = match page.name().as_str() {
+            "README.md" => README_LINES_MAX,
+            _ => LINES_MAX,
+        };
         assert!(
-            lines <= LINES_MAX,
-            "{} has {lines} lines; at most {LINES_MAX}",
+            lines <= allowed,
+            "{} has {lines} lines; at most {allowed}",
             page.name()
         );
     }

@@ -130,7 +130,11 @@ impl Bench {
     fn write(&self, section: &str, is_one_of_many: bool, tables: &[Table]) -> anyhow::Result<()> {
         let mut command = format!("make bench-{}", self.name);
         let set = SETTINGS.iter().filter_map(|name| Some((name, setting(name)?)));
-        for (name, value) in set {
+        for (name, mut value) in set {
+            // The results are published, and the rest of a path means nothing on another machine.
+            if let ("PHOTOS", Some(folder)) = (*name, Path::new(&value).file_name()) {
+                value = folder.to_string_lossy().into_owned();
+            }
             command += &format!(" {name}='{value}'");
         }
         if is_one_of_many {
