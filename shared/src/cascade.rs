@@ -1,10 +1,11 @@
 //! Decides when a net's answer for a small format is good enough that the image need not be sent in a larger format.
 //!
-//! Confidence is the highest class probability. A threshold comes with a guarantee: with 95 % certainty, accuracy is at
-//! most `lose` below that of the last net alone. This holds for images like those used to set the threshold.
+//! Confidence is the highest class probability. A threshold comes with a guarantee: with 97.5 % certainty, accuracy is
+//! at most `lose` below that of the last net alone. This holds for images like those used to set the threshold.
 
-/// One-sided 95 % quantile of the normal distribution.
-const Z: f64 = 1.645;
+/// One-sided 97.5 % quantile of the normal distribution. The interval is approximate; this leaves a margin, so that the
+/// guarantee holds for at least 95 % of samples.
+const Z: f64 = 1.96;
 /// Number of thresholds that are tried.
 const STEPS: usize = 200;
 
@@ -31,7 +32,7 @@ pub struct Effect {
 /// The lowest confidence at which the first net may answer, if the accuracy is to fall by at most `lose` (0 to 1). `None` if
 /// no such threshold exists, or if there are too few images to tell.
 ///
-/// Thresholds are tried from high to low until one might break the guarantee. The 95 % certainty therefore holds for
+/// Thresholds are tried from high to low until one might break the guarantee. The certainty therefore holds for
 /// the chosen threshold, however many are tried.
 pub fn threshold(images: &[Judged], lose: f64) -> Option<f32> {
     let mut ranked = images.to_vec();
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_promise_is_kept_in_about_95_percent_of_200_random_samples() {
+    fn the_promise_is_kept_in_at_least_95_percent_of_200_random_samples() {
         let all = images(&mut Dice(1), 200_000);
         let alone = effect(&all, f32::INFINITY).accuracy;
         for (lose, count) in [(0.01, 1000), (0.01, 5000), (0.03, 1000)] {
@@ -124,13 +125,12 @@ mod tests {
                 let sample: Vec<Judged> = (0..count)
                     .map(|_| all[(dice.share() * (all.len() - 1) as f64) as usize])
                     .collect();
-                let found = threshold(&sample, lose).map_or(f32::INFINITY, |threshold| threshold);
+                let found = threshold(&sample, lose).unwrap_or(f32::INFINITY);
                 let found = effect(&all, found);
                 kept += usize::from(alone - found.accuracy <= lose);
                 sure += found.sure / 200.0;
             }
-            // 190 are expected; up to two standard deviations fewer can be due to chance.
-            assert!(kept >= 184, "{kept} of 200 with {count} images and {lose}");
+            assert!(kept >= 190, "{kept} of 200 with {count} images and {lose}");
             assert!(sure > 0.03, "{sure} with {count} images and {lose}");
         }
     }

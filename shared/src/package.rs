@@ -74,6 +74,14 @@ struct Seal {
     package: Package,
 }
 
+impl Seal {
+    /// The bytes of the package that has this seal and this graph.
+    fn file(&self, graph: Vec<u8>) -> Result<Vec<u8>, String> {
+        let seal = serde_json::to_string(self).map_err(|error| error.to_string())?;
+        Ok(onnx::Model::new(graph, [(KEY, seal)]).encode_to_vec())
+    }
+}
+
 /// How stored integers become the input of the layers.
 #[derive(Clone, Debug, PartialEq)]
 pub enum InputMap {
@@ -145,8 +153,7 @@ impl Package {
             checksum: self.checksum(&graph),
             package: self.clone(),
         };
-        let seal = serde_json::to_string(&seal).map_err(|error| error.to_string())?;
-        Ok(onnx::Model::new(graph, [(KEY, seal)]).encode_to_vec())
+        seal.file(graph)
     }
 
     /// Reads and checks a file. An error describes what is wrong with it.
@@ -165,6 +172,12 @@ impl Package {
         }
         if seal.checksum != seal.package.checksum(&model.graph) {
             return Err("its checksum does not match: the file is damaged".into());
+        }
+        // The checksum covers the graph and the metadata, but not the rest of the file or how it is encoded.
+        if seal.file(model.graph)? != bytes {
+            return Err(
+                "it is not exactly as `imgcalc deploy` wrote it: the file is damaged or was edited".into(),
+            );
         }
         seal.package.check()?;
         Ok(seal.package)
@@ -218,15 +231,16 @@ mod tests {
 
     #[test]
     fn a_package_returns_what_was_written_and_any_flipped_bit_is_found() {
-        let bytes = written();
+        let mut bytes = written();
         assert_eq!(Package::open(&bytes), Ok(package()));
-        for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= 4;
-            let opened = Package::open(&damaged);
-            // The checksum does not cover the producer name or the ONNX versions.
-            assert!(opened.is_err() || opened == Ok(package()), "byte {at}");
+        for bit in 0..8 * bytes.len() {
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            assert!(Package::open(&bytes).is_err(), "bit {bit}");
+            bytes[bit / 8] ^= 1 << (bit % 8);
         }
+        // A field that readers of ONNX skip.
+        bytes.extend([0x28, 1]);
+        assert!(Package::open(&bytes).unwrap_err().contains("edited"));
     }
 
     #[test]
