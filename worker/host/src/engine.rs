@@ -1,24 +1,22 @@
 //! Runs nets with ONNX Runtime.
 //!
-//! Each package has a thread that runs its net. It takes the images that are waiting, up to the maximum batch size, and
-//! never waits for more: the next batch forms while the current one is running. If nothing else is waiting and the
-//! net is fast, the thread that received the request runs the net itself, because handing the images over would take
-//! about as long.
+//! Each package has a task that runs its net. It takes the images that are waiting, up to the maximum batch size, and
+//! never waits for more: the next batch forms while the current one is running. A fast net runs on the threads that
+//! serve connections, because handing the images to another thread would take about as long as classifying them.
 
 use crate::doubts::Doubts;
+use crate::runtime::Runtime;
 use anyhow::{Context, ensure};
 use imgcalc_shared::package::Package;
-use ort::environment::Environment;
 use ort::session::Session;
-use ort::session::builder::GraphOptimizationLevel;
 use ort::value::TensorRef;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::task::yield_now;
+use tokio::task::{spawn_blocking, yield_now};
 
 /// Larger batches gain nothing on a CPU.
 const BATCH_MAX: usize = 32;
@@ -28,16 +26,19 @@ const WAITING_MAX: usize = 1024;
 /// Memory for the values of the waiting images, in bytes. If images are very large, fewer may wait.
 const WAITING_BYTES_MAX: usize = 1 << 30;
 /// How long a net may keep a thread from serving other connections.
-const AT_ONCE_MAX: Duration = Duration::from_micros(500);
+const BLOCKING_MAX: Duration = Duration::from_millis(2);
+/// A net is fast if it classifies this many images within `BLOCKING_MAX`. Smaller batches would be inefficient.
+const FAST_BATCH_MIN: usize = 8;
+/// Number of recent images that the pace is averaged over. At least `BATCH_MAX`.
+const PACE_IMAGES: u64 = 64;
+/// Number of runs before a net is served. The first is slow, and the fastest is the first estimate of its time.
+const WARM_UPS: usize = 4;
 
 /// A net that is being served.
 #[derive(Debug)]
 pub struct Served {
     pub package: Package,
-    net: Arc<Mutex<Net>>,
     queue: UnboundedSender<Job>,
-    /// Time that the net takes for one image.
-    time_alone: Duration,
     /// Maximum number of waiting images.
     waiting_max: usize,
     /// One permit per waiting image, held from when its request arrives until it is answered.
@@ -58,7 +59,11 @@ struct Net {
 pub struct Counts {
     pub images: AtomicU64,
     pub batches: AtomicU64,
-    pub busy_us: AtomicU64,
+    pub busy_ns: AtomicU64,
+    /// The shortest time per image in any batch.
+    fastest_ns: AtomicU64,
+    /// The recent time per image, including the work on connections between batches. The queue moves at this pace.
+    pace_ns: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -82,25 +87,15 @@ pub enum ServingError {
     Failed(String),
 }
 
-/// Loads ONNX Runtime from this file, or from the system's library search path.
-pub fn load(library: Option<&Path>) -> anyhow::Result<Environment> {
-    let library = library.unwrap_or(Path::new("libonnxruntime.so"));
-    let loaded = ort::init_from(library).with_context(|| {
-        format!(
-            "cannot load ONNX Runtime from {}; install it with `pip install onnxruntime`, and pass the file \
-             onnxruntime/capi/libonnxruntime.so.… with --onnxruntime",
-            library.display()
-        )
-    })?;
-    Ok(loaded.build()?)
-}
-
 impl Served {
-    /// Opens a package and runs its net, so that the first request is no slower than later ones.
-    pub fn open(runtime: &Environment, path: &Path, threads: usize) -> anyhow::Result<Served> {
+    /// Opens a package and runs its net, so that the first request is no slower than later ones. Must be called within
+    /// a Tokio runtime.
+    pub fn open(runtime: &Runtime, path: &Path) -> anyhow::Result<Served> {
         let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
         let package = Package::open(&bytes).map_err(|why| anyhow::anyhow!("{}: {why}", path.display()))?;
-        let session = session(runtime, &bytes, threads).with_context(|| path.display().to_string())?;
+        let session = runtime
+            .session(&bytes)
+            .with_context(|| path.display().to_string())?;
         let values = package.shape().values();
         let mut net = Net {
             session,
@@ -108,28 +103,26 @@ impl Served {
             counts: Arc::default(),
         };
         let image = vec![0; values];
-        let first = net.infer(&image).map_err(anyhow::Error::msg)?;
-        ensure!(
-            first.len() == package.classes.len(),
-            "{}: its net does not have one output per class",
-            path.display()
-        );
-        let begin = Instant::now();
-        net.infer(&image).map_err(anyhow::Error::msg)?;
-        let time_alone = begin.elapsed();
+        let mut fastest_ns = u64::MAX;
+        for _ in 0..WARM_UPS {
+            let begin = Instant::now();
+            let probabilities = net.infer(&image).map_err(anyhow::Error::msg)?;
+            fastest_ns = fastest_ns.min(ns_since(begin));
+            ensure!(
+                probabilities.len() == package.classes.len(),
+                "{}: its net does not have one output per class",
+                path.display()
+            );
+        }
         let waiting_max = (WAITING_BYTES_MAX / (values * size_of::<i16>())).clamp(BATCH_MAX, WAITING_MAX);
         let (queue, jobs) = unbounded_channel();
         let counts = Arc::clone(&net.counts);
-        let net = Arc::new(Mutex::new(net));
-        let thread_net = Arc::clone(&net);
-        std::thread::Builder::new()
-            .name(format!("net {}", package.name))
-            .spawn(move || work(&thread_net, jobs))?;
+        counts.fastest_ns.store(fastest_ns, Ordering::Relaxed);
+        counts.pace_ns.store(fastest_ns, Ordering::Relaxed);
+        tokio::spawn(work(net, jobs));
         Ok(Served {
             package,
-            net,
             queue,
-            time_alone,
             waiting_max,
             places: Arc::new(Semaphore::new(waiting_max)),
             counts,
@@ -138,13 +131,16 @@ impl Served {
     }
 
     /// Reserves queue capacity for images until the result is dropped. Refuses them immediately if there is not
-    /// enough capacity, or if the answer would probably be late. The estimate is based on the mean time per image so
-    /// far.
+    /// enough capacity, or if the answer would probably be late.
     pub fn admit(&self, images: usize, due: Option<Instant>) -> Result<OwnedSemaphorePermit, ServingError> {
         if images > self.waiting_max {
             return Err(ServingError::TooMany(self.waiting_max));
         }
-        let expected = self.counts.time_per_image() * (self.waiting() + images) as u32;
+        // The longer the queue, the longer requests and answers also wait in their sockets, which cannot be measured
+        // here. So the queue counts twice. The pace is not used for the request's own images: after a stall, it
+        // would refuse every request and never be corrected.
+        let queue_ns = self.counts.pace_ns.load(Ordering::Relaxed) * self.waiting() as u64;
+        let expected = Duration::from_nanos(2 * queue_ns) + self.counts.fastest() * images as u32;
         if due.is_some_and(|due| Instant::now() + expected > due) {
             return Err(ServingError::Late);
         }
@@ -159,15 +155,6 @@ impl Served {
         images: Vec<Vec<i16>>,
         due: Option<Instant>,
     ) -> Result<Vec<Vec<f32>>, ServingError> {
-        // Lets other pending requests reach this point, so that they all form one batch.
-        yield_now().await;
-        let is_alone = self.waiting() == images.len();
-        if is_alone
-            && self.time_alone * images.len() as u32 <= AT_ONCE_MAX
-            && let Ok(mut net) = self.net.try_lock()
-        {
-            return net.run(&images.concat());
-        }
         let queued = images.into_iter().map(|planes| {
             let (reply, answer) = oneshot::channel();
             // If the net has stopped, there will be no answer, which is reported as an error below.
@@ -191,77 +178,81 @@ impl Served {
 }
 
 impl Counts {
-    fn time_per_image(&self) -> Duration {
-        let images = self.images.load(Ordering::Relaxed).max(1);
-        Duration::from_micros(self.busy_us.load(Ordering::Relaxed) / images)
+    fn fastest(&self) -> Duration {
+        Duration::from_nanos(self.fastest_ns.load(Ordering::Relaxed))
     }
 }
 
-fn session(runtime: &Environment, bytes: &[u8], threads: usize) -> anyhow::Result<Session> {
-    let mut builder = Session::builder(runtime)?
-        .with_optimization_level(GraphOptimizationLevel::Level3)
-        .map_err(|error| anyhow::anyhow!("{error}"))?
-        .with_intra_threads(threads)
-        .map_err(|error| anyhow::anyhow!("{error}"))?;
-    Ok(builder.commit_from_memory(bytes)?)
+fn ns_since(begin: Instant) -> u64 {
+    begin.elapsed().as_nanos() as u64
 }
 
 /// Runs batches until the package is no longer served.
-fn work(net: &Mutex<Net>, mut jobs: UnboundedReceiver<Job>) {
-    while let Some(first) = jobs.blocking_recv() {
-        let mut batch = vec![first];
-        while batch.len() < BATCH_MAX
-            && let Ok(job) = jobs.try_recv()
-        {
-            batch.push(job);
+async fn work(mut net: Net, mut jobs: UnboundedReceiver<Job>) {
+    let mut batch = Vec::new();
+    loop {
+        let fitting = BLOCKING_MAX.div_duration_f64(net.counts.fastest()) as usize;
+        let is_fast = fitting >= FAST_BATCH_MIN;
+        let most = if is_fast {
+            fitting.min(BATCH_MAX)
+        } else {
+            BATCH_MAX
+        };
+        if jobs.recv_many(&mut batch, most).await == 0 {
+            return;
+        }
+        let begin = Instant::now();
+        for job in batch.extract_if(.., |job| job.due.is_some_and(|due| due < begin)) {
+            let _ = job.reply.send(Err(ServingError::Late));
         }
         // Skips images whose clients have disconnected.
         batch.retain(|job| !job.reply.is_closed());
-        let begin = Instant::now();
-        let (late, batch): (Vec<Job>, Vec<Job>) = batch
-            .into_iter()
-            .partition(|job| job.due.is_some_and(|due| due < begin));
-        for job in late {
-            let _ = job.reply.send(Err(ServingError::Late));
-        }
-        if batch.is_empty() {
+        let images = batch.len() as u64;
+        if images == 0 {
             continue;
         }
-        let planes: Vec<i16> = batch.iter().flat_map(|job| &job.planes).copied().collect();
-        let all = net.lock().unwrap_or_else(PoisonError::into_inner).run(&planes);
-        match all {
-            Ok(all) => {
-                for (job, own) in batch.into_iter().zip(all) {
-                    let _ = job.reply.send(Ok(own));
-                }
-            }
-            Err(error) => {
-                for job in batch {
-                    let _ = job.reply.send(Err(error.clone()));
-                }
-            }
+        if is_fast {
+            net.answer(&mut batch);
+            // Lets the answers leave and new requests arrive.
+            yield_now().await;
+        } else {
+            let answered = spawn_blocking(move || {
+                net.answer(&mut batch);
+                (net, batch)
+            });
+            let Ok(returned) = answered.await else { return };
+            (net, batch) = returned;
         }
+        let pace_ns = &net.counts.pace_ns;
+        let earlier_ns = pace_ns.load(Ordering::Relaxed) * (PACE_IMAGES - images);
+        pace_ns.store((earlier_ns + ns_since(begin)) / PACE_IMAGES, Ordering::Relaxed);
     }
 }
 
 impl Net {
-    /// Runs a batch and updates the counters. Returns the probability of each class for each image.
-    fn run(&mut self, planes: &[i16]) -> Result<Vec<Vec<f32>>, ServingError> {
+    /// Runs a batch, updates the counters, and replies to each job. Leaves `batch` empty.
+    fn answer(&mut self, batch: &mut Vec<Job>) {
+        let planes: Vec<&[i16]> = batch.iter().map(|job| job.planes.as_slice()).collect();
         let begin = Instant::now();
-        let all = self.infer(planes);
-        let took = begin.elapsed().as_micros() as u64;
-        let images = planes.len() / self.package.shape().values();
-        self.counts.images.fetch_add(images as u64, Ordering::Relaxed);
+        let all = self.infer(&planes.concat());
+        let (took_ns, images) = (ns_since(begin), batch.len() as u64);
+        self.counts.images.fetch_add(images, Ordering::Relaxed);
         self.counts.batches.fetch_add(1, Ordering::Relaxed);
-        self.counts.busy_us.fetch_add(took, Ordering::Relaxed);
+        self.counts.busy_ns.fetch_add(took_ns, Ordering::Relaxed);
         match all {
-            Ok(all) => Ok(all
-                .chunks(self.package.classes.len())
-                .map(<[f32]>::to_vec)
-                .collect()),
+            Ok(all) => {
+                self.counts
+                    .fastest_ns
+                    .fetch_min(took_ns / images, Ordering::Relaxed);
+                for (job, own) in batch.drain(..).zip(all.chunks(self.package.classes.len())) {
+                    let _ = job.reply.send(Ok(own.to_vec()));
+                }
+            }
             Err(why) => {
                 tracing::error!(package = self.package.name, "the net failed: {why}");
-                Err(ServingError::Failed(why))
+                for job in batch.drain(..) {
+                    let _ = job.reply.send(Err(ServingError::Failed(why.clone())));
+                }
             }
         }
     }

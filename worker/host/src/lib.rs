@@ -1,6 +1,7 @@
 //! Serves packages: trained nets with their formats, over the Open Inference Protocol.
 //!
 //! - [`planes`]: images → integers like those that the net was trained on.
+//! - [`runtime`]: ONNX Runtime, on a CPU or a GPU.
 //! - [`engine`]: runs nets on batches of images. A batch is whatever is waiting when the previous one finishes.
 //! - [`doubts`]: values of images about which a first net was unsure, kept until clients send the rest.
 //! - [`limits`]: limits on what a client can use.
@@ -9,7 +10,9 @@
 
 pub mod doubts;
 pub mod engine;
+mod error;
 pub mod limits;
 pub mod nets;
 pub mod planes;
+pub mod runtime;
 pub mod server;

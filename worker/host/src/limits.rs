@@ -1,24 +1,21 @@
 //! Limits on what a client can use, so that clients that stall, vanish or lie do not harm others.
 
-use crate::server::{HttpError, bad};
-use axum::body::{Body, Bytes};
-use axum::extract::Request;
-use axum::http::{StatusCode, header};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use crate::error::{HttpError, bad};
+use axum::body::{Body, Bytes, HttpBody};
+use axum::http::StatusCode;
 use axum_server::Server;
 use futures::StreamExt;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::{SockRef, TcpKeepalive};
 use std::net::{SocketAddr, TcpListener};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Maximum request size, in bytes.
 pub const REQUEST_BYTES_MAX: usize = 256 << 20;
-/// Time limit for a request, from the end of its headers to the answer.
-const REQUEST_LIMIT: Duration = Duration::from_secs(60);
+/// Time limit for the body of a request to arrive.
+const BODY_LIMIT: Duration = Duration::from_secs(60);
 /// Time limit for the headers of a request. Idle connections are also closed after this time.
 const HEADERS_LIMIT: Duration = Duration::from_secs(10);
 /// A client that sends or accepts nothing for this long has probably vanished.
@@ -34,6 +31,15 @@ static ROOM: Semaphore = Semaphore::const_new(ROOM_BYTES);
 /// Only requests up to this size may use the last quarter of `ROOM_BYTES`.
 const SMALL_BYTES: usize = 1 << 20;
 
+/// The complete body of a request.
+pub(crate) struct Received {
+    pub(crate) bytes: Bytes,
+    /// When the headers had been read. A request's `timeout` counts from here.
+    pub(crate) arrived: Instant,
+    /// Counts the bytes towards `ROOM_BYTES`, so keep this until the request has been answered.
+    _room: Option<SemaphorePermit<'static>>,
+}
+
 /// Limits the number of connections, and how long a client may stop reading its answer.
 pub fn prepare(listener: &TcpListener) -> anyhow::Result<()> {
     let files = getrlimit(Resource::Nofile);
@@ -45,8 +51,10 @@ pub fn prepare(listener: &TcpListener) -> anyhow::Result<()> {
             ..files
         },
     )?;
-    // Accepted sockets inherit both settings.
+    // Accepted sockets inherit these settings.
     let listener = SockRef::from(listener);
+    // Otherwise, the second part of an answer waits until the client acknowledges the first.
+    listener.set_tcp_nodelay(true)?;
     listener.set_tcp_user_timeout(Some(SILENCE_LIMIT))?;
     listener.set_tcp_keepalive(&TcpKeepalive::new().with_time(SILENCE_LIMIT))?;
     Ok(())
@@ -66,34 +74,16 @@ pub fn apply<A>(mut server: Server<SocketAddr, A>) -> Server<SocketAddr, A> {
     server.first_request_timeout(HEADERS_LIMIT)
 }
 
-/// Receives each request in full before it is answered.
-pub(crate) async fn receive(request: Request, next: Next) -> Response {
-    let answer = async {
-        let (head, body) = request.into_parts();
-        let length = head.headers.get(header::CONTENT_LENGTH);
-        let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-        let (body, _room) = read(body, length.unwrap_or(0)).await?;
-        Ok::<_, HttpError>(next.run(Request::from_parts(head, Body::from(body))).await)
-    };
-    let late = |_| {
-        HttpError(
-            StatusCode::REQUEST_TIMEOUT,
-            format!("the request took longer than {REQUEST_LIMIT:?}"),
-        )
-    };
-    let answer = timeout(REQUEST_LIMIT, answer).await.map_err(late);
-    answer.flatten().unwrap_or_else(HttpError::into_response)
-}
-
-/// Reads a body of this length. The length may be wrong, so memory is allocated only as data arrives.
-async fn read(body: Body, length: u64) -> Result<(Bytes, Option<SemaphorePermit<'static>>), HttpError> {
+/// Reads a body. Its declared length may be wrong, so memory is allocated only as data arrives.
+pub(crate) async fn receive(body: Body) -> Result<Received, HttpError> {
+    let arrived = Instant::now();
     let too_large = || {
         let why = format!(
             "a request can have at most {REQUEST_BYTES_MAX} bytes; send the images in several requests"
         );
         HttpError(StatusCode::PAYLOAD_TOO_LARGE, why)
     };
-    if length > REQUEST_BYTES_MAX as u64 {
+    if body.size_hint().lower() > REQUEST_BYTES_MAX as u64 {
         return Err(too_large());
     }
     let mut chunks = body.into_data_stream();
@@ -106,8 +96,16 @@ async fn read(body: Body, length: u64) -> Result<(Bytes, Option<SemaphorePermit<
             )
         };
         let Some(chunk) = timeout(SILENCE_LIMIT, chunks.next()).await.map_err(silent)? else {
-            return Ok((bytes.into(), room));
+            return Ok(Received {
+                bytes: bytes.into(),
+                arrived,
+                _room: room,
+            });
         };
+        if arrived.elapsed() > BODY_LIMIT {
+            let why = format!("the request took longer than {BODY_LIMIT:?} to arrive");
+            return Err(HttpError(StatusCode::REQUEST_TIMEOUT, why));
+        }
         let chunk = chunk.map_err(|error| bad(format!("the request ended prematurely: {error}")))?;
         if bytes.len() + chunk.len() > REQUEST_BYTES_MAX {
             return Err(too_large());

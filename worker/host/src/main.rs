@@ -6,16 +6,18 @@ use axum::http::HeaderValue;
 use axum_server::Handle;
 use axum_server::tls_rustls::RustlsConfig;
 use clap::Parser;
+use imgcalc_data::logging;
 use imgcalc_host::nets::{File, Nets};
-use imgcalc_host::server;
-use imgcalc_host::{engine, limits};
+use imgcalc_host::runtime::{Device, Runtime};
+use imgcalc_host::{limits, server};
 use imgcalc_proto::security::AcceptedTokens;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
-use tracing_subscriber::EnvFilter;
 
 /// Time allowed for in-flight requests to finish after a shutdown signal.
 const LAST_REQUESTS: Duration = Duration::from_secs(30);
@@ -45,6 +47,9 @@ struct Cli {
     /// Website whose pages may send requests to this host, such as https://example.org. Can be given several times.
     #[arg(long, value_name = "ORIGIN", value_parser = server::parse_origin)]
     allow_origin: Vec<HeaderValue>,
+    /// Where the nets run: cpu, cuda, or cuda:N for the GPU with number N. A GPU needs the library from onnxruntime-gpu.
+    #[arg(long, default_value = "cpu")]
+    device: Device,
     /// Number of threads for each net.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     threads: u16,
@@ -53,16 +58,17 @@ struct Cli {
     onnxruntime: Option<PathBuf>,
 }
 
-fn main() -> anyhow::Result<()> {
+fn main() -> ExitCode {
     let cli: Cli = imgcalc_data::arguments::parse();
-    tracing_subscriber::fmt()
-        .with_env_filter(
-            EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,imgcalc_host=info")),
-        )
-        .with_writer(std::io::stderr)
-        // A log line that cannot be written must not stop the host.
-        .log_internal_errors(false)
-        .init();
+    logging::init("warn,imgcalc_host=info");
+    let Err(error) = run(cli) else {
+        return ExitCode::SUCCESS;
+    };
+    logging::fatal(error);
+    ExitCode::FAILURE
+}
+
+fn run(cli: Cli) -> anyhow::Result<()> {
     ensure!(
         cli.listen.ip().is_loopback() || (cli.certificate.is_some() && cli.token_file.is_some()),
         "--listen {}: other machines can reach this address, so it needs --certificate, --key and --token-file; without them, \
@@ -70,12 +76,19 @@ fn main() -> anyhow::Result<()> {
         cli.listen
     );
     let tokens = cli.token_file.as_deref().map(AcceptedTokens::read).transpose()?;
-    let runtime = engine::load(cli.onnxruntime.as_deref())?;
-    let (nets, files) = Nets::open(runtime, cli.packages, cli.threads.into())?;
+    let runtime = Runtime::load(cli.onnxruntime.as_deref(), cli.device, cli.threads.into())?;
+    // This scheduler runs tasks strictly in order, so requests are accepted or refused before a net takes the only core.
+    let mut scheduler = match std::thread::available_parallelism().map(usize::from) {
+        Ok(1) => Builder::new_current_thread(),
+        _ => Builder::new_multi_thread(),
+    };
+    let scheduler = scheduler.enable_all().build()?;
+    let _entered = scheduler.enter();
+    let (nets, files) = Nets::open(runtime, cli.packages)?;
     let tls = cli.certificate.zip(cli.key);
     let nets = Arc::new(nets);
     let router = server::router(Arc::clone(&nets), tokens, cli.allow_origin);
-    tokio::runtime::Runtime::new()?.block_on(serve(cli.listen, tls, router, nets, files))
+    scheduler.block_on(serve(cli.listen, tls, router, nets, files))
 }
 
 async fn serve(
@@ -97,7 +110,7 @@ async fn serve(
     let scheme = if tls.is_some() { "https" } else { "http" };
     let serving = format!("serving {} on {scheme}://{address}", names.join(", "));
     let router = router.into_make_service();
-    tokio::spawn(async move { nets.follow(files).await });
+    tokio::spawn(nets.follow(files));
     let handle = Handle::new();
     tokio::spawn(end(handle.clone()));
     match tls {
@@ -110,12 +123,12 @@ async fn serve(
                     key.display()
                 )
             })?;
-            eprintln!("{serving}");
+            logging::note(serving);
             let server = axum_server::from_tcp_rustls(listener, config)?;
             limits::apply(server).handle(handle).serve(router).await?;
         }
         None => {
-            eprintln!("{serving}");
+            logging::note(serving);
             let server = axum_server::from_tcp(listener)?;
             limits::apply(server).handle(handle).serve(router).await?;
         }

@@ -1,13 +1,13 @@
 //! The nets being served. A package that is replaced on disk is loaded and tested before it takes over.
 
 use crate::engine::Served;
+use crate::runtime::Runtime;
 use anyhow::ensure;
-use ort::environment::Environment;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
-use tokio::task::block_in_place;
+use tokio::task::spawn_blocking;
 
 /// Interval between checks of the files.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -15,8 +15,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Nets, keyed by package name.
 #[derive(Debug)]
 pub struct Nets {
-    runtime: Environment,
-    threads: usize,
+    runtime: Runtime,
     served: RwLock<BTreeMap<String, Arc<Served>>>,
 }
 
@@ -40,15 +39,10 @@ fn version(path: &Path) -> Option<Version> {
 }
 
 impl Nets {
-    /// Opens packages. Each net gets this number of threads.
-    pub fn open(
-        runtime: Environment,
-        paths: Vec<PathBuf>,
-        threads: usize,
-    ) -> anyhow::Result<(Nets, Vec<File>)> {
+    /// Opens packages. Must be called within a Tokio runtime.
+    pub fn open(runtime: Runtime, paths: Vec<PathBuf>) -> anyhow::Result<(Nets, Vec<File>)> {
         let nets = Nets {
             runtime,
-            threads,
             served: RwLock::default(),
         };
         let mut files = Vec::new();
@@ -97,42 +91,52 @@ impl Nets {
         names.filter(|name| !is_first(name)).collect()
     }
 
-    /// Reloads packages when their files change. If a package cannot be used, the old net stays in service. Does not return.
-    pub async fn follow(&self, mut files: Vec<File>) {
+    /// Reloads packages when their files change, until the program ends.
+    pub async fn follow(self: Arc<Nets>, mut files: Vec<File>) {
         loop {
             tokio::time::sleep(PAUSE).await;
-            let mut is_any_new = false;
-            for file in &mut files {
-                let now = version(&file.path);
-                if now.is_none() || now == file.version {
-                    continue;
-                }
-                let loaded = block_in_place(|| self.load(file));
-                file.is_refused = loaded.is_err();
-                match loaded {
-                    Ok(()) => {
-                        tracing::info!("{} was replaced; now serving its new net", file.path.display());
-                        is_any_new = true;
-                    }
-                    // If the file was still being written, it will change again.
-                    Err(why) => {
-                        tracing::warn!("still serving the previous package: {why:#}");
-                        file.version = now;
-                    }
-                }
-            }
-            if is_any_new {
-                // Refused packages may need the first net that has just been loaded.
-                let refused = files.iter_mut().filter(|file| file.is_refused);
-                refused.for_each(|file| file.version = None);
+            let nets = Arc::clone(&self);
+            match spawn_blocking(move || nets.reload(files)).await {
+                Ok(checked) => files = checked,
+                Err(_) => return,
             }
         }
+    }
+
+    /// Loads the files that have changed. If a package cannot be used, the old net stays in service.
+    fn reload(&self, mut files: Vec<File>) -> Vec<File> {
+        let mut is_any_new = false;
+        for file in &mut files {
+            let now = version(&file.path);
+            if now.is_none() || now == file.version {
+                continue;
+            }
+            let loaded = self.load(file);
+            file.is_refused = loaded.is_err();
+            match loaded {
+                Ok(()) => {
+                    tracing::info!("{} was replaced; now serving its new net", file.path.display());
+                    is_any_new = true;
+                }
+                // If the file was still being written, it will change again.
+                Err(why) => {
+                    tracing::warn!("still serving the previous package: {why:#}");
+                    file.version = now;
+                }
+            }
+        }
+        if is_any_new {
+            // Refused packages may need the first net that has just been loaded.
+            let refused = files.iter_mut().filter(|file| file.is_refused);
+            refused.for_each(|file| file.version = None);
+        }
+        files
     }
 
     /// Opens a package, whose net then replaces the one that the file contained before.
     fn load(&self, file: &mut File) -> anyhow::Result<()> {
         let version = version(&file.path);
-        let new = Served::open(&self.runtime, &file.path, self.threads)?;
+        let new = Served::open(&self.runtime, &file.path)?;
         let name = new.package.name.clone();
         let mut served = self.served.write().unwrap_or_else(PoisonError::into_inner);
         ensure!(

@@ -18,14 +18,15 @@ pub mod message;
 mod metrics;
 pub mod tensor;
 
-use crate::engine::{Served, ServingError};
+use crate::engine::Served;
+use crate::error::{HttpError, bad};
 use crate::limits;
 use crate::nets::Nets;
 use answer::answer;
 use axum::Router;
-use axum::body::{Bytes, to_bytes};
-use axum::extract::{DefaultBodyLimit, Path, Request, State};
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::body::Body;
+use axum::extract::{Path, Request, State};
+use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -40,7 +41,6 @@ use tonic::service::Routes;
 const NAME: &str = "imgcalc-host";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const PLATFORM: &str = "onnxruntime";
-const REASON_CHARACTERS_MAX: usize = 1000;
 /// Paths that need no token.
 const PROBES: [&str; 4] = [
     "/v2/health/live",
@@ -48,40 +48,6 @@ const PROBES: [&str; 4] = [
     "/inference.GRPCInferenceService/ServerLive",
     "/inference.GRPCInferenceService/ServerReady",
 ];
-
-/// Why a request failed.
-pub(crate) struct HttpError(pub(crate) StatusCode, pub(crate) String);
-
-impl IntoResponse for HttpError {
-    fn into_response(self) -> Response {
-        (self.0, axum::Json(json!({ "error": self.1 }))).into_response()
-    }
-}
-
-impl From<ServingError> for HttpError {
-    fn from(error: ServingError) -> HttpError {
-        match error {
-            ServingError::TooMany(most) => bad(format!(
-                "this net's images are so large that a request can contain at most {most}; send them in several requests"
-            )),
-            ServingError::Busy => HttpError(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "too many images are already waiting; try again later".into(),
-            ),
-            ServingError::Late => HttpError(
-                StatusCode::GATEWAY_TIMEOUT,
-                "the request could not be answered within `timeout`".into(),
-            ),
-            ServingError::Failed(why) => HttpError(StatusCode::INTERNAL_SERVER_ERROR, why),
-        }
-    }
-}
-
-/// The reason may quote what the client has sent, so it is truncated.
-pub(crate) fn bad(why: impl Into<String>) -> HttpError {
-    let why = why.into().chars().take(REASON_CHARACTERS_MAX).collect();
-    HttpError(StatusCode::BAD_REQUEST, why)
-}
 
 /// Reads an origin as browsers send it: scheme, host and port, without a path.
 pub fn parse_origin(text: &str) -> Result<HeaderValue, String> {
@@ -114,18 +80,16 @@ pub fn router(nets: Arc<Nets>, tokens: Option<AcceptedTokens>, origins: Vec<Head
         .route("/v2/models/{name}/infer", post(infer))
         .route("/v2/models/{name}/classify", post(classify))
         .route("/metrics", get(metrics::answer))
-        .layer(DefaultBodyLimit::disable())
         .with_state(nets);
     let calls = calls.into_axum_router().layer(from_fn(check_message));
     // HTTP and gRPC can share one port, because gRPC calls have paths of their own. All other paths get this answer.
-    let unknown = || async {
+    let unknown = |body: Body| async {
+        // A client that is still sending might miss the answer.
+        let _ = limits::receive(body).await;
         let why = "there is no such page; a model is at /v2/models/NAME, and has only one version";
         HttpError(StatusCode::NOT_FOUND, why.into())
     };
-    let all = calls
-        .merge(pages)
-        .fallback(unknown)
-        .layer(from_fn(limits::receive));
+    let all = calls.merge(pages).fallback(unknown);
     let all = match tokens {
         Some(tokens) => all.layer(from_fn_with_state(Arc::new(tokens), check_token)),
         None => all,
@@ -156,19 +120,20 @@ async fn allow_pages(State(origins): State<Arc<Vec<HeaderValue>>>, request: Requ
     answer
 }
 
+/// Receives a gRPC call in full and checks it. The time of its arrival is passed on as an extension.
 async fn check_message(request: Request, next: Next) -> Response {
-    let (head, body) = request.into_parts();
-    let checked = async {
-        let body = to_bytes(body, limits::REQUEST_BYTES_MAX).await;
-        let body = body.map_err(|error| bad(error.to_string()))?;
+    let (mut head, body) = request.into_parts();
+    let answer = async {
+        let received = limits::receive(body).await?;
         // The message is preceded by a flag and its length.
-        message::check(body.get(5..).unwrap_or_default()).map_err(bad)?;
-        Ok::<_, HttpError>(body)
+        message::check(received.bytes.get(5..).unwrap_or_default()).map_err(bad)?;
+        head.extensions.insert(received.arrived);
+        let request = Request::from_parts(head, received.bytes.clone().into());
+        Ok::<_, HttpError>(next.run(request).await)
     };
-    match checked.await {
-        Ok(body) => next.run(Request::from_parts(head, body.into())).await,
-        Err(error) => Status::from(error).into_http(),
-    }
+    answer
+        .await
+        .unwrap_or_else(|error| Status::from(error).into_http())
 }
 
 async fn check_token(State(tokens): State<Arc<AcceptedTokens>>, request: Request, next: Next) -> Response {
@@ -227,9 +192,10 @@ async fn about() -> impl IntoResponse {
 }
 
 /// The names of the models that clients choose from, as Triton lists them.
-async fn index(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
+async fn index(State(nets): State<Arc<Nets>>, body: Body) -> Result<Response, HttpError> {
+    limits::receive(body).await?;
     let model = |name| json!({ "name": name, "version": "1", "state": "READY" });
-    axum::Json(nets.names().into_iter().map(model).collect::<Value>())
+    Ok(axum::Json(nets.names().into_iter().map(model).collect::<Value>()).into_response())
 }
 
 fn find(nets: &Nets, name: &str) -> Result<Arc<Served>, HttpError> {
@@ -266,13 +232,14 @@ async fn model(State(nets): State<Arc<Nets>>, Path(name): Path<String>) -> Resul
 async fn classify(
     State(nets): State<Arc<Nets>>,
     Path(name): Path<String>,
-    file: Bytes,
+    body: Body,
 ) -> Result<Response, HttpError> {
+    let received = limits::receive(body).await?;
     let request = tensor::Request {
-        files: vec![file],
+        files: vec![received.bytes.clone()],
         ..tensor::Request::default()
     };
-    let answer = answer(&nets, &name, request).await?;
+    let answer = answer(&nets, &name, request, received.arrived).await?;
     let (class, confidence) = answer.best().next().unwrap_or(("", 0.0));
     Ok(axum::Json(json!({ "class": class, "confidence": confidence })).into_response())
 }
@@ -280,13 +247,14 @@ async fn classify(
 async fn infer(
     State(nets): State<Arc<Nets>>,
     Path(name): Path<String>,
-    headers: HeaderMap,
-    body: Bytes,
+    request: Request,
 ) -> Result<Response, HttpError> {
-    let json_length = headers.get(tensor::JSON_LENGTH).map(|length| length.as_bytes());
-    let mut request = tensor::read(json_length, body).map_err(bad)?;
+    let (head, body) = request.into_parts();
+    let received = limits::receive(body).await?;
+    let json_length = head.headers.get(tensor::JSON_LENGTH).map(HeaderValue::as_bytes);
+    let mut request = tensor::read(json_length, received.bytes.clone()).map_err(bad)?;
     let id = request.id.take();
-    let answer = answer(&nets, &name, request).await?;
+    let answer = answer(&nets, &name, request, received.arrived).await?;
     let (classes, confidences): (Vec<&str>, Vec<f32>) = answer.best().unzip();
     let sure = answer.sure.as_deref().map(Data::Flags);
     let data = [

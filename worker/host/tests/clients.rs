@@ -5,9 +5,8 @@ mod support;
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use support::{Host, answer, image, infer, output, package, post};
+use support::{Host, answer, eventually, image, infer, meanwhile, output, package, post};
 
 /// Number of connections of each kind.
 const EACH: usize = 40;
@@ -32,24 +31,18 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
     assert_eq!(status, 200, "{expected}");
     let (files_before, memory_before) = host.usage();
 
-    let is_over = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let other = scope.spawn(|| {
-            let mut answers = 0;
-            while !is_over.load(Ordering::Relaxed) {
-                let begin = Instant::now();
-                let (status, answer) = host.ask(&good);
-                assert_eq!(status, 200, "{answer}");
-                assert_eq!(
-                    output(&answer, "probabilities"),
-                    output(&expected, "probabilities")
-                );
-                assert!(begin.elapsed() < DELAY_MAX, "{:?}", begin.elapsed());
-                answers += 1;
-                std::thread::sleep(Duration::from_millis(100));
-            }
-            answers
-        });
+    let other_client = || {
+        let begin = Instant::now();
+        let (status, answer) = host.ask(&good);
+        assert_eq!(status, 200, "{answer}");
+        assert_eq!(
+            output(&answer, "probabilities"),
+            output(&expected, "probabilities")
+        );
+        assert!(begin.elapsed() < DELAY_MAX, "{:?}", begin.elapsed());
+        std::thread::sleep(Duration::from_millis(100));
+    };
+    meanwhile(other_client, || {
         let open = |bytes: &[u8]| {
             let mut stream = host.connect();
             stream.write_all(bytes).unwrap();
@@ -83,24 +76,13 @@ fn clients_that_stall_vanish_or_lie_harm_nobody_else() {
             let (status, printed) = answer(stream);
             assert!([0, 408].contains(&status), "{status} {printed}");
         }
-        drop(stalled);
-        is_over.store(true, Ordering::Relaxed);
-        assert!(other.join().unwrap() > 10);
     });
     let (_, memory) = host.usage();
     assert!(
         memory < memory_before + MEMORY_MAX,
         "{memory} KiB, up from {memory_before}"
     );
-    let begin = Instant::now();
-    while host.usage().0 > files_before {
-        assert!(
-            begin.elapsed() < DELAY_MAX,
-            "{} files, up from {files_before}",
-            host.usage().0
-        );
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    eventually("all connections are closed", || host.usage().0 <= files_before);
 }
 
 /// Invalid requests are refused with a reason.

@@ -1,8 +1,9 @@
 //! Turns the images in a request into answers from the nets.
 
 use super::tensor::{self, Request};
-use super::{HttpError, bad, find, outputs};
+use super::{find, outputs};
 use crate::engine::Served;
+use crate::error::{HttpError, bad};
 use crate::nets::Nets;
 use crate::planes;
 use axum::body::Bytes;
@@ -58,11 +59,14 @@ impl Answer {
 }
 
 /// Answers a request for the model with this name. A request contains either image files or one batch.
-pub(super) async fn answer(nets: &Nets, name: &str, request: Request) -> Result<Answer, HttpError> {
+pub(super) async fn answer(
+    nets: &Nets,
+    name: &str,
+    request: Request,
+    arrived: Instant,
+) -> Result<Answer, HttpError> {
     let served = find(nets, name)?;
-    let due = request
-        .timeout
-        .and_then(|timeout| Instant::now().checked_add(timeout));
+    let due = request.timeout.and_then(|timeout| arrived.checked_add(timeout));
     let files = request.files;
     match &files[..] {
         [batch] if is_batch(batch) => of_batch(nets, served, batch.clone(), request.doubts, due).await,

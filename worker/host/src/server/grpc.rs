@@ -1,11 +1,11 @@
 //! The Open Inference Protocol over gRPC.
 
 use super::answer::answer;
+use super::find;
 use super::tensor::{self, DOUBTS};
-use super::{HttpError, bad, find};
+use crate::error::bad;
 use crate::nets::Nets;
 use axum::body::Bytes;
-use axum::http::StatusCode;
 use imgcalc_proto::inference::grpc_inference_service_server::{
     GrpcInferenceService, GrpcInferenceServiceServer,
 };
@@ -13,7 +13,7 @@ use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::repository_index_response::ModelIndex;
 use imgcalc_proto::inference::*;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tonic::{Request, Response, Status};
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -25,19 +25,6 @@ pub(super) fn service(
     bytes_max: usize,
 ) -> GrpcInferenceServiceServer<impl GrpcInferenceService> {
     GrpcInferenceServiceServer::new(Service(nets)).max_decoding_message_size(bytes_max)
-}
-
-impl From<HttpError> for Status {
-    fn from(HttpError(status, why): HttpError) -> Status {
-        match status {
-            StatusCode::BAD_REQUEST => Status::invalid_argument(why),
-            StatusCode::NOT_FOUND => Status::not_found(why),
-            StatusCode::GONE => Status::failed_precondition(why),
-            StatusCode::SERVICE_UNAVAILABLE => Status::unavailable(why),
-            StatusCode::GATEWAY_TIMEOUT => Status::deadline_exceeded(why),
-            _ => Status::internal(why),
-        }
-    }
 }
 
 #[tonic::async_trait]
@@ -83,9 +70,10 @@ impl GrpcInferenceService for Service {
     }
 
     async fn model_infer(&self, request: Request<ModelInferRequest>) -> Answer<ModelInferResponse> {
+        let arrived = request.extensions().get().copied().unwrap_or_else(Instant::now);
         let request = request.into_inner();
         let (name, id) = (request.model_name.clone(), request.id.clone());
-        let answer = answer(&self.0, &name, read(request).map_err(bad)?).await?;
+        let answer = answer(&self.0, &name, read(request).map_err(bad)?, arrived).await?;
         let output = |(name, datatype, shape): (&str, &str, Vec<i64>)| OutputTensor {
             name: name.into(),
             datatype: datatype.into(),

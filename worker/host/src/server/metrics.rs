@@ -34,7 +34,7 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
         served.counts.batches.load(Ordering::Relaxed) as f64
     });
     counter("busy_seconds", "Time that the net has spent running", |served| {
-        served.counts.busy_us.load(Ordering::Relaxed) as f64 / 1e6
+        served.counts.busy_ns.load(Ordering::Relaxed) as f64 / 1e9
     });
     let waiting = Family::<Labels, Gauge>::default();
     for served in &nets {

@@ -7,16 +7,18 @@ use imgcalc_shared::net::{Layer, Role};
 use imgcalc_shared::package::{First, InputMap, Package};
 use imgcalc_shared::task::TaskId;
 use serde_json::Value;
-use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::{Child, Command};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
 
 pub const SIZE: Size = Size {
     height: 32,
     width: 32,
 };
+const PROGRAM: &str = env!("CARGO_BIN_EXE_imgcalc-host");
 const CLASSES: [&str; 3] = ["cat", "dog", "hen"];
 /// Longer than any answer should take.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -43,7 +45,7 @@ pub fn package(name: &str, format: &str, first: Option<First>) -> Package {
 }
 
 /// A package whose net has one linear layer.
-fn file(package: &Package) -> Vec<u8> {
+pub fn file(package: &Package) -> Vec<u8> {
     let values = package.shape().values();
     let input = InputMap::Scaled {
         mean: vec![0.0; values],
@@ -82,11 +84,27 @@ pub fn image(format: Format, seed: u32) -> (Vec<i16>, Vec<u8>) {
 pub struct Host {
     child: Child,
     pub address: SocketAddr,
-    _folder: tempfile::TempDir,
+    folder: tempfile::TempDir,
 }
 
 impl Host {
     pub fn start(packages: &[Package], arguments: &[&str]) -> Host {
+        Host::of(Command::new(PROGRAM), packages, arguments)
+    }
+
+    /// On one core, the host schedules its work differently.
+    pub fn start_on_one_core(packages: &[Package], arguments: &[&str]) -> Host {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let cores = status
+            .lines()
+            .find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
+        let core = cores.unwrap().trim().split([',', '-']).next().unwrap();
+        let mut command = Command::new("taskset");
+        command.args(["--cpu-list", core, PROGRAM]);
+        Host::of(command, packages, arguments)
+    }
+
+    fn of(mut command: Command, packages: &[Package], arguments: &[&str]) -> Host {
         let folder = tempfile::tempdir().unwrap();
         let write = |package: &Package| {
             let path = folder.path().join(format!("{}.onnx", package.name));
@@ -94,25 +112,30 @@ impl Host {
             path
         };
         let paths: Vec<PathBuf> = packages.iter().map(write).collect();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_imgcalc-host"));
         command
             .args(["--listen", "127.0.0.1:0"])
             .args(arguments)
             .args(paths);
-        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut printed = String::new();
-        let mut stderr = BufReader::new(child.stderr.take().unwrap());
-        while !printed.contains("://") {
-            assert!(stderr.read_line(&mut printed).unwrap() > 0, "{printed}");
-        }
-        // Later messages must not fill the pipe.
-        std::thread::spawn(move || std::io::copy(&mut stderr, &mut std::io::sink()));
-        let address = printed.rsplit("://").next().unwrap().trim().parse().unwrap();
-        Host {
-            child,
-            address,
-            _folder: folder,
-        }
+        let log = std::fs::File::create(folder.path().join("log")).unwrap();
+        let mut host = Host {
+            child: command.stderr(log).spawn().unwrap(),
+            address: ([0; 4], 0).into(),
+            folder,
+        };
+        eventually("the host starts", || host.log().ends_with('\n'));
+        let log = host.log();
+        let (_, address) = log.split_once("://").unwrap_or_else(|| panic!("{log}"));
+        host.address = address.trim().parse().unwrap();
+        host
+    }
+
+    /// A file in the folder of the packages.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.path("log")).unwrap()
     }
 
     pub fn connect(&self) -> TcpStream {
@@ -143,6 +166,29 @@ impl Drop for Host {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Tries until `is_so` returns true.
+pub fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
+    let begin = Instant::now();
+    while !is_so() {
+        assert!(begin.elapsed() < PATIENCE, "gave up waiting until {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Calls `repeat` again and again on another thread until `work` returns or panics.
+pub fn meanwhile(repeat: impl Fn() + Send, work: impl FnOnce()) {
+    std::thread::scope(|scope| {
+        let (_working, over) = channel::<()>();
+        scope.spawn(move || {
+            repeat();
+            while over.recv_timeout(Duration::from_millis(1)) == Err(RecvTimeoutError::Timeout) {
+                repeat();
+            }
+        });
+        work();
+    });
 }
 
 /// Reads until the host closes the connection. The status is 0 if it does so without an answer.
