@@ -2,9 +2,8 @@
 
 use crate::data_error;
 use crate::format::PyFormat;
-use imgcalc_codec::batch;
 use imgcalc_codec::encoded::{self, EncodedError, PlanesDecoder};
-use imgcalc_codec::{Layout, Picture, Transform};
+use imgcalc_codec::{Layout, Picture, Transform, batch, image_file};
 use imgcalc_shared::format::Size;
 use numpy::{
     PyArray1, PyArray2, PyArray3, PyArrayMethods, PyReadonlyArray1, PyReadonlyArray2, PyReadonlyArray3,
@@ -39,13 +38,26 @@ pub fn decode_image<'py>(
 ) -> PyResult<Bound<'py, PyArray3<u8>>> {
     let bytes = bytes.as_slice()?;
     let picture = py.detach(|| encoded::decode_picture(bytes)).map_err(data_error)?;
-    let Picture {
-        size,
-        channels,
-        samples,
-    } = picture;
-    let shape = [size.height as usize, size.width as usize, channels.into()];
-    PyArray1::from_vec(py, samples).reshape(shape)
+    pixels(py, picture)
+}
+
+/// Whether this is an `.ic` file.
+#[pyfunction]
+pub fn is_encoded(file: &[u8]) -> bool {
+    encoded::is_encoded(file)
+}
+
+/// Decodes an image file to pixels (rows × columns × channels), then scales and converts them, exactly as an import does.
+#[pyfunction]
+pub fn read_image<'py>(
+    py: Python<'py>,
+    file: &[u8],
+    size: Option<(u32, u32)>,
+    channels: Option<u16>,
+) -> PyResult<Bound<'py, PyArray3<u8>>> {
+    let size = size.map(|(height, width)| Size { height, width });
+    let decoded = py.detach(|| image_file::decode(file, size, channels));
+    pixels(py, decoded.map_err(data_error)?.picture)
 }
 
 /// Encodes pixels (rows × columns × channels) as an `.ic` file, after scaling them to a size (rows, columns) and converting
@@ -110,6 +122,12 @@ pub fn encode_batch<'py>(
     let images: Vec<&[i16]> = values.as_slice()?.chunks(row_values).collect();
     let encoded = py.detach(|| batch::encode(&images, layout, format.0, first));
     Ok(PyBytes::new(py, &encoded.map_err(data_error)?))
+}
+
+fn pixels(py: Python<'_>, picture: Picture) -> PyResult<Bound<'_, PyArray3<u8>>> {
+    let Size { height, width } = picture.size;
+    let shape = [height as usize, width as usize, picture.channels.into()];
+    PyArray1::from_vec(py, picture.samples).reshape(shape)
 }
 
 fn picture(image: &PyReadonlyArray3<'_, u8>) -> PyResult<Picture> {

@@ -34,7 +34,7 @@ mod _imgcalc {
     #[pymodule_export]
     use super::format::PyFormat;
     #[pymodule_export]
-    use super::image::{decode, decode_image, encode, encode_batch, values};
+    use super::image::{decode, decode_image, encode, encode_batch, is_encoded, read_image, values};
     #[pymodule_export]
     use super::location::{folder_url, location};
     #[pymodule_export]

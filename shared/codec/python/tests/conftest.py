@@ -89,8 +89,24 @@ SPEC = {
     "space": {"samplings": ["1x1"], "blocks": [8], "quants": [20], "keeps": {"list": [4, 2, 1]}},
     "net": {"name": "small_resnet", "width": 2, "blocks": [1]},
     "training": {"preset": "small-images", "epochs": 2, "epochs_transfer": 1, "train_images": 256, "validation_images": 64},
-    "buckets": {"count": 1, "sampled": 1, "formats_per_bucket": 2},
+    "buckets": {"count": 1, "sampled": 1, "formats_per_bucket": 1},
     "profile": {"batch": 16, "baselines": ["jpeg-75"]},
+    "search": {
+        "nets": {
+            "algorithm": {"name": "random"},
+            "format": "1x1-b8-k1-q20",
+            "budget": {"trainings": 1},
+            "candidates": 1,
+            "space": {"names": ["resnet_like"], "stem": 4, "stages": [1], "widths": [4], "depths": [1], "kernels": [3]},
+        },
+        "hyper": {
+            "algorithm": {"name": "asha", "eta": 2},
+            "format": "1x1-b8-k1-q20",
+            "epochs": {"min": 1, "max": 2},
+            "budget": {"trainings": 2},
+            "parameters": {"learning_rate": {"log": [0.01, 0.1]}},
+        },
+    },
 }
 
 
@@ -98,7 +114,7 @@ SPEC = {
 def client(tmp_path_factory):
     folder = tmp_path_factory.mktemp("data")
     with imgcalc.Client(data_dir=folder, workers=1, threads=1, program=prepared("IMGCALC_TEST_PROGRAM")) as client:
-        client.folder = folder
+        client.folder, client.link = folder, f"{client._address}#token={client._token}"
         yield client
 
 
@@ -109,12 +125,16 @@ def build(client, base):
     return client.submit({**SPEC, "base": str(client.folder / "base")}).wait(progress=False)
 
 
-# Text in the examples in README.md, and what the tests replace it with.
+# Text in the examples in README.md and in the notebook, and what the tests replace it with.
 HERE = {
     "file:///data/imgcalc": os.environ.get("IMGCALC_TEST_BASE", ""),
     '"photos"': '"small"',
     '"photos.toml"': "spec",
     'format="1x1-b32-k8-q50")': 'format="1x1-b8-k5-q20")',
+    "Client(workers=2)": "Client(link)",
+    '"../../../../target/demo"': "folder",
+    'build("fashion-mnist")': 'build("notebook")',
+    '"fashion-mnist"': '"small"',
     "50us": "1s",
     "range(10)": "range(2)",
     "num_workers=4": "num_workers=2",
@@ -124,10 +144,13 @@ HERE = {
 def run_examples(chosen, **names) -> dict:
     """Runs the chosen Python examples from README.md in order. Returns all names that they define."""
     readme = Path(__file__).parents[1].joinpath("README.md").read_text(encoding="utf-8")
-    examples = [example for example in re.findall(r"```python\n(.*?)```", readme, re.DOTALL) if chosen(example)]
+    return run([example for example in re.findall(r"```python\n(.*?)```", readme, re.DOTALL) if chosen(example)], names)
+
+
+def run(examples: list[str], names: dict) -> dict:
     assert examples
     for example in examples:
         for written, here in HERE.items():
             example = example.replace(written, here)
-        exec(compile(example, "README.md", "exec"), names)
+        exec(compile(example, "example", "exec"), names)
     return names

@@ -3,13 +3,12 @@
 import json
 import os
 import subprocess
-import threading
 import time
 
 import imgcalc
 import matplotlib
 import pytest
-from conftest import prepared
+from conftest import SPEC, prepared
 
 matplotlib.use("agg")
 
@@ -25,16 +24,20 @@ def test_data_frames_equal_the_command_line(client, build):
     assert len(formats) == len(expected) == 3
     for row in formats.to_dict("records"):
         assert row == expected[row["format"]]
-    assert len(build.trainings()) == 2
+    chain = build.trainings().query("stage == 'chain'").to_dict("records")
+    for training, link in zip(chain, ask(client, "status", build.id)["chain"], strict=True):
+        assert (training["input"], training["curve"]) == (link["format"], link["curve"])
+        assert all(training[name] == expected[link["format"]][name] for name in ("accuracy", "time_us", "bytes"))
     assert set(build.tasks()["status"]) == {"done"}
-    assert client.builds()["id"].tolist() == [build.id]
+    assert build.id in client.builds()["id"].tolist()
     assert build.status()["state"] == "done" and build.log()
 
 
 def test_a_dataset_can_be_opened_in_the_best_format(client, build):
     best = build.best(time="2x fastest", space="4KiB")
     assert best == ask(client, "explore", build.id, "--time", "2x fastest", "--space", "4KiB")[0]
-    dataset = imgcalc.Dataset(str(client.folder / "base"), "small", format=best["format"], images=10)
+    dataset = imgcalc.Dataset(str(client.folder / "base"), "small", format=best, images=10)
+    assert str(dataset.format) == best["format"]
     assert dataset.arrays()[0].shape == (10, *dataset.shape)
     with pytest.raises(imgcalc.BuildError, match="the smallest format takes"):
         build.best(space="1B")
@@ -53,6 +56,19 @@ def test_notebooks_show_the_report_in_a_frame(build, tmp_path):
     assert frame.startswith("<iframe srcdoc=") and frame.count('"') == 6
 
 
+def test_a_build_can_be_paused_resumed_and_cancelled(client, build):
+    training = {**SPEC["training"], "epochs": 10_000}
+    endless = client.submit({**SPEC, "name": "endless", "base": str(client.folder / "base"), "training": training})
+    steps = [(endless.pause, "paused"), (endless.resume, "running"), (endless.cancel, "cancelled")]
+    for step, state in steps:
+        step()
+        assert endless.status()["state"] == state
+    with pytest.raises(imgcalc.BuildError, match="was cancelled"):
+        endless.wait(progress=False)
+    with pytest.raises(imgcalc.BuildError, match="has already ended"):
+        build.pause()
+
+
 def test_a_forked_process_does_not_keep_the_server_running(tmp_path):
     client = imgcalc.Client(data_dir=tmp_path, program=prepared("IMGCALC_TEST_PROGRAM"))
     assert os.getpgid(client._server.pid) != os.getpgid(0), "Ctrl-C would stop the server"
@@ -64,28 +80,6 @@ def test_a_forked_process_does_not_keep_the_server_running(tmp_path):
     running = os.waitpid(child, os.WNOHANG) == (0, 0)
     os.kill(child, 9)
     assert running, "close() waited for the forked process"
-
-
-def test_a_package_that_another_thread_has_loaded_is_used():
-    host = object.__new__(imgcalc.Host)
-    host.package = {"name": "n", "format": "old"}
-
-    def classify(images, end):
-        if host.package["format"] == "old":
-            host.package = {"name": "n", "format": "new"}
-            raise imgcalc.host._Refused("another format")
-        return ["cat"]
-
-    host._classify, host._load = classify, lambda name: None
-    assert host.classify([b""]) == ["cat"]
-
-
-def test_a_connection_that_is_opened_again_has_the_timeout_of_the_request():
-    host = object.__new__(imgcalc.Host)
-    host._place, host._tls, host._open = ("127.0.0.1", 1), None, threading.local()
-    connection = host._connection(time.monotonic())
-    assert host._connection(time.monotonic() + 1000) is connection
-    assert connection.sock is None and connection.timeout > 500
 
 
 def test_errors_say_what_is_wrong(client, tmp_path):

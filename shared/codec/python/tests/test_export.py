@@ -1,8 +1,8 @@
-"""Reads exports back with the trackers' own packages, and checks that a second export adds nothing."""
+"""Reads exports back with the trackers' own readers, and checks that a second export adds nothing."""
 
+import collections
 import json
 import os
-import struct
 import subprocess
 import sys
 import warnings
@@ -10,95 +10,99 @@ import warnings
 import pytest
 
 
-def export(client, build, tracker: str, place: str) -> str:
-    command = [sys.executable, "-m", "imgcalc.export", tracker, build.id, "--out", place]
-    command += ["--link", f"{client._address}#token={client._token}"]
+def export(client, build, tracker: str, place, *more: str) -> int:
+    """Returns the number of trainings that were exported."""
+    command = [sys.executable, "-m", "imgcalc.export", tracker, build.id, "--out", place, "--link", client.link, *more]
     # W&B writes to the home folder.
     env = {**os.environ, "HOME": str(client.folder), "WANDB_MODE": "offline", "MLFLOW_ALLOW_FILE_STORE": "true"}
     done = subprocess.run(command, capture_output=True, text=True, env=env)
     assert done.returncode == 0, done.stderr
-    return done.stderr
+    return int(done.stderr.rpartition("trainings exported: ")[2])
 
 
-@pytest.fixture
-def twice(client, build, tmp_path):
-    """Exports a build twice, and returns the folder."""
-
-    def run(tracker: str, place: str = ""):
-        place = place or str(tmp_path)
-        assert "trainings exported: 2" in export(client, build, tracker, place)
-        assert "trainings exported: 0" in export(client, build, tracker, place)
-        return tmp_path
-
-    return run
+@pytest.fixture(scope="module")
+def followed(client, build, tmp_path_factory):
+    """Adds trainings to the build, and follows it with an export to TensorBoard. Returns the folder of the export."""
+    build.refine()
+    build.extend(trainings=3)
+    client._post(build._path("amend"), {"kind": "deploy", "format": "1x1-b8-k2-q20", "test": 30})
+    folder = tmp_path_factory.mktemp("runs")
+    export(client, build, "tensorboard", folder, "--follow")
+    return folder
 
 
-def test_tensorboard_reads_the_curves(build, twice):
+@pytest.fixture(scope="module")
+def trainings(build, followed) -> dict:
+    """All trainings of the finished build, by the name of their run."""
+    rows = build.wait(progress=False).trainings().to_dict("records")
+    return {f"trial-{row['trial']:.0f}" if row["stage"] == "trials" else f"{row['stage']}-{row['input']}": row for row in rows}
+
+
+def losses(training: dict) -> list:
+    return [(point["epoch"], pytest.approx(point["loss"])) for point in training["curve"]]
+
+
+def test_the_trainings_of_all_stages_are_listed_after_a_build_was_refined_and_extended(build, trainings):
+    stages = collections.Counter(training["stage"] for training in trainings.values())
+    assert stages == {"chain": 2, "nets": 1, "trials": 3, "baseline": 1, "final": 1}
+    status = build.status()
+    trials = status["search"]["trials"]
+    assert any(len(trial["tasks"]) > 1 for trial in trials), "no trial has several legs"
+    for trial in trials:
+        training = trainings[f"trial-{trial['trial']}"]
+        assert (training["curve"], training["accuracy"]) == (trial["curve"], trial["accuracy"])
+    assert trainings["nets-1x1-b8-k1-q20"]["time_us"] == status["nets"]["candidates"][0]["time_us"]
+
+
+def test_tensorboard_has_every_curve_of_a_build_that_was_followed(client, build, followed, trainings):
     from tensorboard.backend.event_processing.event_accumulator import EventAccumulator
 
-    folder = twice("tensorboard")
-    trainings = build.trainings().set_index("format")
-    runs = list((folder / build.id).iterdir())
+    assert export(client, build, "tensorboard", followed) == 0
+    runs = list((followed / build.id).iterdir())
     assert len(runs) == len(trainings)
     for run in runs:
         events = EventAccumulator(str(run))
         events.Reload()
-        training = trainings.loc[run.name.rpartition("-")[0]]
-        losses = [(event.step, event.tensor_proto.float_val[0]) for event in events.Tensors("epoch/loss")]
-        assert losses == [(point["epoch"], pytest.approx(point["loss"])) for point in training["curve"]]
+        found = [(event.step, event.tensor_proto.float_val[0]) for event in events.Tensors("epoch/loss")]
+        assert found == losses(trainings[run.name.rpartition("-")[0]])
 
 
-def test_mlflow_has_one_run_for_each_training(build, twice, tmp_path):
+def test_mlflow_has_one_run_for_each_training(client, build, trainings, tmp_path, monkeypatch):
     place = f"file://{tmp_path}/mlruns"
-    os.environ["MLFLOW_ALLOW_FILE_STORE"] = "true"
-    twice("mlflow", place)
+    monkeypatch.setenv("MLFLOW_ALLOW_FILE_STORE", "true")
+    assert [export(client, build, "mlflow", place) for _ in range(2)] == [len(trainings), 0]
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         import mlflow
 
-        client = mlflow.MlflowClient(place)
-        runs = client.search_runs([client.get_experiment_by_name(build.id).experiment_id])
-        found = {run.data.params["format"]: run.data.metrics for run in runs}
-        curve = client.get_metric_history(runs[0].info.run_id, "epoch_loss")
-    formats = build.formats().set_index("format")
-    for training in build.trainings().to_dict("records"):
-        metrics = found.pop(training["format"])
-        assert metrics["accuracy"] == training["accuracy"]
-        assert metrics["time_us"] == formats.loc[training["format"], "time_us"]
-    assert not found and curve
+        reader = mlflow.MlflowClient(place)
+        runs = reader.search_runs([reader.get_experiment_by_name(build.id).experiment_id])
+        curves = [reader.get_metric_history(run.info.run_id, "epoch_loss") for run in runs]
+    assert sorted(run.info.run_name for run in runs) == sorted(trainings)
+    for run, curve in zip(runs, curves, strict=True):
+        training = trainings[run.info.run_name]
+        assert [(point.step, point.value) for point in curve] == losses(training)
+        assert run.data.metrics["accuracy"] == training["accuracy"]
+        assert run.data.metrics.get("bytes") == (None if training["stage"] == "baseline" else training["bytes"])
+        assert float(run.data.params["hyper.learning_rate"]) == training["hyper"]["learning_rate"]
 
 
-def wandb_records(path):
-    """The records of a run, decoded by W&B's own classes. The file is laid out like LevelDB's logs: 32 KiB blocks of
-    record fragments, with a 7-byte header before each fragment and at the start of the file."""
-    from wandb.proto.wandb_internal_pb2 import Record
+def test_wandb_has_one_run_for_each_training(client, build, trainings, tmp_path):
+    from wandb.util import get_core_path
 
-    data, at, record = path.read_bytes(), 7, b""
-    while at < len(data):
-        if 32768 - at % 32768 < 7:
-            at += 32768 - at % 32768
-            continue
-        length, kind = struct.unpack_from("<HB", data, at + 4)
-        record += data[at + 7 : at + 7 + length]
-        at += 7 + length
-        # A whole record, or its last fragment.
-        if kind in (1, 4):
-            yield Record.FromString(record)
-            record = b""
+    def read(command: str, *options: str):
+        """Runs the program behind `wandb leet` directly, which saves starting Python each time."""
+        command = [get_core_path(), "leet", command, "--no-observability", *options, tmp_path / "wandb"]
+        return json.loads(subprocess.run(command, check=True, capture_output=True, env={"HOME": str(tmp_path)}).stdout)
 
-
-def test_wandb_stores_the_curves(build, twice):
-    folder = twice("wandb")
-    runs = {run.stem.removeprefix("run-"): run for run in folder.glob("wandb/offline-run-*/*.wandb")}
-    trainings = build.trainings().to_dict("records")
-    assert len(runs) == len(trainings)
-    for training in trainings:
-        records = list(wandb_records(runs[training["weights_digest"][:16]]))
-        steps = [record.history for record in records if record.WhichOneof("record_type") == "history"]
-        losses = [
-            json.loads(item.value_json) for step in steps for item in step.item if "epoch/loss" in (item.key, *item.nested_key)
-        ]
-        assert losses == [point["loss"] for point in training["curve"]]
+    assert [export(client, build, "wandb", tmp_path) for _ in range(2)] == [len(trainings), 0]
+    runs = read("runs", "--summary-keys", "accuracy")["runs"]
+    assert sorted(run["name"] for run in runs) == sorted(trainings)
+    for run in runs:
+        training = trainings[run["name"]]
+        assert (run["state"], run["summary"]) == ("finished", {"accuracy": training["accuracy"]})
+        rows = read("history", "--run", run["run_id"], "--keys", "epoch/loss")["rows"]
+        assert [(row["_step"], row["epoch/loss"]) for row in rows] == losses(training)
 
 
 def test_an_unknown_tracker_is_refused():

@@ -46,12 +46,6 @@ def test_files_written_by_the_program_match_scipys_dct(encoded):
         assert imgcalc.encode(pixels, format) == data
 
 
-def test_a_file_has_the_same_values_as_the_dataset(base, source):
-    ds = imgcalc.Dataset(base, "small", format="1x1-b8-k5-q20", images=200)
-    files = {imgcalc.decode(imgcalc.encode(pixels, ds.format)).planes.tobytes() for pixels in source[0]}
-    assert all(planes.tobytes() in files for planes, _ in ds)
-
-
 def test_an_image_with_all_coefficients_is_almost_unchanged():
     for pixels in pictures():
         image = pixels if pixels.shape[2] == 3 else pixels[:, :, 0]
@@ -97,21 +91,35 @@ def test_damaged_files_always_raise_a_data_error(encoded):
                     decode(broken)
 
 
-def test_a_thousand_images_of_odd_sizes_give_the_same_files_as_the_command_line(tmp_path):
+def test_a_thousand_images_of_odd_sizes_give_the_same_values_as_their_columns(tmp_path):
     from PIL import Image
+
+    def run(*arguments):
+        subprocess.run([prepared("IMGCALC_TEST_PROGRAM"), *arguments, "--size", "48x80"], cwd=tmp_path, check=True)
 
     dice = np.random.default_rng(5)
     format, size = "1x1-b16-k7-q20", (48, 80)
-    expected = {}
+    images = {}
     for number in range(1000):
         shape = (*dice.integers(1, 90, 2), 3)[: dice.integers(2, 4)]
         # Noise on a ramp, so that neither scaling nor rounding is trivial.
         ramp = np.arange(np.prod(shape)).reshape(shape) * dice.uniform(0, 0.1)
         pixels = ((ramp + dice.integers(0, 120, shape)) % 256).astype(np.uint8)
-        (tmp_path / "png").mkdir(exist_ok=True)
-        Image.fromarray(pixels).save(tmp_path / "png" / f"{number}.png")
-        expected[f"{number}.ic"] = imgcalc.encode(pixels, format, size=size)
-    command = [prepared("IMGCALC_TEST_PROGRAM"), "encode", "png", "--format", format, "--size", "48x80", "--out", "ic"]
-    subprocess.run(command, cwd=tmp_path, check=True, capture_output=True)
-    found = {file.name: file.read_bytes() for file in (tmp_path / "ic").iterdir()}
-    assert found == expected
+        file = tmp_path / "images" / "ab"[number % 2] / f"{number}.{'png' if number % 5 else 'jpg'}"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        # Cameras store the orientation instead of turning the photo.
+        exif = Image.Exif()
+        exif[0x0112] = 1 if number % 5 else int(dice.integers(1, 9))
+        Image.fromarray(pixels).save(file, exif=exif)
+        images[file.stem] = pixels if number % 5 > 1 else file
+
+    run("data", "import", "images", "--base", "base", "--name", "odd", "--split", "90/10", "--columns", format)
+    splits = [imgcalc.Dataset(tmp_path / "base", format=format, split=split) for split in ("train", "validation")]
+    # An import shuffles the images.
+    columns = sorted((planes.tobytes(), label) for split in splits for planes, label in split)
+    encoded = {name: imgcalc.encode(image, format, size=size, channels=3) for name, image in images.items()}
+    assert sorted((imgcalc.decode(file).planes.tobytes(), int(name) % 2) for name, file in encoded.items()) == columns
+
+    run("encode", "images", "--format", format, "--out", "ic")
+    found = {file.stem: file.read_bytes() for file in (tmp_path / "ic").rglob("*.ic")}
+    assert found == {name: imgcalc.encode(image, format, size=size) for name, image in images.items()}

@@ -125,6 +125,12 @@ def decode(bytes: npt.NDArray[np.uint8]) -> tuple[npt.NDArray[np.int16], Format,
 def decode_image(bytes: npt.NDArray[np.uint8]) -> npt.NDArray[np.uint8]:
     """Decodes an `.ic` file to pixels for display: rows x columns x channels."""
 
+def is_encoded(file: bytes) -> bool:
+    """Whether this is an `.ic` file."""
+
+def read_image(file: bytes, size: tuple[int, int] | None, channels: int | None) -> npt.NDArray[np.uint8]:
+    """Decodes an image file to pixels (rows x columns x channels), then scales and converts them, exactly as an import does."""
+
 def encode(
     image: npt.NDArray[np.uint8], format: Format, to_size: tuple[int, int] | None, to_channels: int | None
 ) -> bytes:

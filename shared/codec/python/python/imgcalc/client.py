@@ -173,8 +173,8 @@ class Build:
         return _frame(self._client._get(self._path("formats"))["formats"])
 
     def trainings(self):
-        """The finished trainings of the chain, as a data frame."""
-        return _frame(self.status()["chain"])
+        """The finished trainings of all stages, as a data frame. A trial is listed once it has ended, as one row."""
+        return _frame(self._client._get(self._path("trainings"))["trainings"])
 
     def tasks(self):
         """Every attempted task with its attempts, newest first, as a data frame."""
@@ -190,7 +190,7 @@ class Build:
 
         For example: time="50us", space="300B", min_accuracy="85%".
 
-        `imgcalc.Dataset(…, format=build.best(time="50us")["format"])` reads the images in that format.
+        `imgcalc.Dataset(…, format=build.best(time="50us"))` reads the images in that format.
         """
         budgets = {"time": time, "space": space, "energy": energy, "min_accuracy": min_accuracy}
         query = urllib.parse.urlencode({name: value for name, value in budgets.items() if value is not None})

@@ -17,7 +17,7 @@ from . import _imgcalc
 from ._imgcalc import DataError, Format, Manifest
 from .base import Base, Lock, open_base
 from .columns import Columns, Planes, named
-from .image import as_format
+from .image import AnyFormat, as_format
 
 Labels = npt.NDArray[np.int64]
 Item = TypeVar("Item")
@@ -40,10 +40,11 @@ class Dataset:
     >>> for planes, labels in ds.row_groups(): ...   # the same, about a thousand images at a time
 
     `base` is a folder or `s3://bucket/prefix`, as described in :func:`open_base`. `name` is the name or digest of a
-    dataset; it can be omitted if the base contains only one. `split` is train, validation or test. `images=n` selects
-    the first n images of the split, which are a representative sample. `images="stored"` selects all images that have
-    columns; a build creates columns only for the images that it uses. `ds[i]` decodes a whole row group; as many row groups
-    as fit into `cache_bytes` are cached. A warning is issued if the cache is too small for the order of access.
+    dataset; it can be omitted if the base contains only one. `format` can also be the result of :meth:`Build.best`.
+    `split` is train, validation or test. `images=n` selects the first n images of the split, which are a representative
+    sample. `images="stored"` selects all images that have columns; a build creates columns only for the images that it
+    uses. `ds[i]` decodes a whole row group; as many row groups as fit into `cache_bytes` are cached. A warning is issued
+    if the cache is too small for the order of access.
 
     Raises :class:`DataError` if data is missing or damaged, and :class:`StorageError` if the base is not responding.
     """
@@ -53,7 +54,7 @@ class Dataset:
         base: str | os.PathLike[str] | Base,
         name: str | None = None,
         *,
-        format: Format | str,
+        format: AnyFormat,
         split: str = "train",
         images: int | Literal["stored"] | None = None,
         cache_bytes: int = CACHE_BYTES_MAX,

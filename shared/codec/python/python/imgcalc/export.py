@@ -3,26 +3,24 @@
     python -m imgcalc.export tensorboard BUILD --out runs
     python -m imgcalc.export mlflow BUILD --follow
 
-Each finished training of the chain becomes one run, named after its format, with its curve, its accuracy, and the time and
-size of the format. A run is exported only once, however often you run this. The tracker's own package must be installed, and
-is configured as usual: `MLFLOW_TRACKING_URI`, `WANDB_MODE` and so on.
+Each finished training becomes one run, with its settings, its curve and its results. A run is exported only once, however
+often you run this. The tracker's own package must be installed, and is configured as usual: `MLFLOW_TRACKING_URI`,
+`WANDB_MODE` and so on.
 """
 
 import argparse
-import math
 import pathlib
 import shutil
 import sys
 import time
 
-from .client import Build, BuildError, Client
+from .client import _OPEN, Build, BuildError, Client
 
-# Seconds between two status requests while following a build.
-_PAUSE = 5.0
+# Seconds between two requests while following a build.
+_PAUSE = 2.0
 # Names of the final values, which are exported along with the curves.
-_RESULTS = ("accuracy", "test_accuracy", "seconds", "bytes_read")
-# Costs per image in a training's format.
-_COSTS = ("time_us", "bytes")
+_RESULTS = ("accuracy", "test_accuracy", "seconds", "bytes_read", "time_us", "bytes")
+_SETTINGS = ("task", "stage", "trial", "input", "parent", "net", "hyper")
 # File that marks a complete export in a W&B run folder.
 _COMPLETE = "imgcalc-complete"
 
@@ -30,20 +28,25 @@ _COMPLETE = "imgcalc-complete"
 class _Run:
     """One finished training, with the same names in every tracker."""
 
-    def __init__(self, link: dict):
-        self.name = link["format"]
-        # Two trainings never have the same weights.
-        self.id = link["weights_digest"][:16]
-        self.settings = {"format": link["format"], "started_from": link["parent"] or "scratch", "round": link["round"]}
-        self.results = {name: float(link[name]) for name in _RESULTS if link.get(name) is not None}
-        self.curve = [
-            (point["epoch"], {name: point[name] for name in ("loss", "accuracy") if _is_number(point.get(name))})
-            for point in link["curve"]
-        ]
+    def __init__(self, build: str, training: dict):
+        trial = training["trial"]
+        name = f"{training['stage']}-{training['input']}" if trial is None else f"trial-{trial}"
+        # TensorBoard's runs are folders, and baselines have names such as jpeg-75/2.
+        self.name = name.replace("/", "_")
+        # Builds can share a task, and W&B's ids are unique across builds. The id of a build ends with its hash.
+        self.id = build.rpartition("-")[2] + training["task"][:12]
+        self.settings = dict(_flattened({name: training[name] for name in _SETTINGS}))
+        self.results = {name: float(training[name]) for name in _RESULTS if training[name] is not None}
+        self.curve = [(point["epoch"], {name: point[name] for name in ("loss", "accuracy")}) for point in training["curve"]]
 
 
-def _is_number(value) -> bool:
-    return isinstance(value, int | float) and math.isfinite(value)
+def _flattened(settings: dict, prefix: str = ""):
+    """Yields names such as `hyper.learning_rate` with their values, because MLflow has no nested settings."""
+    for name, value in settings.items():
+        if isinstance(value, dict):
+            yield from _flattened(value, f"{prefix}{name}.")
+        elif value is not None:
+            yield prefix + name, value
 
 
 class _TensorBoard:
@@ -156,16 +159,13 @@ def export(build: Build, tracker: str, place: str | None = None, *, follow: bool
         raise BuildError(f"{error.name} is not installed: pip install {tracker}") from None
     exported = 0
     while True:
-        status = build.status()
-        runs = [run for run in map(_Run, status["chain"]) if not target.has(run)]
-        if runs:
-            formats = build._client._get(build._path("formats"))["formats"]
-            for run in runs:
-                at = formats["format"].index(run.name)
-                run.results.update({name: formats[name][at] for name in _COSTS})
+        answer = build._client._get(build._path("trainings"))
+        for training in answer["trainings"]:
+            run = _Run(build.id, training)
+            if not target.has(run):
                 target.write(run)
-            exported += len(runs)
-        if not follow or status["state"] not in ("running", "paused"):
+                exported += 1
+        if not follow or answer["state"] not in _OPEN:
             return exported
         time.sleep(_PAUSE)
 

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from . import _imgcalc
-from .image import as_pixels
+from .image import as_pixels, load
 
 __all__ = ["Classified", "Host", "HostError"]
 
@@ -24,11 +24,15 @@ __all__ = ["Classified", "Host", "HostError"]
 _BATCH, _BATCH_BYTES = 64, 64 << 20
 # Status that the host returns when it no longer has the data that was sent earlier.
 _FORGOTTEN = 410
+# Status that the host returns when it cannot answer within the request's timeout.
+_LATE = 504
 # Statuses with which the host refuses requests while it is busy.
 _BUSY = (429, 503)
 _PAUSE_FIRST, _PAUSE_MAX = 0.05, 2.0
 # Seconds that a refusal may take to arrive.
 _MARGIN = 1.0
+# The same for a request whose answer the client can do without. A socket with a timeout of 0 would not wait at all.
+_MARGIN_OPTIONAL = 0.001
 
 
 class HostError(RuntimeError):
@@ -43,12 +47,18 @@ class _Forgotten(HostError):
     """The host no longer has the data that was sent earlier."""
 
 
+class _Late(HostError):
+    """The host did not answer in time."""
+
+
 class Classified(NamedTuple):
     """The most probable class of an image."""
 
     name: str
     #: 0 to 1.
     confidence: float
+    #: Whether this is the answer of a first net that was unsure, because there was no time left to ask the last net.
+    provisional: bool = False
 
 
 class Host:
@@ -87,13 +97,16 @@ class Host:
         """Returns the class of each image, in order.
 
         An image is a path, the contents of an image file as `bytes`, or pixels: uint8, rows x columns x 3 (RGB) or rows x
-        columns (grey). Pixels are encoded locally in the net's format, in batches, so that little data is sent. If the
-        net was deployed with `--incremental`, the high frequencies are sent only for images for which the first
-        answer is uncertain. `timeout` is the time limit for the answers, in seconds. If the host cannot answer in time, it
-        refuses the request immediately.
+        columns (grey). Images are encoded locally in the net's format, in batches, so that little data is sent; `.ic` files
+        are sent as they are. If the net was deployed with `--incremental`, the high frequencies are sent only for images
+        for which the first answer is uncertain.
+
+        `timeout` is the time limit for the whole call, in seconds. If only the second step of an incremental net does not
+        fit into it, the first answers are returned and marked as `provisional`. Otherwise, :class:`HostError` is raised
+        if the host cannot answer in time. Raises :class:`DataError` if a file cannot be decoded.
         """
         end = None if timeout is None else time.monotonic() + timeout
-        images = [_loaded(image) for image in images]
+        images = [load(image) for image in images]
         before = self.package
         try:
             return self._classify(images, end)
@@ -113,45 +126,46 @@ class Host:
         self.package: dict[str, Any] = self._ask("GET", _path(model))["package"]
 
     def _classify(self, images: list, end: float | None) -> list[Classified]:
+        package = self.package
         found: dict[int, Classified] = {}
-        files = [at for at, image in enumerate(images) if isinstance(image, bytes)]
+        files = [at for at, image in enumerate(images) if isinstance(image, bytes) and _imgcalc.is_encoded(image)]
         for batch in _batches(files, lambda at: len(images[at])):
             found |= zip(batch, _answers(self._infer([images[at] for at in batch], end)), strict=True)
-        pixels = [at for at, image in enumerate(images) if not isinstance(image, bytes)]
-        size = self.package["size"]
-        # Two bytes for each value, at most.
-        size = 2 * size["height"] * size["width"] * self.package["channels"]
-        for batch in _batches(pixels, lambda _: size):
-            found |= zip(batch, self._classify_pixels([images[at] for at in batch], end), strict=True)
+
+        format, (size, channels) = _imgcalc.Format(package["format"]), _shape(package)
+        keep = package["first"]["keep"] if package.get("first") else format.keep
+        unsure = []
+        # Each value takes at most two bytes.
+        for batch in _batches([at for at in range(len(images)) if at not in found], lambda _: 2 * size[0] * size[1] * channels):
+            values = _imgcalc.values([_pixels(images, at, package) for at in batch], format, size, channels)
+            answer = self._send(package, values, range(keep), end)
+            found |= zip(batch, _answers(answer), strict=True)
+            if left := [at for at, sure in enumerate(_output(answer, "sure")) if not sure]:
+                unsure.append(([batch[at] for at in left], values[left], answer["parameters"]["doubts"]))
+
+        # Every image has an answer before any time is spent on improving one.
+        for batch, values, doubts in unsure:
+            found |= {at: found[at]._replace(provisional=True) for at in batch}
+            if end is None or time.monotonic() < end:
+                try:
+                    answer = self._send(package, values, range(keep, format.keep), end, doubts)
+                    found |= zip(batch, _answers(answer), strict=True)
+                except _Late:
+                    if end is None:
+                        raise
         return [found[at] for at in range(len(images))]
 
-    def _classify_pixels(self, images: list, end: float | None) -> list[Classified]:
-        """Classifies the images of one batch. Sends high frequencies only for images about which the first net is unsure."""
-        package, first = self.package, self.package.get("first")
-        kind = (package["size"]["height"], package["size"]["width"]), package["channels"]
+    def _send(self, package: dict, values: np.ndarray, diagonals: range, end: float | None, doubts: str | None = None):
+        """Sends some anti-diagonals of a batch, or all of them if the host cannot use only these."""
         format = _imgcalc.Format(package["format"])
-        values = _imgcalc.values([as_pixels(image) for image in images], format, *kind)
-        found: dict[int, Classified] = {}
-        left = list(range(len(images)))
-        if first:
-            small = _imgcalc.Format(f"{format.family}-k{first['keep']}-q{format.quant}")
-            try:
-                answer = self._infer([_imgcalc.encode_batch(values, small, *kind, 0)], end)
-                found |= zip(left, _answers(answer), strict=True)
-                left = [at for at, sure in enumerate(_output(answer, "sure")) if not sure]
-                if left:
-                    rest = _imgcalc.encode_batch(values[left], format, *kind, small.keep)
-                    answer = self._infer([rest], end, answer["parameters"]["doubts"])
-                    found |= zip(left, _answers(answer), strict=True)
-                    left = []
-            except _Forgotten:
-                pass
-        if left:
-            answer = self._infer([_imgcalc.encode_batch(values[left], format, *kind, 0)], end)
-            found |= zip(left, _answers(answer), strict=True)
-        return [found[at] for at in range(len(images))]
+        part = _imgcalc.Format(f"{format.family}-k{diagonals.stop}-q{format.quant}")
+        margin = _MARGIN_OPTIONAL if doubts else _MARGIN
+        try:
+            return self._infer([_imgcalc.encode_batch(values, part, *_shape(package), diagonals.start)], end, doubts, margin)
+        except _Forgotten:
+            return self._infer([_imgcalc.encode_batch(values, format, *_shape(package), 0)], end, None, margin)
 
-    def _infer(self, files: list[bytes], end: float | None, doubts: str | None = None) -> dict[str, Any]:
+    def _infer(self, files: list[bytes], end: float | None, doubts: str | None = None, margin: float = _MARGIN) -> dict:
         # Triton's extension for binary data: the files follow the JSON, each preceded by its length.
         data = b"".join(part for file in files for part in (struct.pack("<I", len(file)), file))
         tensor = {"name": "image", "datatype": "BYTES", "shape": [len(files)]}
@@ -164,17 +178,17 @@ class Host:
             head = json.dumps({"parameters": parameters, "inputs": inputs}).encode()
             return head + data, {"Inference-Header-Content-Length": str(len(head))}
 
-        return self._ask("POST", f"{_path(self.package['name'])}/infer", request, end)
+        return self._ask("POST", f"{_path(self.package['name'])}/infer", request, end, margin)
 
-    def _ask(self, method: str, path: str, request=lambda: (None, {}), end: float | None = None):
+    def _ask(self, method: str, path: str, request=lambda: (None, {}), end: float | None = None, margin: float = _MARGIN):
         """Sends the body and headers that `request` returns, retrying until the host answers or the time is up."""
         deadline = time.monotonic() + self._patience
         end = deadline if end is None else min(end, deadline)
         pause = _PAUSE_FIRST
         while True:
             is_new = getattr(self._open, "connection", None) is None
+            connection = self._connection(end, margin)
             try:
-                connection = self._connection(end)
                 body, headers = request()
                 connection.request(method, path, body, {**self._headers, **headers})
                 answer = connection.getresponse()
@@ -182,29 +196,28 @@ class Host:
                 if answer.status == 200:
                     return json.loads(content)
                 why = _reason(answer.status, content)
-                if answer.status == _FORGOTTEN:
-                    raise _Forgotten(why)
                 if answer.status not in _BUSY:
-                    raise (_Refused if answer.status in (400, 404) else HostError)(why)
+                    raise {400: _Refused, 404: _Refused, _FORGOTTEN: _Forgotten, _LATE: _Late}.get(answer.status, HostError)(why)
             except ssl.SSLCertVerificationError as error:
                 why = f"the host's certificate is not accepted: {error.verify_message}"
                 raise HostError(f"{why}; pass the certificate file of its CA as `ca`") from None
             except (OSError, http.client.HTTPException) as error:
+                connection.close()
                 self._open.connection = None
                 why = f"{self._place[0]}:{self._place[1]} is not responding: {error}"
                 if not is_new and time.monotonic() < end:
                     # The host closes connections that have been idle for a while.
                     continue
             if time.monotonic() + pause > end:
-                raise HostError(why)
+                raise _Late(why)
             # Clients that were refused together must not all retry at the same moment.
             time.sleep(pause * random.uniform(0.5, 1))
             pause = min(2 * pause, _PAUSE_MAX)
 
-    def _connection(self, end: float) -> http.client.HTTPConnection:
+    def _connection(self, end: float, margin: float) -> http.client.HTTPConnection:
         """This thread's open connection."""
         # The host may have the same deadline. Its refusal is more informative than a timeout, so wait a little longer.
-        timeout = max(0, end - time.monotonic()) + _MARGIN
+        timeout = max(0, end - time.monotonic()) + margin
         connection = getattr(self._open, "connection", None)
         if connection is not None and self._open.process != os.getpid():
             # A forked process must not share connections with its parent.
@@ -226,12 +239,16 @@ def _path(model: str) -> str:
     return "/v2/models/" + urllib.parse.quote(model, safe="")
 
 
-def _loaded(image) -> bytes | np.ndarray:
-    """The contents of an image file, or pixels."""
-    if isinstance(image, str | os.PathLike):
-        with open(image, "rb") as file:
-            return file.read()
-    return bytes(image) if isinstance(image, bytes | bytearray | memoryview) else np.asarray(image)
+def _shape(package: dict[str, Any]) -> tuple[tuple[int, int], int]:
+    """The size and the number of channels of the images that a net needs."""
+    return (package["size"]["height"], package["size"]["width"]), package["channels"]
+
+
+def _pixels(images: list, at: int, package: dict[str, Any]) -> np.ndarray:
+    try:
+        return as_pixels(images[at], *_shape(package))
+    except _imgcalc.DataError as error:
+        raise _imgcalc.DataError(f"image {at} cannot be used: {error}") from None
 
 
 def _batches(images: list[int], size: collections.abc.Callable[[int], int]) -> collections.abc.Iterator[list[int]]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -9,6 +11,9 @@ import numpy.typing as npt
 
 from . import _imgcalc
 from ._imgcalc import Format
+
+#: A format, its name, or the result of :meth:`Build.best`.
+AnyFormat = Format | str | Mapping[str, Any]
 
 
 class Image(NamedTuple):
@@ -40,32 +45,45 @@ def decode_image(data: Any) -> npt.NDArray[np.uint8]:
 
 
 def encode(
-    image: npt.ArrayLike, format: Format | str, *, size: tuple[int, int] | None = None, channels: int | None = None
+    image: npt.ArrayLike | bytes | str | os.PathLike[str],
+    format: AnyFormat,
+    *,
+    size: tuple[int, int] | None = None,
+    channels: int | None = None,
 ) -> bytes:
     """Encodes an image in a format and returns the contents of an `.ic` file.
 
-    `image` is uint8, rows x columns x 3 (RGB) or rows x columns (grey). It is first scaled to `size` (rows, columns) and
-    converted to 1 (grey) or 3 `channels`, if these are given, exactly as an import does. If the blocks do not tile it, it is
-    padded by repeating its last row and column. Raises :class:`DataError` if the shape is not supported.
+    `image` is a path, the contents of an image file as `bytes`, or pixels: uint8, rows x columns x 3 (RGB) or rows x
+    columns (grey). It is first scaled to `size` (rows, columns) and converted to 1 (grey) or 3 `channels`, if these are
+    given, exactly as an import does. If the blocks do not tile it, it is padded by repeating its last row and column.
+    Raises :class:`DataError` if the file cannot be decoded or the shape is not supported.
     """
-    return _imgcalc.encode(as_pixels(image), as_format(format), size, channels)
+    return _imgcalc.encode(as_pixels(load(image), size, channels), as_format(format), size, channels)
 
 
-def as_pixels(image: npt.ArrayLike) -> npt.NDArray[np.uint8]:
-    """Returns an image as rows x columns x channels, after checking it."""
-    pixels = np.asarray(image)
-    if pixels.dtype != np.uint8:
-        raise TypeError(f"an image must have uint8 values, not {pixels.dtype}")
-    if pixels.ndim == 2:
-        pixels = pixels[:, :, np.newaxis]
-    if pixels.ndim != 3:
-        raise TypeError(f"an image must have the shape rows x columns or rows x columns x 3, not {pixels.shape}")
-    return np.ascontiguousarray(pixels)
+def load(image: Any) -> bytes | npt.NDArray[Any]:
+    """Returns the contents of an image file, or pixels."""
+    if isinstance(image, str | os.PathLike):
+        with open(image, "rb") as file:
+            return file.read()
+    return bytes(image) if isinstance(image, bytes | bytearray | memoryview) else np.asarray(image)
 
 
-def as_format(format: Format | str) -> Format:
-    """Returns the format, after parsing it if it is a string."""
-    return format if isinstance(format, Format) else Format(format)
+def as_pixels(image: bytes | npt.NDArray[Any], size: tuple[int, int] | None, channels: int | None) -> npt.NDArray[np.uint8]:
+    """Returns an image as rows x columns x channels. Files are decoded to `size` and `channels`; pixels are only checked."""
+    if isinstance(image, bytes):
+        return _imgcalc.read_image(image, size, channels)
+    if image.dtype != np.uint8:
+        raise TypeError(f"an image must have uint8 values, not {image.dtype}")
+    if image.ndim not in (2, 3):
+        raise TypeError(f"an image must have the shape rows x columns or rows x columns x 3, not {image.shape}")
+    return np.ascontiguousarray(np.atleast_3d(image))
+
+
+def as_format(format: AnyFormat) -> Format:
+    """Returns the format, after parsing it if necessary."""
+    name = format["format"] if isinstance(format, Mapping) else format
+    return name if isinstance(name, Format) else Format(name)
 
 
 def _bytes(data: Any) -> npt.NDArray[np.uint8]:

@@ -7,8 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from ._imgcalc import Format
-from .image import as_format
+from .image import AnyFormat, as_format
 
 #: Mean and standard deviation of red, green and blue that torchvision's weights expect.
 IMAGENET_MEAN, IMAGENET_STD = (0.485, 0.456, 0.406), (0.229, 0.224, 0.225)
@@ -29,7 +28,7 @@ class Pictures:
 
     def __init__(
         self,
-        format: Format | str,
+        format: AnyFormat,
         *,
         mean: Sequence[float] = IMAGENET_MEAN,
         std: Sequence[float] = IMAGENET_STD,
