@@ -15,12 +15,11 @@ impl Exit {
     pub(super) const INTERRUPTED: Exit = Exit(130);
 }
 
-/// Prints a hint or progress to stderr. Unlike `eprintln!`, it does not panic if stderr is closed or full.
+/// Prints a hint or progress to stderr.
 macro_rules! note {
-    ($($words:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stderr(), $($words)*);
-    }};
+    ($($words:tt)*) => {
+        imgcalc_data::logging::note(format_args!($($words)*))
+    };
 }
 pub(super) use note;
 

@@ -57,6 +57,7 @@ impl Logbook {
         if self.folder.is_none() {
             return;
         }
+        tracing::info!(%build, source = who, "{text}");
         let now = humantime::format_rfc3339_seconds(SystemTime::now());
         let lines: Vec<String> = text.lines().map(|line| format!("{now} {who}: {line}")).collect();
         if let Err(error) = self.append(build, &lines) {

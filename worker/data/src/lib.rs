@@ -22,6 +22,7 @@ pub mod import;
 mod in_order;
 pub mod inspect;
 pub mod local_files;
+pub mod logging;
 mod meter;
 pub mod nets;
 pub mod npy;
