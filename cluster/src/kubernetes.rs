@@ -96,11 +96,11 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
             reason: "the template has no container".into(),
         });
     };
-    // Kubernetes would expand `$(NAME)`, even inside a path.
+    // Kubernetes would expand `$(NAME)`, even inside a path, and reduce `$$` to `$`.
     let arguments = worker
         .all_arguments()
         .into_iter()
-        .map(|text| text.replace("$(", "$$("));
+        .map(|text| text.replace('$', "$$"));
     let host = ["--host".to_string(), format!("$({NODE})")];
     extend(&mut container["args"], arguments.chain(host).map(Value::String));
     let threads = worker.threads.to_string();
@@ -195,7 +195,7 @@ mod tests {
             "template": { "spec": { "containers": [{ "name": "worker", "args": ["--cache", "/tmp"] }] } },
         });
         let worker = Worker {
-            arguments: vec!["--base".into(), "file:///$(HOME)".into()],
+            arguments: vec!["--base".into(), "file:///$(HOME)/$$".into()],
             ..worker(1)
         };
         let job = job(&worker, template).unwrap();
@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(args[..2], ["--cache", "/tmp"]);
         assert_eq!(
             args[args.len() - 3..],
-            ["file:///$$(HOME)", "--host", "$(IMGCALC_NODE)"]
+            ["file:///$$(HOME)/$$$$", "--host", "$(IMGCALC_NODE)"]
         );
         assert!(super::job(&worker, json!({})).is_err());
     }

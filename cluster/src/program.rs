@@ -23,9 +23,14 @@ pub fn find_program() -> Result<PathBuf, ClusterError> {
             Err(ClusterError::BadVariable { path })
         };
     }
-    let this = std::env::current_exe().unwrap_or_default();
+    let beside = std::env::current_exe().unwrap_or_default();
+    find_beside(NAME).ok_or(ClusterError::NoProgram { beside })
+}
+
+/// Finds a program next to this one, or in `PATH`.
+pub fn find_beside(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    search(&this, &path).ok_or(ClusterError::NoProgram { beside: this })
+    search(name, &std::env::current_exe().unwrap_or_default(), &path)
 }
 
 /// Hardware class of a worker with this many threads and devices on this machine. Only the worker program itself
@@ -57,13 +62,14 @@ fn class_of(program: &Path, threads: u16, devices: u16) -> Result<String, Cluste
     })
 }
 
-fn search(this: &Path, path: &OsStr) -> Option<PathBuf> {
-    // Test programs are in a subfolder of the folder with the other programs.
-    let beside = this.ancestors().skip(1).take(2).map(Path::to_path_buf);
+fn search(name: &str, this: &Path, path: &OsStr) -> Option<PathBuf> {
+    // Cargo puts test programs into the subfolder `deps` of the folder with the other programs.
+    let mut folders = this.ancestors().skip(1);
+    let beside = folders.find(|folder| !folder.ends_with("deps"));
     let named = std::env::split_paths(path).filter(|folder| folder.is_absolute());
-    beside
-        .chain(named)
-        .map(|folder| folder.join(NAME))
+    let folders = beside.map(Path::to_path_buf).into_iter().chain(named);
+    folders
+        .map(|folder| folder.join(name))
         .find(|file| file.is_file())
 }
 
@@ -79,12 +85,15 @@ mod tests {
         fs::create_dir_all(folder.path().join("target/deps")).unwrap();
         fs::create_dir_all(&path).unwrap();
         let this = folder.path().join("target/deps/test-1");
-        assert_eq!(search(&this, path.as_os_str()), None);
+        assert_eq!(search(NAME, &this, path.as_os_str()), None);
         fs::write(path.join(NAME), "").unwrap();
-        assert_eq!(search(&this, path.as_os_str()), Some(path.join(NAME)));
+        assert_eq!(search(NAME, &this, path.as_os_str()), Some(path.join(NAME)));
         let beside = folder.path().join("target").join(NAME);
         fs::write(&beside, "").unwrap();
-        assert_eq!(search(&this, path.as_os_str()), Some(beside));
+        assert_eq!(search(NAME, &this, path.as_os_str()), Some(beside));
+        // Anyone may be able to write to the folder above, for example if it is /tmp.
+        let this = folder.path().join("target/other/imgcalc");
+        assert_eq!(search(NAME, &this, path.as_os_str()), Some(path.join(NAME)));
     }
 
     #[test]

@@ -8,9 +8,15 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// Number of consecutive checks, 5 s apart, that must find a surplus before a worker is withdrawn and loses its queue
-/// position. They span more than twice [`READY_AFTER`], the longest that a busy worker can be treated as about to be free.
-const LOOKS: u32 = 30;
+/// Maximum number of jobs, pods or instances per pool that are waiting for a machine at the same time.
+pub const QUEUED_MAX: usize = 16;
+/// How long a surplus must last before a worker is withdrawn and loses its place in the queue: a tenth of the time for
+/// which workers have been queued, within these bounds. The upper one is more than twice [`READY_AFTER`], the longest
+/// that a busy worker can be treated as about to be free.
+const SURPLUS_MIN: Duration = Duration::from_secs(15);
+const SURPLUS_MAX: Duration = Duration::from_secs(150);
+/// Short tasks share a worker until they add up to this much work.
+const WORK_PER_WORKER: Duration = Duration::from_secs(120);
 /// Time until a new worker can take a task: one estimate for all providers.
 pub const READY_AFTER: Duration = Duration::from_secs(60);
 /// A worker needs at least this long for a task.
@@ -69,17 +75,19 @@ pub fn workers_for(tasks: &[Option<Duration>], free_in: &[Option<Duration>]) -> 
         let task = task.max(TASK_MIN);
         match free_in.peek_mut() {
             Some(mut first) if first.0 < READY_AFTER => first.0 = first.0.saturating_add(task),
-            _ => left += task.min(READY_AFTER),
+            _ => left += task.min(WORK_PER_WORKER),
         }
     }
-    left.as_nanos().div_ceil(READY_AFTER.as_nanos()) as usize
+    left.as_nanos().div_ceil(WORK_PER_WORKER.as_nanos()) as usize
 }
 
 /// Makes the scaling decisions for one pool. Its state only makes it more cautious, so losing the state does no harm.
 #[derive(Clone, Debug, Default)]
 pub struct Scaler {
-    /// Number of consecutive checks that found too many workers.
-    surplus: u32,
+    /// Since when there have been too many workers.
+    surplus_since: Option<Duration>,
+    /// Since when at least one worker has been waiting for a machine.
+    queued_since: Option<Duration>,
     /// Number of failures since a worker last registered.
     failures: usize,
     /// Number of refused starts since then.
@@ -92,8 +100,12 @@ impl Scaler {
     pub fn decide(&mut self, limits: Limits, seen: Seen, now: Duration) -> Decision {
         let there = seen.busy + seen.idle + seen.starting + seen.queued;
         let wanted = (seen.busy + seen.needed).clamp(limits.min, limits.max.max(limits.min));
-        self.surplus = if there > wanted { self.surplus + 1 } else { 0 };
-        if self.surplus >= LOOKS {
+        let lasted = |since: &mut Option<Duration>, holds: bool| {
+            *since = holds.then(|| since.unwrap_or(now));
+            since.map_or(Duration::ZERO, |since| now - since)
+        };
+        let patience = lasted(&mut self.queued_since, seen.queued > 0) / 10;
+        if lasted(&mut self.surplus_since, there > wanted) >= patience.clamp(SURPLUS_MIN, SURPLUS_MAX) {
             return Decision {
                 start: 0,
                 withdraw: (there - wanted).min(seen.queued),
@@ -200,10 +212,28 @@ mod tests {
         assert_eq!(workers(&[5], &[3_600]), 1);
         assert_eq!(workers(&[3_600], &[10]), 0);
         assert_eq!(workers(&[3_600, 3_600], &[10]), 1);
-        // The busy worker takes the first five, and a new one takes six more.
-        assert_eq!(workers(&[10; 11], &[10]), 1);
-        assert_eq!(workers(&[10; 12], &[10]), 2);
+        // The busy worker takes the first five, and a new one takes twelve more.
+        assert_eq!(workers(&[10; 17], &[10]), 1);
+        assert_eq!(workers(&[10; 18], &[10]), 2);
         assert_eq!(workers_for(&[None, None], &[None]), 2);
+    }
+
+    #[test]
+    fn the_longer_workers_have_been_queued_the_later_they_are_withdrawn() {
+        let withdrawn_after = |queued_seconds: u64| {
+            let mut scaler = Scaler::default();
+            (0..).find(|&second| {
+                let seen = Seen {
+                    queued: 2,
+                    needed: if second < queued_seconds { 2 } else { 1 },
+                    ..Seen::default()
+                };
+                scaler.decide(LIMITS, seen, Duration::from_secs(second)).withdraw == 1
+            })
+        };
+        for (queued, surplus) in [(10, 15), (450, 50), (7_200, 150)] {
+            assert_eq!(withdrawn_after(queued), Some(queued + surplus));
+        }
     }
 
     proptest! {

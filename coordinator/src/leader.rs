@@ -13,6 +13,7 @@ mod exclusions;
 mod held;
 mod leases;
 mod logbook;
+mod pools;
 mod registration;
 mod removal;
 mod request;
@@ -23,6 +24,8 @@ mod workers;
 
 pub(crate) use core::{Answer, Core, Decided};
 pub(crate) use logbook::{Logbook, read as log_lines};
+#[cfg(test)]
+pub(crate) use pools::Pools;
 pub use request::{Directive, LeaderError, Lease, ProgressUpdate, WorkReply, WorkerFacts, WorkerId};
 pub(crate) use request::{Lines, Reply, Request};
 

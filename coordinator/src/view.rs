@@ -4,7 +4,7 @@ mod needs;
 mod pools;
 
 pub use needs::{Removal, build_needs, needs};
-pub use pools::{Demand, PoolView, Waiting, pool_of};
+pub use pools::{Demand, HoursBudget, ONLOOKER, PoolView, Waiting, allocation_of, pool_of};
 
 use crate::ledger::{Attempt, BuildPhase, State, TaskState};
 use crate::replica::PeerId;
@@ -59,6 +59,8 @@ pub struct RunningAttempt {
     /// `None` until a training has begun.
     #[serde(flatten)]
     pub progress: Option<Progress>,
+    /// Epochs that were reported to this leader, each with its validation accuracy.
+    pub curve: Vec<(u32, f64)>,
     /// What the attempt has read so far, as reported by the worker.
     pub reads: Reads,
 }

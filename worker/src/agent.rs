@@ -12,6 +12,7 @@ mod attempt;
 mod child;
 mod hand_over;
 mod home;
+mod idle;
 mod leftovers;
 mod link;
 mod machine;
@@ -20,10 +21,12 @@ mod reporter;
 mod sequence;
 mod shutdown;
 
+use crate::gpus;
 use crate::runner::protocol::Job;
 use crate::stages::Cadence;
 use child::{Recipe, Runner};
 use home::Home;
+use idle::IdleClock;
 use imgcalc_proto::client::CallError;
 use imgcalc_proto::security::{Credentials, CredentialsError, LineError, Role};
 use imgcalc_proto::v1::workers_client::WorkersClient;
@@ -42,6 +45,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 /// How long a coordinator may hold a request for work.
@@ -65,6 +69,9 @@ pub struct Options {
     pub threads: u16,
     /// Number of devices that a training may use in parallel.
     pub devices: u16,
+    /// Number of workers in this process, each with its own threads and devices. If there are several, their names end in
+    /// `.0`, `.1` and so on.
+    pub workers: u16,
     /// The program with the `runner` and `hardware` subcommands.
     pub program: PathBuf,
     /// Folder for caching data from remote bases.
@@ -120,8 +127,26 @@ impl From<CallError> for AgentError {
     }
 }
 
-/// Works until it is told to shut down or has been idle for too long. Must be called within a tokio runtime.
+/// Runs the workers until they are told to shut down or have been idle for too long. If one fails, the others continue,
+/// and its error is returned at the end. Must be called within a tokio runtime.
 pub async fn run(options: Options) -> Result<(), AgentError> {
+    let clock = IdleClock::new();
+    if options.workers == 1 {
+        return run_one(options, None, clock).await;
+    }
+    // A worker without a GPU of its own would silently use the CPU, so check that there are enough for all.
+    let devices = options.workers * options.devices;
+    let checked = machine::hardware(&options.program, options.threads, devices, None).await;
+    checked.map_err(system("find devices for all workers"))?;
+    let mut workers = JoinSet::new();
+    for number in 0..options.workers {
+        workers.spawn(run_one(options.clone(), Some(number), clock.clone()));
+    }
+    workers.join_all().await.into_iter().collect()
+}
+
+/// Runs one worker. It has a `number` if it shares the process with others.
+async fn run_one(options: Options, number: Option<u16>, clock: IdleClock) -> Result<(), AgentError> {
     let shutdown = Shutdown::new(options.grace);
     shutdown.watch_signals().map_err(system("watch for signals"))?;
     if let Some(cloud) = options.notice {
@@ -134,7 +159,7 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
     }
     let mut grace = shutdown.clone();
     tokio::select! {
-        ended = start_and_work(options, shutdown) => ended,
+        ended = start_and_work(options, number, clock, shutdown) => ended,
         // Dropping the agent kills its runner. Anything the runner wrote to the base is kept.
         () = grace.over() => {
             tracing::warn!("the grace period is over; results that no coordinator accepted are dropped");
@@ -148,7 +173,12 @@ fn system(what: &'static str) -> impl FnOnce(std::io::Error) -> AgentError {
     move |error| AgentError::System { what, error }
 }
 
-async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), AgentError> {
+async fn start_and_work(
+    options: Options,
+    number: Option<u16>,
+    clock: IdleClock,
+    shutdown: Shutdown,
+) -> Result<(), AgentError> {
     let credentials = Credentials::load(options.credentials.as_deref())?;
     if let Some(credentials) = &credentials {
         credentials.expect(Role::Worker)?;
@@ -163,9 +193,15 @@ async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), Agen
         }
         None => None,
     };
-    let hardware = machine::hardware(&options.program, options.threads, options.devices)
-        .await
-        .map_err(system("determine the hardware class"))?;
+    let gpus = number.map(|number| gpus::select(number * options.devices..(number + 1) * options.devices));
+    let hardware = machine::hardware(
+        &options.program,
+        options.threads,
+        options.devices,
+        gpus.as_deref(),
+    )
+    .await
+    .map_err(system("determine the hardware class"))?;
     let machine = options.machine.unwrap_or_else(machine::name);
     let patience = Patience {
         connect: options.connect,
@@ -176,6 +212,10 @@ async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), Agen
     let name = options
         .name
         .unwrap_or_else(|| format!("{machine}-{}", std::process::id()));
+    let name = match number {
+        Some(number) => format!("{name}.{number}"),
+        None => name,
+    };
     let identity = RegisterRequest {
         protocol: PROTOCOL,
         name,
@@ -191,6 +231,7 @@ async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), Agen
         program: options.program,
         threads: options.threads,
         devices: options.devices,
+        gpus,
         hardware: identity.hardware.clone(),
         cache: options.cache,
         cache_bytes_max: options.cache_bytes_max,
@@ -207,7 +248,7 @@ async fn start_and_work(options: Options, shutdown: Shutdown) -> Result<(), Agen
         leftovers: Leftovers::default(),
         warm: None,
         idle: options.idle,
-        idle_since: Instant::now(),
+        clock,
     };
     agent.work().await
 }
@@ -222,8 +263,7 @@ struct Agent {
     warm: Option<Warm>,
     /// See [`Options::idle`].
     idle: Option<Duration>,
-    /// When the agent started, or finished its most recent task.
-    idle_since: Instant,
+    clock: IdleClock,
 }
 
 /// An idle runner that is kept for the next task of the same build.
@@ -239,11 +279,11 @@ impl Agent {
         while self.shutdown.request().is_none() {
             match self.lease().await? {
                 Some(assignment) => {
+                    let _busy = self.clock.busy();
                     self.serve(assignment).await?;
-                    self.idle_since = Instant::now();
                 }
                 // No request for work is pending, so no task can be on its way here.
-                None if self.idle.is_some_and(|limit| self.idle_since.elapsed() >= limit) => {
+                None if self.idle.is_some_and(|limit| self.clock.elapsed() >= limit) => {
                     self.shutdown.ask("this worker has had no task for a while");
                 }
                 None => {}
@@ -260,9 +300,7 @@ impl Agent {
         let link = self.link.clone();
         // Each try gets a new number, which tells the coordinator that its answers to earlier ones were lost.
         let lease_numbers = &self.lease_numbers;
-        let left = self
-            .idle
-            .map(|limit| limit.saturating_sub(self.idle_since.elapsed()));
+        let left = self.idle.map(|limit| limit.saturating_sub(self.clock.elapsed()));
         let wait = left.map_or(LEASE_WAIT, |left| left.clamp(Duration::from_secs(1), LEASE_WAIT));
         let ask = link.call(LEASE_WAIT + CALL_LIMIT, WorkersClient::lease, |worker| {
             LeaseRequest {

@@ -13,4 +13,5 @@ pub mod runner;
 pub mod agent;
 
 pub mod add;
+mod gpus;
 pub mod package;

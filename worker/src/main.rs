@@ -3,19 +3,18 @@
 use anyhow::{Context as _, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Parser, Subcommand};
-use imgcalc_data::Cache;
 use imgcalc_data::local_files::ignore_closed_pipe;
+use imgcalc_data::{Cache, logging};
 use imgcalc_shared::field::SECONDS_MAX;
 use imgcalc_shared::profile::{hardware_class, hardware_class_devices, hardware_class_gpu};
 use imgcalc_worker::stages::{Cadence, MEASURE_LIMIT};
 use imgcalc_worker::{add, agent, package, runner};
 use serde::Serialize;
-use std::io::{IsTerminal, Read, Write};
+use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
-use tracing_subscriber::EnvFilter;
 
 /// Smallest cache size allowed, in bytes.
 const CACHE_BYTES_MIN: u64 = 1 << 20;
@@ -52,11 +51,15 @@ struct AgentArgs {
     /// The only base that this worker accepts, checked at startup [default: the base that each task names].
     #[arg(long, env = "IMGCALC_BASE")]
     base: Option<String>,
-    /// Number of threads that a training or profile may use [default: all cores].
+    /// Number of threads that a training or profile may use [default: all cores, divided by --workers].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     threads: Option<u16>,
     #[command(flatten)]
     devices: DevicesArgs,
+    /// Run this many workers, each on GPUs of its own, to use all GPUs of a machine. Their names end in .0, .1 and so on.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=64))]
+    workers: u16,
     #[command(flatten)]
     cache: CacheArgs,
     #[command(flatten)]
@@ -204,17 +207,11 @@ enum Verb {
 
 fn main() -> ExitCode {
     let cli: Cli = imgcalc_data::arguments::parse();
-    // Logs go to stderr. A log line that cannot be written must not stop the worker.
-    tracing_subscriber::fmt()
-        .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info")))
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
-        .log_internal_errors(false)
-        .init();
+    logging::init("info");
     match run(cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let _ = writeln!(std::io::stderr(), "error: {error:#}");
+            logging::fatal(error);
             ExitCode::FAILURE
         }
     }
@@ -286,8 +283,9 @@ fn run_agent(args: AgentArgs) -> anyhow::Result<()> {
         name: args.name,
         machine: args.machine,
         base: args.base,
-        threads: args.threads.unwrap_or_else(cores),
+        threads: args.threads.unwrap_or_else(|| (cores() / args.workers).max(1)),
         devices: args.devices.devices,
+        workers: args.workers,
         // Opened here only to report an unusable cache at startup.
         cache: args.cache.open()?.and(args.cache.cache),
         cache_bytes_max: args.cache.cache_bytes_max,
@@ -332,7 +330,7 @@ fn hardware(threads: u16, devices: u16) -> anyhow::Result<String> {
         let gpus = imgcalc_engine::gpus();
         ensure!(
             devices <= gpus,
-            "--devices is {devices}, but the number of usable GPUs is {gpus}; lower --devices, or check CUDA_VISIBLE_DEVICES"
+            "{devices} GPUs are needed, but only {gpus} can be used; lower --devices or --workers, or check CUDA_VISIBLE_DEVICES"
         );
         hardware_class_gpu(&gpu_model().unwrap_or_else(|| "unknown".into()), threads)
     } else {

@@ -1,7 +1,8 @@
 //! A conformance test for providers, applied to local processes. A shell script acts as the worker.
 
 use super::*;
-use std::path::Path;
+use crate::local::Local;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 

@@ -3,11 +3,12 @@
 mod words;
 
 use super::output::{self, Output, note};
-use super::progress;
+use super::source::Source;
 use super::spec_file::{self, SpecFile};
 use super::target::Target;
 use super::units::{duration, parse_size};
-use crate::view::BuildView;
+use super::{pools, progress};
+use crate::view::{BuildView, HoursBudget};
 use anyhow::Context;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::plan::{Plan, Results, Stage, TRIALS_GUESSED, rehearse};
@@ -45,16 +46,20 @@ pub(super) struct DryRun {
 /// `target` is where this build may have run before; its measured times are then used to resolve relative budgets.
 pub(super) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Result<()> {
     let file = spec_file::read(&arguments.spec)?;
-    let earlier = match target {
-        Some(target) => target.view(Some(&file.spec.name)).await.ok(),
-        None => None,
+    let (earlier, budgets) = match target {
+        Some(target) => look_up(target, &file.spec.name).await.unwrap_or_default(),
+        None => Default::default(),
     };
     let earlier = earlier.map(|view| (view.plan(), view));
-    let found = dry_run(
+    let mut found = dry_run(
         &file,
         arguments.size,
         earlier.as_ref().map(|(plan, view)| (plan, view)),
     )?;
+    found
+        .facts
+        .extend(pools::budget_facts(&budgets, found.value["hours"].as_f64()));
+    found.value["budgets"] = json!(budgets);
     arguments
         .output
         .print(&found.value, |_| output::facts(found.facts))?;
@@ -62,6 +67,20 @@ pub(super) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
         "The sampled buckets depend on measured times and accuracies; the cost is estimated with made-up ones."
     );
     Ok(())
+}
+
+/// The latest build of this name, and the budgets of the pools that are being served.
+async fn look_up(target: &Target, name: &str) -> anyhow::Result<(Option<BuildView>, Vec<HoursBudget>)> {
+    let mut source = target.source().await?;
+    let budgets = match source {
+        Source::Running(_) => pools::budgets(&source.overview().await?.pools),
+        Source::Offline(_) => Vec::new(),
+    };
+    let earlier = match source.find(Some(name)).await {
+        Ok(id) => Some(source.view(&id).await?),
+        Err(_) => None,
+    };
+    Ok((earlier, budgets))
 }
 
 /// An earlier build with its plan.
@@ -205,7 +224,7 @@ pub(super) fn dry_run(
             Some(us) => format!("{field} = {}", time.with_us(*us)),
             None => format!("{field} = {time}, which is known once times are measured"),
         };
-        let names = ["budgets"].into_iter().chain(std::iter::repeat(""));
+        let names = ["time budgets"].into_iter().chain(std::iter::repeat(""));
         facts.extend(names.zip(budgets.iter().map(budget)));
         let ratio = brute_force / cost.max(f64::MIN_POSITIVE);
         let segments = match build.segments {

@@ -10,8 +10,8 @@ mod pools;
 use super::output::{self, note};
 use super::target::Target;
 use crate::replica::Identity;
-use crate::view::{Demand, PoolView, WorkerView};
-use anyhow::bail;
+use crate::view::{Demand, ONLOOKER, PoolView, WorkerView};
+use anyhow::{bail, ensure};
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{DrainRequest, ScaleRequest};
@@ -43,7 +43,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let specs = pools::read(&arguments.pools)?;
+    let pools::File { hours, pool: specs } = pools::read(&arguments.pools)?;
     let group = target.group().await?;
     if target.is_local()
         && specs.iter().any(PoolSpec::is_elsewhere)
@@ -68,11 +68,15 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let new = |spec| Pool::new(spec, target.data_dir.logs());
     let mut pools: Vec<Pool> = block_in_place(|| specs.into_iter().map(new).collect::<anyhow::Result<_>>())?;
     if arguments.dry_run {
-        for pool in &pools {
-            let preview = block_in_place(|| pool.preview(&coordinators(String::new())))?;
-            output::line(format!("# {}\n{}\n", pool.view().name, preview.trim_end()))?;
-        }
-        return Ok(());
+        let views = pools.iter().map(Pool::view).collect();
+        let (demand, id) = ask(&group, ONLOOKER, views, Vec::new())
+            .await
+            .unwrap_or_else(|error| {
+                note!("assuming that no tasks are waiting, because no coordinator answered: {error:#}");
+                Default::default()
+            });
+        Pool::count_hours(&mut pools, &demand, hours);
+        return block_in_place(|| dry_run(pools, demand, &coordinators(id)));
     }
     let names: Vec<String> = pools.iter().map(|pool| pool.view().name).collect();
     note!(
@@ -80,7 +84,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         names.join(", ")
     );
     // Some JSON readers represent integers exactly only up to 2^53.
-    let scaler = RandomState::new().hash_one(()) >> 12;
+    let scaler = ONLOOKER + 1 + (RandomState::new().hash_one(()) >> 12);
     // Signals that arrive during a check must not be lost: a cluster's program may take minutes to answer.
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -94,6 +98,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         match ask(&group, scaler, views.clone(), gone).await {
             Ok((mut demand, id)) => {
                 is_silent = false;
+                Pool::count_hours(&mut pools, &demand, hours);
                 let (coordinators, now) = (coordinators(id), begin.elapsed());
                 let of_last_check = met.lock().unwrap_or_else(PoisonError::into_inner).len();
                 let reports = tokio::spawn(keep_reporting(group.clone(), scaler, views, met.clone()));
@@ -125,6 +130,31 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         }
     }
     block_in_place(|| pools.iter_mut().for_each(Pool::end));
+    Ok(())
+}
+
+/// Prints for each pool how a worker would be started, what the provider says to that, and how many would be started now.
+fn dry_run(pools: Vec<Pool>, mut demand: Demand, coordinators: &Coordinators) -> anyhow::Result<()> {
+    let mut refused = Vec::new();
+    for mut pool in pools {
+        let name = pool.view().name;
+        let preview = match pool.preview(coordinators) {
+            Ok(preview) => preview,
+            Err(error) => {
+                refused.push(format!("pool {name}: {error:#}"));
+                continue;
+            }
+        };
+        let count = match pool.would_start(&mut demand, coordinators) {
+            1 => "1 worker".into(),
+            count => format!("{count} workers"),
+        };
+        output::line(format!(
+            "# {name}\n{}\nwould start {count} now\n",
+            preview.trim_end()
+        ))?;
+    }
+    ensure!(refused.is_empty(), "{}", refused.join("\n"));
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use super::recommendation::LEARNED_NOTHING;
 use super::source::Source;
 use super::target::Target;
 use super::units::{self, percent};
-use super::{embedding, explore, net_search, trials};
+use super::{embedding, explore, net_search, pools, trials};
 use crate::ledger::{BuildPhase, Ending};
 use crate::view::BuildView;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
@@ -32,18 +32,23 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let id = source.find(arguments.build.as_deref()).await?;
     let view = source.view(&id).await?;
     let plan = view.plan();
-    let waits = match (&source, &view.phase) {
-        (Source::Running(_), BuildPhase::Running) => waits_for(&view, &plan, &source.overview().await?),
-        _ => None,
+    let (waits, budgets) = match &source {
+        Source::Running(_) => {
+            let overview = source.overview().await?;
+            let waits = waits_for(&view, &plan, &overview).filter(|_| view.phase == BuildPhase::Running);
+            (waits, pools::budgets(&overview.pools))
+        }
+        Source::Offline(_) => (None, Vec::new()),
     };
     let answer = plan.answer(&view.build);
-    let value = value(
+    let mut value = value(
         &view,
         &plan,
         &answer,
         waits.as_deref(),
         matches!(source, Source::Running(_)),
     );
+    value["budgets"] = json!(budgets);
     arguments.output.print(&value, |_| {
         let (done, expected) = plan.counts();
         let left = progress::time_left(&view, &plan);
@@ -68,6 +73,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         facts.push(("tasks", format!("{done}/{expected} ({stages})")));
         let used = format!("{} of worker time", units::duration(device_seconds(&view)));
         facts.push(("used", used));
+        facts.extend(pools::budget_facts(&budgets, None));
         facts.push(("read", units::bytes(progress::bytes_read(&view) as f64)));
         facts.extend(progress::bytes_words(&bytes).map(|words| ("", words)));
         if let (Some(batch), true) = (plan.findings.batch, view.build.scratch.batch_auto) {

@@ -30,11 +30,12 @@ impl Core {
         if !update.log.is_empty() {
             self.logbook.write(&held.build, &held.worker.name, &update.log);
         }
-        let before = std::mem::replace(&mut held.progress, update.progress);
+        held.progress = update.progress;
         if let Some(now) = update.progress
             && let Some(accuracy) = now.accuracy
-            && now.epoch > before.map_or(0, |before| before.epoch)
+            && now.epoch > held.curve.last().map_or(0, |(epoch, _)| *epoch)
         {
+            held.curve.push((now.epoch, accuracy));
             let epochs = format!("epoch {}/{}", now.epoch, now.epochs);
             let line = format!(
                 "{}: {epochs} loss {:.4} accuracy {accuracy:.4}",

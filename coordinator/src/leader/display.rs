@@ -16,6 +16,7 @@ impl Core {
             what: held.what.clone(),
             worker: held.worker.name.clone(),
             progress: held.progress,
+            curve: held.curve.clone(),
             reads: held.reads,
         };
         of_build.map(view).collect()
@@ -25,7 +26,7 @@ impl Core {
         let known = |build: &BuildId| self.agendas.get(build).map(Agenda::counts);
         Overview {
             workers: self.worker_views(),
-            pools: self.pool_views(now_ms),
+            pools: self.pools.views(now_ms),
             term: self.term,
             ..Overview::of(&self.state, known)
         }

@@ -21,6 +21,7 @@ pub(super) struct Held {
     started_at_ms: u64,
     pub(super) heard_at_ms: u64,
     pub(super) progress: Option<Progress>,
+    pub(super) curve: Vec<(u32, f64)>,
     pub(super) reads: Reads,
 }
 
@@ -50,6 +51,7 @@ impl Held {
             started_at_ms: attempt.started_at_ms,
             heard_at_ms,
             progress: None,
+            curve: Vec::new(),
             reads: Reads::default(),
         };
         Some((token, held))

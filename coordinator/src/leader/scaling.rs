@@ -4,7 +4,7 @@ use super::core::Core;
 use super::held::Held;
 use super::request::WorkReply;
 use super::workers::KnownWorker;
-use crate::view::{Demand, PoolView, Waiting};
+use crate::view::{Demand, ONLOOKER, PoolView, Waiting, allocation_of};
 use imgcalc_cluster::{READY_AFTER, workers_for};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Stage, ready_after};
@@ -13,45 +13,11 @@ use imgcalc_shared::task::{Failure, FailureClass, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A scaler that is silent for this many ms loses its pools to another scaler.
-const SILENT_MS_MAX: u64 = 15_000;
-
 /// Interval between searches for workers that can shut down, in ms. Each search may derive a plan for every running build.
-const RELEASE_MS: u64 = 5_000;
+const RELEASE_MS: u64 = 2_000;
 
-/// The pools that scalers have reported, by name.
-#[derive(Debug, Default)]
-pub(super) struct Pools(BTreeMap<String, Reported>);
-
-#[derive(Debug)]
-struct Reported {
-    scaler: u64,
-    heard_at_ms: u64,
-    view: PoolView,
-}
-
-impl Pools {
-    /// Stores a scaler's report. Returns the names of the pools that another scaler is serving.
-    fn report(&mut self, scaler: u64, views: Vec<PoolView>, now_ms: u64) -> Vec<String> {
-        self.0
-            .retain(|_, pool| now_ms.saturating_sub(pool.heard_at_ms) < SILENT_MS_MAX);
-        let mut taken = Vec::new();
-        for view in views {
-            match self.0.get(&view.name) {
-                Some(pool) if pool.scaler != scaler => taken.push(view.name),
-                _ => {
-                    let reported = Reported {
-                        scaler,
-                        heard_at_ms: now_ms,
-                        view,
-                    };
-                    self.0.insert(reported.view.name.clone(), reported);
-                }
-            }
-        }
-        taken
-    }
-}
+/// The leader does not look ahead in plans with more tasks than this, because deriving one could delay its heartbeats.
+const FORESIGHT_TASKS_MAX: usize = 500;
 
 impl Core {
     /// Answers a scaler that reports its pools.
@@ -62,7 +28,10 @@ impl Core {
             waiting: self.waiting(now_ms),
             workers,
             hours: self.hours(&pools, now_ms),
-            taken: self.pools.report(scaler, pools, now_ms),
+            taken: match scaler {
+                ONLOOKER => Vec::new(),
+                _ => self.pools.report(scaler, pools, now_ms),
+            },
         }
     }
 
@@ -78,13 +47,6 @@ impl Core {
         {
             self.gone(Some(worker), &failure, now_ms);
         }
-    }
-
-    /// The pools of all scalers that were heard from recently.
-    pub(super) fn pool_views(&self, now_ms: u64) -> Vec<PoolView> {
-        let heard = |pool: &&Reported| now_ms.saturating_sub(pool.heard_at_ms) < SILENT_MS_MAX;
-        let pools = self.pools.0.values().filter(heard);
-        pools.map(|pool| pool.view.clone()).collect()
     }
 
     /// For each pool, the hours that its workers have spent on tasks.
@@ -180,7 +142,12 @@ impl Core {
             .filter(|name| self.can_help(name, &bases, now_ms))
             .count();
         idle.sort_by_cached_key(|name| !self.can_help(name, &bases, now_ms));
-        for name in idle.iter().skip(wanted.saturating_sub(others)) {
+        let mut spare: BTreeSet<String> = idle.into_iter().skip(wanted.saturating_sub(others)).collect();
+        // An allocation is paid for until its last worker has left, so its workers leave together or not at all.
+        let staying = self.workers.known.keys().filter(|name| !spare.contains(*name));
+        let staying: BTreeSet<&str> = staying.map(|name| allocation_of(name)).collect();
+        spare.retain(|name| !staying.contains(allocation_of(name)));
+        for name in &spare {
             if let Some(question) = self.workers.take_question(name) {
                 let _ = question.reply.send(Ok(WorkReply::Drain));
             }
@@ -191,6 +158,9 @@ impl Core {
     /// derived to find out; the next call then has the answer.
     fn wanted_soon(&mut self, id: &BuildId, now_ms: u64) -> Option<usize> {
         let agenda = &self.agendas[id];
+        if agenda.tasks().len() > FORESIGHT_TASKS_MAX {
+            return Some(agenda.ready().into_iter().flatten().count());
+        }
         let held = self.workers.held.iter().map(|(_, held)| held);
         let running: Vec<&Held> = held.filter(|held| agenda.wants(&held.task)).collect();
         // A task about which nothing is known may take as long again as it already has.
@@ -258,24 +228,9 @@ mod tests {
     use crate::leader::workers::Workers;
     use crate::leader::workers::{IDLE_MS_MIN, REGISTERED_MS_MIN};
     use crate::ledger::State;
-    use imgcalc_cluster::Seen;
     use imgcalc_planning::build::Build;
     use imgcalc_planning::plan::testing::build;
     use tokio::sync::oneshot;
-
-    fn pool(name: &str) -> PoolView {
-        PoolView {
-            name: name.into(),
-            place: "local".into(),
-            hardware: None,
-            max: 1,
-            seen: Seen::default(),
-            hours: 0.0,
-            hours_max: None,
-            paused: None,
-            obstacle: None,
-        }
-    }
 
     fn worker(name: &str, temporary: bool) -> WorkerFacts {
         WorkerFacts {
@@ -365,13 +320,12 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_belongs_to_one_scaler_until_that_one_is_silent() {
-        let mut pools = Pools::default();
-        let none: [String; 0] = [];
-        assert_eq!(pools.report(1, vec![pool("a")], 0), none);
-        assert_eq!(pools.report(2, vec![pool("a"), pool("b")], 5_000), ["a"]);
-        assert_eq!(pools.report(1, vec![pool("a"), pool("b")], 10_000), ["b"]);
-        assert_eq!(pools.report(2, vec![pool("a")], 24_999), ["a"]);
-        assert_eq!(pools.report(2, vec![pool("a")], 25_000), none);
+    fn workers_that_share_an_allocation_leave_together() {
+        let ends_at_ms = |names: [&str; 2]| {
+            let workers = vec![worker(names[0], true), worker(names[1], false)];
+            ends_at_ms(workers, Vec::new())
+        };
+        assert_eq!(ends_at_ms(["a-1.0", "a-2.1"]), Some(REGISTERED_MS_MIN));
+        assert_eq!(ends_at_ms(["a-1.0", "a-1.1"]), None);
     }
 }

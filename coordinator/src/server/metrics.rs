@@ -6,7 +6,7 @@
 use crate::leader::LeaderError;
 use crate::ledger::BuildPhase;
 use crate::peer::Peer;
-use crate::view::{Metrics, Overview, PoolView};
+use crate::view::{Metrics, Overview, PoolView, Waiting};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -96,15 +96,22 @@ impl Page {
             "Expected number of tasks in a running build",
             expected,
         );
-        let waiting = metrics.waiting.iter().map(|waiting| {
-            let hardware = waiting.hardware.clone().unwrap_or_else(|| "any".into());
-            let labels = vec![("hardware", hardware), ("base", waiting.base.clone())];
-            (labels, waiting.tasks as f64)
-        });
+        let of_waiting = |count: fn(&Waiting) -> usize| {
+            metrics.waiting.iter().map(move |waiting| {
+                let hardware = waiting.hardware.clone().unwrap_or_else(|| "any".into());
+                let labels = vec![("hardware", hardware), ("base", waiting.base.clone())];
+                (labels, count(waiting) as f64)
+            })
+        };
         self.gauge(
             "tasks_waiting",
             "Tasks that could start now if there were workers, by required hardware class and base",
-            waiting,
+            of_waiting(|waiting| waiting.tasks),
+        );
+        self.gauge(
+            "workers_needed",
+            "Workers that the waiting tasks need in addition to the busy ones, by required hardware class and base",
+            of_waiting(|waiting| waiting.workers),
         );
         let failures = metrics.failures.iter();
         self.counter(
@@ -161,10 +168,16 @@ impl Page {
             "Whether a pool has stopped starting workers; `imgcalc pools` shows why",
             paused,
         );
+        let failed = pools.iter().map(|pool| (label(pool), pool.failed as f64));
+        self.counter(
+            "pool_workers_failed",
+            "Workers of a pool that were refused, or ended before they reached a coordinator",
+            failed,
+        );
         let used = pools.iter().map(|pool| (label(pool), 3600.0 * pool.hours));
         self.counter(
             "pool_used_seconds",
-            "Time that a pool's workers have spent on tasks",
+            "GPU time that a pool's workers have spent on tasks",
             used,
         );
     }
@@ -173,7 +186,7 @@ impl Page {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::{BuildSummary, Waiting, WorkerView};
+    use crate::view::{BuildSummary, WorkerView};
     use imgcalc_planning::build::BuildId;
     use imgcalc_shared::task::FailureClass;
 
@@ -183,13 +196,9 @@ mod tests {
         let pool = PoolView {
             name: "a".into(),
             place: "slurm".into(),
-            hardware: None,
-            max: 1,
-            seen: Default::default(),
             hours: 0.5,
-            hours_max: None,
-            paused: None,
             obstacle: Some("queued: Priority".into()),
+            ..PoolView::default()
         };
         let waiting = Waiting {
             hardware: None,

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 /// Number of hexadecimal digits at the end of a worker's name: the first four identify its group; the rest are random.
 const DIGITS: usize = 11;
 
+/// The id with which a scaler asks for the demand without claiming its pools.
+pub const ONLOOKER: u64 = 0;
+
 /// Tasks that could start now if there were workers for them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiting {
@@ -21,7 +24,7 @@ pub struct Waiting {
 }
 
 /// A pool of workers, as its scaler last saw it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PoolView {
     pub name: String,
     /// Where its workers run, in one word.
@@ -32,14 +35,27 @@ pub struct PoolView {
     pub max: usize,
     #[serde(flatten)]
     pub seen: Seen,
-    /// Total hours that its workers have spent on tasks.
+    /// Number of times since its scaler started that a worker was refused or ended before it reached a coordinator.
+    pub failed: usize,
+    /// GPU hours used so far: the time that its workers have spent on tasks, multiplied by the devices of each.
     pub hours: f64,
-    /// Its budget in hours; `None` means no limit.
+    /// Its budget in GPU hours; `None` means no limit.
     pub hours_max: Option<f64>,
+    /// The budget that it shares with the other pools of its scaler.
+    pub shared: Option<HoursBudget>,
     /// Why no workers are being started.
     pub paused: Option<String>,
     /// Why queued workers are not getting a machine, as reported by the system that runs them.
     pub obstacle: Option<String>,
+}
+
+/// A limit on the GPU hours of one or more pools.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct HoursBudget {
+    pub pools: Vec<String>,
+    /// GPU hours used so far.
+    pub hours: f64,
+    pub hours_max: f64,
 }
 
 /// The leader's answer to a scaler.
@@ -54,9 +70,17 @@ pub struct Demand {
     pub hours: BTreeMap<String, f64>,
 }
 
+/// The name of the job, pod or instance in which a worker runs. Workers that share one are named NAME.0, NAME.1 and so on.
+pub fn allocation_of(worker: &str) -> &str {
+    match worker.rsplit_once('.') {
+        Some((allocation, number)) if number.parse::<u16>().is_ok() => allocation,
+        _ => worker,
+    }
+}
+
 /// The pool of a worker started by a scaler, derived from the worker's name; `None` for all other names.
 pub fn pool_of(worker: &str) -> Option<&str> {
-    let (pool, digits) = worker.rsplit_once('-')?;
+    let (pool, digits) = allocation_of(worker).rsplit_once('-')?;
     let is_ours = digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     is_ours.then_some(pool)
 }
@@ -65,6 +89,16 @@ impl PoolView {
     /// Whether a worker with this name belongs to the pool.
     pub fn owns(&self, worker: &str) -> bool {
         pool_of(worker) == Some(self.name.as_str())
+    }
+
+    /// The budgets that limit the pool: its own, then the shared one.
+    pub fn budgets(&self) -> impl Iterator<Item = HoursBudget> {
+        let own = self.hours_max.map(|hours_max| HoursBudget {
+            pools: vec![self.name.clone()],
+            hours: self.hours,
+            hours_max,
+        });
+        own.into_iter().chain(self.shared.clone())
     }
 
     /// Why the pool is not getting more workers, if there is a reason.

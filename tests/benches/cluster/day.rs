@@ -27,7 +27,7 @@ const PATIENCE: u64 = 2;
 /// The same, for a worker that has not had a task yet.
 const PATIENCE_AT_FIRST: u64 = 10;
 /// Seconds between checks for idle workers that can exit.
-const RELEASE: u64 = 5;
+const RELEASE: u64 = 2;
 
 /// Decides how many workers there are.
 pub trait Rule {
@@ -111,9 +111,9 @@ impl Day {
     }
 
     /// Simulates the day with a rule. The results are in the order of the table's columns.
-    pub fn simulate(mut self, rule: &mut dyn Rule) -> [f64; 6] {
+    pub fn simulate(mut self, rule: &mut dyn Rule) -> [f64; 7] {
         let (mut workers, mut waits): (Vec<Worker>, Vec<u64>) = (Vec::new(), Vec::new());
-        let (mut idle, mut busy, mut started, mut useless) = (0, 0, 0, 0);
+        let (mut idle, mut busy, mut submitted, mut started, mut useless) = (0, 0, 0, 0, 0);
         let mut now = 0;
         while self.builds.iter().any(|build| build.ended_at.is_none()) {
             now += 1;
@@ -138,7 +138,10 @@ impl Day {
             for worker in &workers {
                 match worker {
                     Worker::Queued { .. } => look.queued += 1,
-                    Worker::Starting { .. } => look.starting += 1,
+                    Worker::Starting { until } => {
+                        look.starting += 1;
+                        started += usize::from(*until == now + START);
+                    }
                     Worker::Idle { .. } => look.idle += 1,
                     Worker::Busy { .. } => look.busy += 1,
                 }
@@ -146,7 +149,7 @@ impl Day {
             idle += look.idle + look.starting;
             busy += look.busy;
             let (start, mut withdraw) = rule.decide(look, now);
-            started += start;
+            submitted += start;
             workers.extend((0..start).map(|_| Worker::Queued {
                 until: now + self.dice.below(QUEUE),
             }));
@@ -164,6 +167,7 @@ impl Day {
             waited as f64 / waits.len() as f64,
             hours(idle),
             hours(busy),
+            submitted as f64,
             started as f64,
             useless as f64,
         ]
@@ -238,7 +242,7 @@ impl Day {
             }
             let has_idle = workers.iter().any(|worker| matches!(worker, Worker::Idle { .. }));
             if has_idle && build.further() > 0 {
-                build.widen(running);
+                build.add_slots(running);
             }
         }
     }
@@ -272,7 +276,7 @@ impl Submitted {
         }
     }
 
-    fn widen(&mut self, workers: usize) {
+    fn add_slots(&mut self, workers: usize) {
         let slots = Amendment::Slots {
             slots: workers as u16,
             after: self.results.len() as u64,

@@ -13,7 +13,7 @@ mod day;
 
 use day::{Day, Look, Rule};
 use imgcalc_bench::{Bench, Section, Table, short};
-use imgcalc_cluster::{Decision, Limits, Scaler, Seen};
+use imgcalc_cluster::{Decision, Limits, QUEUED_MAX, Scaler, Seen};
 use std::time::Duration;
 
 const SECTIONS: [Section<()>; 1] = [("day", run)];
@@ -33,9 +33,10 @@ fn run(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
     let head = [
         "total time of all builds, h",
         "wait for a worker, s",
-        "idle, h",
+        "idle or starting, h",
         "busy, h",
-        "workers started",
+        "workers requested",
+        "started",
         "started but never used",
     ];
     let title = format!("Means over {seeds} simulated days with 12 builds and {MACHINES} machines");
@@ -46,7 +47,7 @@ fn run(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
         ("KEDA's rule", || Box::new(Keda)),
     ];
     for (name, rule) in rules {
-        let mut sums = [0.0; 6];
+        let mut sums = [0.0; 7];
         for seed in 1..=seeds {
             let facts = Day::new(seed, MACHINES).simulate(&mut *rule());
             for (sum, fact) in sums.iter_mut().zip(facts) {
@@ -77,7 +78,7 @@ impl Rule for Ours {
         let limits = Limits {
             min: 0,
             max: MACHINES,
-            queued: 4,
+            queued: QUEUED_MAX,
         };
         let seen = Seen {
             busy: look.busy,

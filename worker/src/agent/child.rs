@@ -28,6 +28,8 @@ pub(super) struct Recipe {
     pub(super) program: PathBuf,
     pub(super) threads: u16,
     pub(super) devices: u16,
+    /// The GPUs that runners may use; `None` means all that this process may use.
+    pub(super) gpus: Option<String>,
     /// Hardware class of this machine.
     pub(super) hardware: String,
     pub(super) cache: Option<PathBuf>,
@@ -97,6 +99,7 @@ impl Runner {
             .env("MALLOC_MMAP_THRESHOLD_", "33554432")
             .env("MALLOC_TRIM_THRESHOLD_", "4294967296")
             .env("RAYON_NUM_THREADS", &threads)
+            .envs(recipe.gpus.iter().map(|gpus| (crate::gpus::VISIBLE, gpus)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -250,6 +253,7 @@ mod tests {
             program,
             threads: 1,
             devices: 1,
+            gpus: None,
             hardware: "test".into(),
             cache: None,
             cache_bytes_max: 1 << 30,

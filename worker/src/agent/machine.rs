@@ -1,5 +1,6 @@
 //! The name and the hardware class of this machine.
 
+use crate::gpus;
 use std::path::Path;
 use std::process::Stdio;
 use tokio::process::Command;
@@ -14,11 +15,17 @@ pub(super) fn name() -> String {
 }
 
 /// The hardware class, as printed by the program's `hardware` subcommand. If the agent itself queried the
-/// GPU, it would keep some of the GPU's memory in use.
-pub(super) async fn hardware(program: &Path, threads: u16, devices: u16) -> std::io::Result<String> {
+/// GPU, it would keep some of the GPU's memory in use. `gpus` limits which GPUs the program sees.
+pub(super) async fn hardware(
+    program: &Path,
+    threads: u16,
+    devices: u16,
+    gpus: Option<&str>,
+) -> std::io::Result<String> {
     let output = Command::new(program)
         .args(["hardware", "--threads", &threads.to_string()])
         .args(["--devices", &devices.to_string()])
+        .envs(gpus.map(|gpus| (gpus::VISIBLE, gpus)))
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
         .output()

@@ -1,24 +1,19 @@
 //! One pool: what is known about its workers, and what happens to it at each check.
 
+mod roster;
+
 use super::pools::PoolSpec;
 use crate::cli::output::note;
-use crate::view::{Demand, PoolView, Waiting, WorkerView};
-use imgcalc_cluster::{Limits, Listed, Place, Provider, Scaler, Seen, Worker, WorkerState, hardware_class};
-use std::collections::BTreeMap;
+use crate::view::{Demand, HoursBudget, PoolView, Waiting, WorkerView};
+use imgcalc_cluster::{Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker, WorkerState};
+use roster::{Roster, workers_of};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Maximum number of workers per pool that may be waiting for a machine at the same time.
-const QUEUED_MAX: usize = 4;
 /// If no machine becomes free for this long, the next pools may serve the tasks too.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// A new worker may be missing from a cloud provider's list for this long.
-const LAG: Duration = Duration::from_secs(60);
-/// A worker that runs for this long without being registered is stopped. Otherwise, its machine would be paid for
-/// indefinitely.
-const SILENCE: Duration = Duration::from_secs(1800);
 /// How long workers on this machine have to hand back their tasks.
 const GRACE: Duration = Duration::from_secs(20);
 
@@ -26,11 +21,7 @@ pub(super) struct Pool {
     spec: PoolSpec,
     provider: Box<dyn Provider>,
     scaler: Scaler,
-    /// Workers that this process has started and no coordinator has seen yet, each with the time at which it was first
-    /// missing from the provider's list.
-    unregistered: BTreeMap<String, Option<Duration>>,
-    /// Workers that are running but not registered, each with the time at which this was first seen.
-    silent: BTreeMap<String, Duration>,
+    roster: Roster,
     /// Registered workers that have exited according to the provider. The leader has not been told yet.
     gone: Vec<String>,
     /// Start of the period in which workers have been waiting for a machine without any of them getting one.
@@ -40,7 +31,7 @@ pub(super) struct Pool {
     /// The spec's `max`, minus the registered workers that cannot work at present.
     max: usize,
     /// What its workers have in common; `None` until their hardware class is known.
-    known: Option<Known>,
+    capabilities: Option<Capabilities>,
     view: PoolView,
     /// The previous message, kept to avoid repeating it.
     last_message: String,
@@ -57,13 +48,13 @@ pub(super) struct Coordinators {
 
 /// What all workers of a pool have in common.
 #[derive(Clone)]
-struct Known {
+struct Capabilities {
     hardware: String,
     /// The only base that they use; `None` means any.
     base: Option<String>,
 }
 
-impl Known {
+impl Capabilities {
     fn suits(&self, waiting: &Waiting) -> bool {
         waiting
             .hardware
@@ -76,31 +67,25 @@ impl Known {
 impl Pool {
     pub(super) fn new(spec: PoolSpec, logs: PathBuf) -> anyhow::Result<Pool> {
         let place = spec.place(logs);
-        let hardware = match &place {
-            Place::Local { .. } => Some(hardware_class(spec.threads, spec.devices)?),
-            Place::Slurm { .. } | Place::Kubernetes { .. } | Place::Custom { .. } => spec.hardware.clone(),
-        };
+        let hardware = place.hardware_class(spec.threads, spec.devices)?;
+        let hardware = hardware.or(spec.hardware.clone());
         let view = PoolView {
             name: spec.name.clone(),
             place: place.name().into(),
             hardware: hardware.clone(),
             max: spec.max,
-            seen: Seen::default(),
-            hours: 0.0,
             hours_max: spec.hours,
-            paused: None,
-            obstacle: None,
+            ..PoolView::default()
         };
         Ok(Pool {
             provider: place.provider()?,
             scaler: Scaler::default(),
-            unregistered: BTreeMap::new(),
-            silent: BTreeMap::new(),
+            roster: Roster::default(),
             gone: Vec::new(),
             queued_since: None,
             unlisted_since: None,
             max: spec.max,
-            known: hardware.map(|hardware| Known { hardware, base: None }),
+            capabilities: hardware.map(|hardware| Capabilities { hardware, base: None }),
             view,
             last_message: String::new(),
             spec,
@@ -122,6 +107,31 @@ impl Pool {
         Ok(self.provider.preview(&worker)?)
     }
 
+    /// Updates the GPU hours that pools have used. Together they may use `hours_max`.
+    pub(super) fn count_hours(pools: &mut [Pool], demand: &Demand, hours_max: Option<f64>) {
+        for pool in &mut *pools {
+            let hours = demand.hours.get(&pool.spec.name).copied().unwrap_or(0.0);
+            pool.view.hours = hours * f64::from(pool.spec.devices);
+        }
+        let shared = hours_max.map(|hours_max| HoursBudget {
+            pools: pools.iter().map(|pool| pool.spec.name.clone()).collect(),
+            hours: pools.iter().map(|pool| pool.view.hours).sum(),
+            hours_max,
+        });
+        pools
+            .iter_mut()
+            .for_each(|pool| pool.view.shared.clone_from(&shared));
+    }
+
+    fn is_spent(&self) -> bool {
+        self.view.budgets().any(|budget| budget.hours >= budget.hours_max)
+    }
+
+    /// Number of workers in each allocation.
+    fn size(&self) -> usize {
+        self.spec.workers_per_machine.into()
+    }
+
     /// Starts or withdraws workers. Subtracts from `demand` the workers that the pool provides. Returns those that must
     /// shut down because the pool's hours are used up. `met` lists the workers that the leader has reported since the
     /// previous check.
@@ -137,30 +147,55 @@ impl Pool {
             self.say(
                 "another `imgcalc scale` serves this pool; this process will take over when the other one exits".into(),
             );
+            // The other scaler sees what becomes of the workers that this one has started.
+            self.roster = Roster::default();
             return Vec::new();
         }
-        let workers = demand.workers.iter();
-        let registered: Vec<WorkerView> = workers
-            .filter(|worker| self.view.owns(&worker.name))
-            .cloned()
-            .collect();
-        self.view.hours = demand.hours.get(&self.spec.name).copied().unwrap_or(0.0);
-        let is_spent = self.spec.hours.is_some_and(|hours| self.view.hours >= hours);
-        let working = registered.iter().filter(|worker| is_spent && !worker.draining);
-        let leaving: Vec<String> = working.map(|worker| worker.name.clone()).collect();
+        if let Some((decision, listed)) = self.decide(demand, met, coordinators, now) {
+            self.start(decision.start, coordinators, now);
+            // Providers list the front of the queue first.
+            let queued = listed
+                .iter()
+                .rev()
+                .filter(|listed| matches!(listed.state, WorkerState::Queued(_)));
+            for listed in queued.take(decision.withdraw / self.size()) {
+                self.roster.forget(&listed.name);
+                // If this fails, the next check finds it again.
+                let _ = self.provider.withdraw(&listed.name);
+            }
+        }
+        let workers = demand
+            .workers
+            .iter()
+            .filter(|worker| self.view.owns(&worker.name));
+        let leaving = workers.filter(|worker| self.is_spent() && !worker.draining);
+        leaving.map(|worker| worker.name.clone()).collect()
+    }
+
+    /// The number of workers that the first [`Pool::step`] would start.
+    pub(super) fn would_start(&mut self, demand: &mut Demand, coordinators: &Coordinators) -> usize {
+        let decided = self.decide(demand, &Mutex::default(), coordinators, Duration::ZERO);
+        decided.map_or(0, |(decision, _)| decision.start.next_multiple_of(self.size()))
+    }
+
+    /// Compares the demand with the provider's list. Returns the decision and the list, unless listing fails.
+    fn decide(
+        &mut self,
+        demand: &mut Demand,
+        met: &Mutex<Vec<WorkerView>>,
+        coordinators: &Coordinators,
+        now: Duration,
+    ) -> Option<(Decision, Vec<Listed>)> {
+        let mut registered = demand.workers.clone();
+        registered.retain(|worker| self.view.owns(&worker.name));
+        let is_spent = self.is_spent();
         let listed = self.provider.list();
         // A worker may register and exit while the provider is preparing its list.
         let mut met = met.lock().unwrap_or_else(PoisonError::into_inner).clone();
         met.retain(|worker| self.view.owns(&worker.name));
         self.meet(&[registered.clone(), met].concat());
-        let listed = match listed {
-            Ok(mut listed) => {
-                self.unlisted_since = None;
-                // Others may use the same provider, even for a pool of the same name.
-                let prefix = self.prefix(coordinators);
-                listed.retain(|listed| self.view.owns(&listed.name) && listed.name.starts_with(&prefix));
-                listed
-            }
+        let mut listed = match listed {
+            Ok(listed) => listed,
             // Its workers may still be running, so the next pools do not take over their tasks immediately.
             Err(error) => {
                 self.pause(format!("its workers cannot be listed: {error}"));
@@ -168,53 +203,55 @@ impl Pool {
                 if !is_spent && now - since < PATIENCE {
                     self.take(demand, now);
                 }
-                return leaving;
+                return None;
             }
         };
+        self.unlisted_since = None;
+        // Others may use the same provider, even for a pool of the same name.
+        let prefix = self.prefix(coordinators);
+        listed.retain(|listed| self.view.owns(&listed.name) && listed.name.starts_with(&prefix));
         let has_ended =
             |listed: &&Listed| matches!(listed.state, WorkerState::Ended(_) | WorkerState::Preempted);
-        let ended = listed.iter().filter(has_ended).map(|listed| &listed.name);
-        let is_registered = |name: &&String| registered.iter().any(|worker| worker.name == **name);
-        self.gone = ended.filter(is_registered).cloned().collect();
-        self.find_failures(&listed, now);
-        self.view.seen = self.observe(&registered, &listed, demand, now);
-        self.stop_silent(now);
-        if !is_spent {
-            self.view.seen.needed = self.take(demand, now);
+        let ended = listed.iter().filter(has_ended);
+        let gone = ended.flat_map(|listed| workers_of(&listed.name, &registered));
+        self.gone = gone.map(|worker| worker.name.clone()).collect();
+        for (name, how) in self.roster.take_failed(&listed, now) {
+            self.fail(
+                format!("worker {name} ended before it reached a coordinator: {how}"),
+                now,
+            );
         }
-        let decision = self.scaler.decide(self.limits(is_spent), self.view.seen, now);
-        self.start(decision.start, coordinators, now);
-        let queued = listed
-            .iter()
-            .filter(|listed| matches!(listed.state, WorkerState::Queued(_)));
-        for listed in queued.take(decision.withdraw) {
-            self.unregistered.remove(&listed.name);
-            // If this fails, the next check finds it again.
-            let _ = self.provider.withdraw(&listed.name);
+        self.view.seen = self.observe(&registered, &listed, demand, now);
+        for name in self.roster.take_silent(now) {
+            // If this fails, it is retried after another 30 minutes.
+            let _ = self.provider.stop(&name);
+            let why =
+                format!("worker {name} was stopped because it did not reach a coordinator within 30 minutes");
+            self.fail(why, now);
         }
         self.view.obstacle = obstacle(&listed);
         if is_spent {
             self.pause("its hours are used up; its workers are handing their tasks back".into());
-        } else if !self.scaler.is_paused(now) {
-            self.view.paused = None;
+        } else {
+            self.view.seen.needed = self.take(demand, now);
+            if !self.scaler.is_paused(now) {
+                self.view.paused = None;
+            }
         }
-        leaving
+        Some((self.scaler.decide(self.limits(), self.view.seen, now), listed))
     }
 
     /// Learns from the workers that have registered.
     fn meet(&mut self, registered: &[WorkerView]) {
         let known = registered.iter().find_map(|worker| {
-            Some(Known {
+            Some(Capabilities {
                 hardware: worker.hardware.clone()?,
                 base: worker.base.clone(),
             })
         });
-        self.known = known.or(self.known.take());
-        self.view.hardware = self.known.as_ref().map(|known| known.hardware.clone());
-        let before = self.unregistered.len();
-        self.unregistered
-            .retain(|name, _| registered.iter().all(|worker| worker.name != *name));
-        if self.unregistered.len() < before {
+        self.capabilities = known.or(self.capabilities.take());
+        self.view.hardware = self.capabilities.as_ref().map(|known| known.hardware.clone());
+        if self.roster.meet(registered) {
             self.scaler.succeeded();
             self.queued_since = None;
         }
@@ -235,47 +272,16 @@ impl Pool {
         let busy = registered.iter().filter(|worker| worker.task.is_some()).count();
         let fit = registered.iter().filter(is_fit).count();
         self.max = self.spec.max.saturating_sub(registered.len() - fit);
-        let mut seen = Seen {
+        let seen = Seen {
             busy,
             idle: fit - busy,
-            // Workers that the provider has not listed yet.
-            queued: self.unregistered.values().flatten().count(),
-            ..Seen::default()
+            ..self.roster.count(registered, listed, self.size(), now)
         };
-        let before = std::mem::take(&mut self.silent);
-        let is_new = |listed: &&Listed| registered.iter().all(|worker| worker.name != listed.name);
-        for listed in listed.iter().filter(is_new) {
-            match listed.state {
-                WorkerState::Running => {
-                    seen.starting += 1;
-                    let since = before.get(&listed.name).copied().unwrap_or(now);
-                    self.silent.insert(listed.name.clone(), since);
-                }
-                WorkerState::Queued(_) => seen.queued += 1,
-                WorkerState::Ended(_) | WorkerState::Preempted => {}
-            }
-        }
         self.queued_since = match seen.queued {
             0 => None,
             _ => self.queued_since.or(Some(now)),
         };
         seen
-    }
-
-    /// Stops workers that have failed to reach a coordinator.
-    fn stop_silent(&mut self, now: Duration) {
-        let silent = self.silent.iter().filter(|(_, since)| now - **since >= SILENCE);
-        let silent: Vec<String> = silent.map(|(name, _)| name.clone()).collect();
-        for name in silent {
-            // If this fails, it is retried after another 30 minutes.
-            let _ = self.provider.stop(&name);
-            self.silent.remove(&name);
-            self.unregistered.remove(&name);
-            self.fail(
-                format!("worker {name} was stopped because it did not reach a coordinator within 30 minutes"),
-                now,
-            );
-        }
     }
 
     /// Number of workers that waiting tasks need from this pool. Later pools do not provide these workers as well, unless
@@ -299,16 +305,18 @@ impl Pool {
 
     /// Whether its workers can do the tasks, as far as that is known.
     fn suits(&self, waiting: &Waiting) -> bool {
-        self.known.as_ref().is_none_or(|known| known.suits(waiting))
+        self.capabilities
+            .as_ref()
+            .is_none_or(|known| known.suits(waiting))
     }
 
-    fn limits(&self, is_spent: bool) -> Limits {
+    fn limits(&self) -> Limits {
         // A build cannot be submitted until the hardware class that it will be measured on is known.
-        let min = match self.known {
+        let min = match self.capabilities {
             Some(_) => self.spec.min,
             None => self.spec.min.max(1),
         };
-        match is_spent {
+        match self.is_spent() {
             true => Limits {
                 min: 0,
                 max: 0,
@@ -317,7 +325,7 @@ impl Pool {
             false => Limits {
                 min: min.min(self.max),
                 max: self.max,
-                queued: QUEUED_MAX,
+                queued: QUEUED_MAX * self.size(),
             },
         }
     }
@@ -325,50 +333,27 @@ impl Pool {
     fn start(&mut self, count: usize, coordinators: &Coordinators, now: Duration) {
         let seen = self.view.seen;
         if count > 0 {
-            self.say(match (&self.known, seen.needed) {
+            self.say(match (&self.capabilities, seen.needed) {
                 (None, 0) => "starting a worker to find out its hardware class".into(),
                 (_, needed) => format!("workers needed for waiting tasks: {needed}; new workers: {count}"),
             });
         }
         let existing = seen.busy + seen.idle + seen.starting + seen.queued;
-        for nth in existing..existing + count {
+        for nth in (existing..existing + count).step_by(self.size()) {
             let idle_seconds = (nth >= self.spec.min).then_some(self.spec.idle_seconds);
             let worker = self.worker(coordinators, idle_seconds);
             if let Err(error) = self.provider.start(&worker) {
                 self.scaler.refused(now);
+                self.view.failed += 1;
                 return self.pause(format!("a worker cannot be started: {error}"));
             }
-            self.unregistered.insert(worker.name, None);
-        }
-    }
-
-    /// Finds workers that exited before they reached a coordinator.
-    fn find_failures(&mut self, listed: &[Listed], now: Duration) {
-        for (name, missing_since) in std::mem::take(&mut self.unregistered) {
-            let found = listed.iter().find(|listed| listed.name == name);
-            let how = match found.map(|listed| &listed.state) {
-                Some(WorkerState::Queued(_) | WorkerState::Running) => {
-                    self.unregistered.insert(name, None);
-                    continue;
-                }
-                None if missing_since.is_none_or(|since| now - since < LAG) => {
-                    self.unregistered.insert(name, missing_since.or(Some(now)));
-                    continue;
-                }
-                // The next check starts another one.
-                Some(WorkerState::Preempted) => continue,
-                Some(WorkerState::Ended(how)) => how.clone(),
-                None => "it is no longer listed".into(),
-            };
-            self.fail(
-                format!("worker {name} ended before it reached a coordinator: {how}"),
-                now,
-            );
+            self.roster.started(worker.name);
         }
     }
 
     fn fail(&mut self, why: String, now: Duration) {
         self.scaler.failed(now);
+        self.view.failed += 1;
         let end = match self.scaler.is_stopped() {
             true => "; no more will be started until `imgcalc scale` is restarted",
             false => "",
@@ -386,6 +371,7 @@ impl Pool {
         let argument = |name: &str, value: u32| [name.to_string(), value.to_string()];
         let idle = idle_seconds.map(|seconds| argument("--idle-seconds", seconds));
         let devices = (self.spec.devices > 1).then(|| argument("--devices", self.spec.devices.into()));
+        let workers = (self.size() > 1).then(|| argument("--workers", self.spec.workers_per_machine.into()));
         Worker {
             name: format!(
                 "{}{:07x}",
@@ -399,7 +385,7 @@ impl Pool {
                 .worker
                 .iter()
                 .cloned()
-                .chain(devices.into_iter().chain(idle).flatten())
+                .chain([devices, workers, idle].into_iter().flatten().flatten())
                 .collect(),
         }
     }
@@ -445,5 +431,7 @@ fn obstacle(listed: &[Listed]) -> Option<String> {
     })
 }
 
+#[cfg(test)]
+mod simulation;
 #[cfg(test)]
 mod tests;

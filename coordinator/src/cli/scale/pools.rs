@@ -8,8 +8,10 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
-    pool: Vec<PoolSpec>,
+pub(super) struct File {
+    /// GPU hours that all pools together may use.
+    pub(super) hours: Option<f64>,
+    pub(super) pool: Vec<PoolSpec>,
 }
 
 /// `[[pool]]`: workers with the same settings.
@@ -25,8 +27,11 @@ pub(super) struct PoolSpec {
     /// CPU threads per worker. They are part of the hardware class, so they are fixed here.
     pub(super) threads: u16,
     /// GPUs per worker, which its trainings use together.
-    #[serde(default = "one_device")]
+    #[serde(default = "one")]
     pub(super) devices: u16,
+    /// Number of workers that are started together in one job, pod or instance.
+    #[serde(default = "one")]
+    pub(super) workers_per_machine: u16,
     /// A worker exits when it has had nothing to do for this long.
     #[serde(default = "idle_seconds")]
     pub(super) idle_seconds: u32,
@@ -35,7 +40,7 @@ pub(super) struct PoolSpec {
     pub(super) worker: Vec<String>,
     /// Hardware class of its workers. If missing, the first worker reports it.
     pub(super) hardware: Option<String>,
-    /// Total hours that its workers may spend on tasks.
+    /// GPU hours that its workers may spend on tasks.
     pub(super) hours: Option<f64>,
     /// Arguments for `sbatch`.
     slurm: Option<Vec<String>>,
@@ -57,7 +62,7 @@ fn idle_seconds() -> u32 {
     300
 }
 
-fn one_device() -> u16 {
+fn one() -> u16 {
     1
 }
 
@@ -133,19 +138,29 @@ impl PoolSpec {
             self.devices,
             "must be from 1 to 64",
         )?;
+        let size = self.workers_per_machine;
+        ensure(
+            (1..=64 / self.devices).contains(&size),
+            "pool.workers_per_machine",
+            size,
+            format!(
+                "must be from 1 to {}, for at most 64 devices per machine",
+                64 / self.devices
+            ),
+        )?;
+        ensure(
+            self.max.is_multiple_of(size.into()),
+            "pool.max",
+            self.max,
+            format!("must be a multiple of {size}, which is pool.workers_per_machine"),
+        )?;
         ensure(
             f64::from(self.idle_seconds) <= SECONDS_MAX,
             "pool.idle_seconds",
             self.idle_seconds,
             format!("must be at most {SECONDS_MAX}, a day"),
         )?;
-        let hours = self.hours.unwrap_or(1.0);
-        ensure(
-            hours.is_finite() && hours > 0.0,
-            "pool.hours",
-            hours,
-            "must be above 0",
-        )?;
+        check_hours("pool.hours", self.hours)?;
         let is_empty = self.command.as_ref().is_some_and(Vec::is_empty);
         ensure(!is_empty, "pool.command", "[]", "must name a program")?;
         let allowed = "takes at most one of `slurm`, `kubernetes` and `command`; without any, workers run on this machine";
@@ -154,14 +169,21 @@ impl PoolSpec {
 }
 
 /// Reads and checks a file.
-pub(super) fn read(path: &Path) -> anyhow::Result<Vec<PoolSpec>> {
+pub(super) fn read(path: &Path) -> anyhow::Result<File> {
     let name = || path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(name)?;
     parse(&text).with_context(name)
 }
 
-fn parse(text: &str) -> anyhow::Result<Vec<PoolSpec>> {
-    let File { pool: pools } = toml::from_str(text)?;
+fn check_hours(field: &str, hours: Option<f64>) -> Result<(), FieldError> {
+    let hours = hours.unwrap_or(1.0);
+    ensure(hours.is_finite() && hours > 0.0, field, hours, "must be above 0")
+}
+
+fn parse(text: &str) -> anyhow::Result<File> {
+    let file: File = toml::from_str(text)?;
+    check_hours("hours", file.hours)?;
+    let pools = &file.pool;
     for (at, pool) in pools.iter().enumerate() {
         pool.check()?;
         let is_new = pools[..at].iter().all(|other| other.name != pool.name);
@@ -172,7 +194,7 @@ fn parse(text: &str) -> anyhow::Result<Vec<PoolSpec>> {
             "is already used; give each pool its own name",
         )?;
     }
-    Ok(pools)
+    Ok(file)
 }
 
 #[cfg(test)]
@@ -181,7 +203,9 @@ mod tests {
 
     #[test]
     fn a_pool_needs_a_name_a_maximum_and_threads() {
-        let pools = parse("[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1").unwrap();
+        let pools = parse("[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1")
+            .unwrap()
+            .pool;
         assert!(pools[0].is_local());
         for (text, why) in [
             ("[[pool]]\nname = \"a-b\"\nmax = 2\nthreads = 1", "pool.name"),
@@ -206,6 +230,14 @@ mod tests {
             (
                 "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nslurm = []\ncommand = [\"x\"]",
                 "at most one",
+            ),
+            (
+                "[[pool]]\nname = \"a\"\nmax = 6\nthreads = 1\nworkers_per_machine = 4",
+                "multiple of 4",
+            ),
+            (
+                "hours = 0\n[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1",
+                "hours = 0",
             ),
             ("", "pool"),
         ] {

@@ -26,8 +26,6 @@ use std::time::Duration;
 
 /// Argument that makes a runner a companion.
 const ARGUMENT: &str = "--companion";
-/// Environment variable that lists the GPUs that a process can use, in order.
-const VISIBLE: &str = "CUDA_VISIBLE_DEVICES";
 /// Minimum number of images per step on a device: normalisation layers need several.
 const IMAGES_MIN: usize = 4;
 /// How long to wait for a companion to report why it failed.
@@ -104,13 +102,12 @@ impl Companions {
             devices,
             kind: imgcalc_engine::device_name().into(),
         };
-        let visible = std::env::var(VISIBLE).ok();
         for number in 1..devices {
             part.number = number;
             let mut child = Command::new(std::env::current_exe()?)
                 .args(std::env::args_os().skip(1))
                 .arg(ARGUMENT)
-                .env(VISIBLE, gpu(visible.as_deref(), number))
+                .env(crate::gpus::VISIBLE, crate::gpus::select(number..number + 1))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()?;
@@ -208,14 +205,6 @@ fn listen(
     }
 }
 
-/// The GPU for this device, chosen from those that this process can use.
-fn gpu(visible: Option<&str>, number: u16) -> String {
-    match visible {
-        Some(all) => all.split(',').nth(number.into()).unwrap_or_default().into(),
-        None => number.to_string(),
-    }
-}
-
 fn line(message: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');
@@ -304,10 +293,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_device_gets_its_own_gpu_and_several_images() {
-        assert_eq!(gpu(None, 3), "3");
-        assert_eq!(gpu(Some("4,GPU-7a,6"), 1), "GPU-7a");
-        assert_eq!(gpu(Some("4"), 1), "");
+    fn every_device_gets_several_images() {
         for (devices, batch, used) in [(1, 64, 1), (8, 64, 8), (8, 16, 4), (8, 3, 1)] {
             assert_eq!(useful(devices, batch), used, "{devices} {batch}");
         }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 const OWN: &str = "a-01230000000";
 
 #[derive(Clone, Default)]
-struct Fake(Arc<Mutex<State>>);
+pub(super) struct Fake(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -48,7 +48,7 @@ impl Provider for Fake {
 }
 
 /// A pool `a` with these extra settings, and a provider on which these workers are running.
-fn pool(settings: &str, running: &[&str]) -> (Pool, Fake) {
+pub(super) fn pool(settings: &str, running: &[&str]) -> (Pool, Fake) {
     let spec = "name = \"a\"\nmax = 2\nthreads = 1\nhardware = \"h\"\ncommand = [\"none\"]\n";
     let spec: PoolSpec = toml::from_str(&[spec, settings].concat()).unwrap();
     let mut pool = Pool::new(spec, PathBuf::new()).unwrap();
@@ -84,7 +84,7 @@ fn registered(troubles: Vec<Trouble>) -> WorkerView {
     }
 }
 
-fn step(pool: &mut Pool, demand: &mut Demand, seconds: u64) -> Vec<String> {
+pub(super) fn step(pool: &mut Pool, demand: &mut Demand, seconds: u64) -> Vec<String> {
     step_after(pool, demand, Vec::new(), seconds)
 }
 
@@ -94,6 +94,7 @@ fn step_after(pool: &mut Pool, demand: &mut Demand, met: Vec<WorkerView>, second
         addresses: "h:1".into(),
         group: "0123456789ab".into(),
     };
+    Pool::count_hours(std::slice::from_mut(pool), demand, None);
     pool.step(
         demand,
         &Mutex::new(met),
@@ -198,5 +199,45 @@ fn a_worker_that_cannot_work_is_replaced() {
         let (mut pool, place) = pool("min = 1", &[OWN]);
         step(&mut pool, &mut demand(vec![registered(troubles.collect())]), 0);
         assert_eq!(place.0.lock().unwrap().started.len(), started);
+    }
+}
+
+#[test]
+fn a_later_pool_gets_only_what_the_first_one_does_not_deliver() {
+    let (mut cheap, cheap_place) = pool("", &[]);
+    let (mut dear, dear_place) = pool("", &[]);
+    let mut started = |tasks: usize, seconds: u64| {
+        let mut demand = demand(Vec::new());
+        demand.waiting[0].workers = tasks;
+        [(&mut cheap, &cheap_place), (&mut dear, &dear_place)].map(|(pool, place)| {
+            step(pool, &mut demand, seconds);
+            let mut place = place.0.lock().unwrap();
+            let queued = place.started.iter().map(|name| Listed {
+                name: name.clone(),
+                state: WorkerState::Queued(String::new()),
+            });
+            place.listed = Some(queued.collect());
+            place.started.len()
+        })
+    };
+    assert_eq!(started(2, 0), [2, 0]);
+    // The first pool is at its maximum.
+    assert_eq!(started(3, 5), [2, 1]);
+    assert_eq!(started(3, 604), [2, 1]);
+    // It has had no machine for 10 minutes.
+    assert_eq!(started(3, 605), [2, 2]);
+}
+
+#[test]
+fn hours_count_every_gpu_and_a_shared_budget_stops_all_pools() {
+    let mut pools = [pool("devices = 4", &[]).0, pool("", &[]).0];
+    pools[1].spec.name = "b".into();
+    for (hours, is_spent) in [(1.9, false), (2.0, true)] {
+        let demand = Demand {
+            hours: [("a".into(), hours), ("b".into(), 2.0)].into(),
+            ..Demand::default()
+        };
+        Pool::count_hours(&mut pools, &demand, Some(10.0));
+        assert_eq!(pools.each_ref().map(Pool::is_spent), [is_spent; 2]);
     }
 }

@@ -1,0 +1,109 @@
+//! The allocations of a pool that the coordinators have not heard from. An allocation is what a provider starts: a job, a
+//! pod or an instance.
+
+use crate::view::{WorkerView, allocation_of};
+use imgcalc_cluster::{Listed, Seen, WorkerState};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A new allocation may be missing from a cloud provider's list for this long.
+const LAG: Duration = Duration::from_secs(60);
+/// An allocation that runs for this long without a registered worker is stopped. Otherwise, its machine would be paid
+/// for indefinitely.
+const SILENCE: Duration = Duration::from_secs(1800);
+
+#[derive(Default)]
+pub(super) struct Roster {
+    /// Allocations that this process has started and no coordinator has seen yet, each with the time at which it was
+    /// first missing from the provider's list.
+    unregistered: BTreeMap<String, Option<Duration>>,
+    /// Allocations that are running without a registered worker, each with the time at which this was first seen.
+    silent: BTreeMap<String, Duration>,
+}
+
+/// The registered workers of an allocation.
+pub(super) fn workers_of<'a>(
+    allocation: &'a str,
+    registered: &'a [WorkerView],
+) -> impl Iterator<Item = &'a WorkerView> {
+    let workers = registered.iter();
+    workers.filter(move |worker| allocation_of(&worker.name) == allocation)
+}
+
+impl Roster {
+    pub(super) fn started(&mut self, name: String) {
+        self.unregistered.insert(name, None);
+    }
+
+    pub(super) fn forget(&mut self, name: &str) {
+        self.unregistered.remove(name);
+        self.silent.remove(name);
+    }
+
+    /// Returns whether any of these workers belongs to a new allocation.
+    pub(super) fn meet(&mut self, registered: &[WorkerView]) -> bool {
+        let before = self.unregistered.len();
+        self.unregistered
+            .retain(|name, _| workers_of(name, registered).next().is_none());
+        self.unregistered.len() < before
+    }
+
+    /// Takes the allocations that ended before they reached a coordinator, each with how it ended.
+    pub(super) fn take_failed(&mut self, listed: &[Listed], now: Duration) -> Vec<(String, String)> {
+        let mut failed = Vec::new();
+        self.unregistered.retain(|name, missing_since| {
+            let found = listed.iter().find(|listed| listed.name == *name);
+            let how = match found.map(|listed| &listed.state) {
+                Some(WorkerState::Queued(_) | WorkerState::Running) => {
+                    *missing_since = None;
+                    return true;
+                }
+                None if now - *missing_since.get_or_insert(now) < LAG => return true,
+                // Not a failure: the next check starts another one.
+                Some(WorkerState::Preempted) => return false,
+                Some(WorkerState::Ended(how)) => how.clone(),
+                None => "it is no longer listed".into(),
+            };
+            failed.push((name.clone(), how));
+            false
+        });
+        failed
+    }
+
+    /// Counts the workers that are queued or starting. Each allocation runs `size` workers.
+    pub(super) fn count(
+        &mut self,
+        registered: &[WorkerView],
+        listed: &[Listed],
+        size: usize,
+        now: Duration,
+    ) -> Seen {
+        let mut seen = Seen {
+            // Those that the provider has not listed yet.
+            queued: size * self.unregistered.values().flatten().count(),
+            ..Seen::default()
+        };
+        let before = std::mem::take(&mut self.silent);
+        for Listed { name, state } in listed {
+            let missing = size.saturating_sub(workers_of(name, registered).count());
+            match state {
+                WorkerState::Running => seen.starting += missing,
+                WorkerState::Queued(_) => seen.queued += missing,
+                WorkerState::Ended(_) | WorkerState::Preempted => {}
+            }
+            if *state == WorkerState::Running && missing == size {
+                let since = before.get(name).copied().unwrap_or(now);
+                self.silent.insert(name.clone(), since);
+            }
+        }
+        seen
+    }
+
+    /// Takes the allocations that have been running for too long without reaching a coordinator.
+    pub(super) fn take_silent(&mut self, now: Duration) -> Vec<String> {
+        let silent = self.silent.iter().filter(|(_, since)| now - **since >= SILENCE);
+        let silent: Vec<String> = silent.map(|(name, _)| name.clone()).collect();
+        silent.iter().for_each(|name| self.forget(name));
+        silent
+    }
+}
