@@ -11,6 +11,7 @@ mod drive;
 mod entry;
 mod input;
 pub(crate) mod node;
+mod pulse;
 #[cfg(test)]
 mod removal;
 #[cfg(test)]
@@ -137,7 +138,7 @@ impl Peer {
         let (inputs, receiver) = mpsc::channel(QUEUE_MAX);
         let (stop, stopped) = watch::channel(None);
         let transport = transport::Transport::new(&options, inputs.clone());
-        tokio::spawn(drive::drive(node, transport, timing.tick, receiver, stop));
+        tokio::spawn(drive::drive(node, transport, *timing, receiver, stop));
         Ok(Peer {
             inputs,
             stopped,

@@ -173,6 +173,16 @@ impl<D: Disk> Replica<D> {
             .collect()
     }
 
+    /// Heartbeats that tell the other members only that this peer leads its term, so they may be sent at any later time.
+    /// Empty on a follower.
+    pub fn heartbeats(&self) -> Vec<Message> {
+        let RaftRole::Leader { term } = self.status() else {
+            return Vec::new();
+        };
+        let others = self.members().addresses.keys().filter(|id| **id != self.id);
+        others.map(|to| Message::heartbeat(self.id, *to, term)).collect()
+    }
+
     /// Advances time by one tick; see [`Timing::tick`].
     pub fn tick(&mut self) {
         self.node.tick();

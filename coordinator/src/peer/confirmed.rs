@@ -17,7 +17,7 @@ const NOW_MS: u64 = 1_000_000;
 
 type Overviews = oneshot::Receiver<Result<Overview, LeaderError>>;
 
-fn group() -> Vec<Node<SimulatedDisk>> {
+pub(super) fn group() -> Vec<Node<SimulatedDisk>> {
     let founders: BTreeMap<PeerId, String> = (1..=3).map(|id| (id, format!("127.0.0.1:{id}"))).collect();
     let node = |id: PeerId| {
         let identity = Identity::new("reads", id, founders.clone());

@@ -2,9 +2,10 @@
 
 use super::input::Input;
 use super::node::Node;
+use super::pulse::Pulse;
 use super::transport::Transport;
-use crate::replica::Image;
 use crate::replica::log::{Disk, LogError};
+use crate::replica::{Image, Timing};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -18,11 +19,12 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 pub(super) async fn drive<D: Disk + Send + 'static>(
     mut node: Node<D>,
     mut transport: Transport,
-    tick: Duration,
+    timing: Timing,
     mut inputs: mpsc::Receiver<Input>,
     stop: watch::Sender<Option<String>>,
 ) {
-    let mut ticks = tokio::time::interval(tick);
+    let pulse = Pulse::start(timing.tick * timing.heartbeat_ticks as u32);
+    let mut ticks = tokio::time::interval(timing.tick);
     // If the whole process was paused, skip the missed ticks: a burst of them would make the leader appear silent.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut closing: Vec<oneshot::Sender<()>> = Vec::new();
@@ -31,27 +33,30 @@ pub(super) async fn drive<D: Disk + Send + 'static>(
     // may then open the folder.
     let mut images: JoinSet<Result<Image, LogError>> = JoinSet::new();
     loop {
-        let mut written = None;
+        let (mut first, mut written) = (None, None);
         tokio::select! {
             input = inputs.recv() => match input {
-                Some(input) => take(&mut node, input, &mut closing),
+                Some(input) => first = Some(input),
                 None => break,
             },
             _ = ticks.tick() => node.replica().tick(),
             Some(image) = images.join_next() => written = Some(image.expect("writing does not panic")),
         }
-        for _ in 1..BATCH_MAX {
-            match inputs.try_recv() {
-                Ok(input) => take(&mut node, input, &mut closing),
-                Err(_) => break,
-            }
-        }
-        transport.update(&node.replica().members().addresses);
         let turn = tokio::task::block_in_place(|| {
             if let Some(image) = written {
                 node.keep(image?)?;
             }
-            node.turn(now_ms(), &mut |message| transport.send(message))
+            pulse.during(transport.route(node.replica().heartbeats()), || {
+                let batch = first
+                    .into_iter()
+                    .chain(std::iter::from_fn(|| inputs.try_recv().ok()));
+                for input in batch.take(BATCH_MAX) {
+                    take(&mut node, input, &mut closing);
+                }
+                node.decide(now_ms());
+            });
+            transport.update(&node.replica().members().addresses);
+            node.flush(now_ms(), &mut |message| transport.send(message))
         });
         if let Err(error) = turn {
             let why = error.to_string();

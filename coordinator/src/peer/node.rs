@@ -229,9 +229,15 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    /// Makes the decisions that are due, makes them durable, sends messages, and sends the answers that are ready.
+    /// [`Node::decide`], then [`Node::flush`].
+    #[cfg(test)]
     pub(crate) fn turn(&mut self, now_ms: u64, send: &mut dyn FnMut(Message)) -> Result<(), NodeError> {
         self.decide(now_ms);
+        self.flush(now_ms, send)
+    }
+
+    /// Makes the decisions durable, sends messages, and sends the answers that are ready.
+    pub(super) fn flush(&mut self, now_ms: u64, send: &mut dyn FnMut(Message)) -> Result<(), NodeError> {
         let turn = self.replica.turn(send)?;
         for committed in turn.committed {
             self.apply(committed)?;
@@ -277,7 +283,8 @@ impl<D: Disk> Node<D> {
         self.leave(&LeaderError::Stopped(why.into()));
     }
 
-    fn decide(&mut self, now_ms: u64) {
+    /// Makes the decisions that are due. This does not touch the log's files.
+    pub(super) fn decide(&mut self, now_ms: u64) {
         let Role::Leading { core, .. } = &mut self.role else {
             return;
         };

@@ -3,6 +3,7 @@
 
 use super::Options;
 use super::input::Input;
+use super::pulse::Heartbeats;
 use crate::replica::{Message, PeerId};
 use imgcalc_proto::security::{self, Credentials};
 use imgcalc_proto::v1::PeerFrame;
@@ -63,6 +64,12 @@ impl Transport {
                 self.peers.insert(*id, (address.clone(), messages));
             }
         }
+    }
+
+    /// Pairs each heartbeat with the queue of its receiver.
+    pub(super) fn route(&self, heartbeats: Vec<Message>) -> Heartbeats {
+        let with_queue = |heartbeat: Message| Some((self.peers.get(&heartbeat.to())?.1.clone(), heartbeat));
+        heartbeats.into_iter().filter_map(with_queue).collect()
     }
 
     /// Queues a message without waiting; drops it if the queue is full.

@@ -28,6 +28,17 @@ pub struct Message(pub(super) eraftpb::Message);
 pub struct BadMessage(String);
 
 impl Message {
+    /// A heartbeat that commits nothing and confirms no read.
+    pub(super) fn heartbeat(from: PeerId, to: PeerId, term: u64) -> Message {
+        Message(eraftpb::Message {
+            msg_type: MessageType::MsgHeartbeat.into(),
+            from,
+            to,
+            term,
+            ..eraftpb::Message::default()
+        })
+    }
+
     pub fn from(&self) -> PeerId {
         self.0.from
     }
