@@ -94,9 +94,9 @@ export function useLive(path, seconds) {
   return { ...state, reload };
 }
 
-/** Returns `value`, but passes on a change only once the value has been stable for a while. */
-export function useDebounced(value, milliseconds) {
-  const [calm, setCalm] = useState(value);
+/** Returns `first`, and then `value` whenever it has been stable for a while. */
+export function useDebounced(value, milliseconds, first = value) {
+  const [calm, setCalm] = useState(first);
   useEffect(() => {
     const timer = setTimeout(() => setCalm(value), milliseconds);
     return () => clearTimeout(timer);

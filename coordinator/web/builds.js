@@ -1,14 +1,14 @@
 // All builds, the workers, and the form for a new build.
 
 import { post, Problem, useDebounced, useLive } from './api.js';
-import { Action, bytes, date, duration, Empty, Meter, Table, Trouble } from './parts.js';
+import { Action, bytes, date, duration, Empty, Meter, Name, Table, Trouble } from './parts.js';
 import { html, useEffect, useState } from './vendor.js';
 
 export function Builds() {
   const { value, problem } = useLive('overview', 2);
   const row = build => [
-    html`<a href=${`#/build/${encodeURIComponent(build.id)}`}>${build.id}</a>`,
-    build.dataset,
+    html`<a href=${`#/build/${encodeURIComponent(build.id)}`}><${Name} of=${build.id} /></a>`,
+    html`<${Name} of=${build.dataset} />`,
     html`<span class=${`state ${phase(build.phase)}`}>${phase(build.phase)}</span>`,
     html`<${Meter} done=${build.done} all=${build.expected} label=${`Progress of ${build.id}`} /> ${build.done}/${build.expected}`,
     build.priority,
@@ -38,32 +38,35 @@ export function Workers() {
   const { value, problem, reload } = useLive('overview', 2);
   const drain = (worker, cancel) => post(`workers/${encodeURIComponent(worker)}/drain`, { cancel }).then(reload);
   const row = worker => [
-    worker.name,
-    worker.machine,
-    worker.hardware ?? '–',
+    html`<${Name} of=${worker.name} />`,
+    html`<${Name} of=${worker.machine} />`,
+    html`<${Name} of=${worker.hardware ?? '–'} />`,
     worker.task ?? (worker.draining ? 'shutting down' : 'idle'),
     bytes(worker.reads.bytes_read),
-    worker.troubles.map(trouble => trouble.what).join('; ') || '–',
     html`<${Action} run=${() => drain(worker.name, worker.draining)} title="Before it shuts down, the worker stores a checkpoint and returns its task">
       ${worker.draining ? 'Keep' : 'Shut down'}</${Action}>`,
   ];
   const pool = pool => [
-    pool.name, pool.place, pool.busy, pool.idle, pool.starting + pool.queued, pool.max,
-    duration(3600 * pool.hours), pool.paused ?? pool.obstacle ?? '–',
+    html`<${Name} of=${pool.name} />`, pool.place, pool.busy, pool.idle, pool.starting + pool.queued, pool.max,
+    duration(3600 * pool.hours),
   ];
   return html`<h1>Workers</h1>
     <${Trouble} problem=${problem} />
-    ${value?.workers.length > 0 && html`<section><${Table} caption="Workers" heads=${['worker', 'machine', 'hardware class', 'task', '>read', 'trouble', 'action']} rows=${value.workers.map(row)} /></section>`}
+    ${value?.workers.length > 0 && html`<section><${Table} caption="Workers" heads=${['worker', 'machine', 'hardware class', 'task', '>read', '>action']}
+      rows=${value.workers.map(row)} notes=${value.workers.map(worker => worker.troubles.map(trouble => trouble.what).join('; '))} /></section>`}
     ${value?.workers.length === 0 && html`<${Empty}>No worker has reported recently. Start one with <code>imgcalc-worker --coordinators …</code>, or a pool with <code>imgcalc scale</code>.</${Empty}>`}
-    ${value?.pools.length > 0 && html`<section><h2>Pools</h2><${Table} caption="Pools" heads=${['pool', 'place', '>busy', '>idle', '>pending', '>max', '>worker time', 'note']} rows=${value.pools.map(pool)} /></section>`}`;
+    ${value?.pools.length > 0 && html`<section><h2>Pools</h2><${Table} caption="Pools" heads=${['pool', 'place', '>busy', '>idle', '>pending', '>max', '>worker time']}
+      rows=${value.pools.map(pool)} notes=${value.pools.map(pool => pool.paused ?? pool.obstacle)} /></section>`}`;
 }
 
 const EXAMPLE = `name = "my-build"
-base = "file:///data/imgcalc"   # where “imgcalc data import” stored the images
+
+# As in “imgcalc data import”.
+base = "file:///data/imgcalc"
 dataset = "pictures"
 
 [training]
-preset = "small-images"         # 20 epochs
+preset = "small-images"  # 20 epochs
 `;
 
 /** Storage key for the draft spec, which is kept until this tab is closed. */
@@ -94,9 +97,10 @@ export function NewBuild() {
   return html`<h1>New build</h1>
     <div class="columns">
       <section>
-        <label for="spec">Spec</label>
-        <textarea id="spec" spellcheck="false" rows="22" value=${text} onInput=${event => setText(event.target.value)}
-          aria-invalid=${problem ? 'true' : 'false'} aria-describedby="found"></textarea>
+        <h2><label for="spec">Spec</label></h2>
+        <textarea id="spec" spellcheck="false" rows="18" value=${text} onInput=${event => setText(event.target.value)}
+          aria-invalid=${problem ? 'true' : 'false'} aria-describedby="found"
+          style=${{ '--line': (text === calm && problem?.line) || -1 }}></textarea>
         <${Action} class="main" run=${submit} meanwhile="Waiting for a worker. The build will start even if you close this page.">Start build</${Action}>
       </section>
       <section id="found" aria-live="polite">

@@ -9,13 +9,15 @@ import { html, useCallback, useMemo, useState } from './vendor.js';
 
 /** Number of formats in the table; `imgcalc explore` lists them all. */
 const ROWS = 50;
-/** The fields that this view needs. */
-const FIELDS = 'format,bucket,accuracy,accuracy_low,accuracy_high,measured,time_us,latency_us,doubtful,bytes,energy_uj';
 
-/** All formats, best first: by accuracy, then time, then size, as `imgcalc explore` lists them. */
-function ranked({ format, accuracy, time_us, bytes }) {
-  const better = (a, b) => (accuracy[b] ?? -1) - (accuracy[a] ?? -1) || time_us[a] - time_us[b] || bytes[a] - bytes[b];
-  return format.map((_, at) => at).sort(better);
+/** The rows of the formats that meet all budgets. */
+function admitted(formats, limits) {
+  let rows = formats.format.map((_, at) => at);
+  for (const [name, { column, isLeast }] of Object.entries(LIMITS)) {
+    const [values, limit] = [formats[column], limits[name]];
+    if (limit !== undefined) rows = rows.filter(at => values[at] != null && (isLeast ? values[at] >= limit : values[at] <= limit));
+  }
+  return rows;
 }
 
 /** Axes for the primitives, costs and accuracy of formats such as `1x1-b32-k3-q50`. */
@@ -44,7 +46,7 @@ function Sentence({ formats, at, reference }) {
       ? 'has no known accuracy until the first training has finished.'
       : html`has an accuracy of <b>${percent(accuracy)}</b> <span>(${known.filter(Boolean).join(', ')})</span>.`}
     ${' '}An image takes <b>${time(own.time)}</b> and <b>${bytes(own.bytes)}</b>${reference ? html`. That is
-    <b> ${compared(own.time, reference.time_us, 'faster', 'slower')}</b> and <b>${compared(own.bytes, reference.bytes, 'smaller', 'larger')}</b>
+    ${' '}<b>${compared(own.time, reference.time_us, 'faster', 'slower')}</b> and <b>${compared(own.bytes, reference.bytes, 'smaller', 'larger')}</b>
     ${' '}than ${filesName(reference.files)}${reference.accuracy == null ? '' : ` (accuracy ${percent(reference.accuracy)})`}.` : '.'}
   </p>`;
 }
@@ -65,18 +67,22 @@ function Images({ id, format: chosen }) {
       <figcaption>${names[shown.stored] ?? shown.stored}<br /><b>${bytes(shown.bytes)}</b></figcaption></figure>`)}</div>
     ${value && html`<div class="actions">
       <button type="button" onClick=${() => move(-1)}>Previous</button>
-      <span>Image ${image + 1} of ${value.images.toLocaleString()}: ${value.class}</span>
       <button type="button" onClick=${() => move(1)}>Next</button>
+      <span>Image ${image + 1} of ${value.images.toLocaleString()}${value.class != null && `, class “${value.class}”`}</span>
     </div>`}
-    <p class="quiet">Sizes are for individual files. Stored in columns, an image takes less space.</p>
+    ${value && html`<p class="quiet">Sizes are for individual files. Stored in columns, an image takes less space.</p>`}
   </section>`;
 }
 
 /** The best formats as lines and as rows. */
 function Best({ data, pick, ranges, setRanges }) {
-  // This takes longer than everything else, so it waits until the sliders stop moving.
-  const calm = useDebounced(data, 30);
-  const { formats, axes, found, chosen } = calm;
+  // This takes longer than everything else, so it waits for the first plot, and until the sliders stop moving.
+  const calm = useDebounced(data, 80, null);
+  return useMemo(() => calm && html`<${Listed} data=${calm} pick=${pick} ranges=${ranges} setRanges=${setRanges} />`, [calm, ranges]);
+}
+
+function Listed({ data, pick, ranges, setRanges }) {
+  const { formats, axes, found, chosen } = data;
   const best = found.slice(0, ROWS);
   const row = at => [
     html`<button type="button" class="link" aria-pressed=${at === chosen} onClick=${() => pick(at)}>${formats.format[at]}</button>`,
@@ -85,33 +91,25 @@ function Best({ data, pick, ranges, setRanges }) {
     time(formats.time_us[at]) + (formats.doubtful[at] ? '?' : ''), time(formats.latency_us[at]), bytes(formats.bytes[at]),
   ];
   const table = useMemo(() => best.length > 0 && html`<${Table} caption=${`Best ${best.length} of ${found.length.toLocaleString()} formats within the budgets`} shown
-    heads=${['format', '>accuracy', '>95 %', 'basis', '>time', '>one image', '>bytes']} rows=${best.map(row)} />`, [calm]);
-  return useMemo(() => html`<${Parallel} axes=${axes} rows=${best} chosen=${chosen} ranges=${ranges} setRanges=${setRanges} />${table}`, [calm, ranges]);
+    heads=${['format', '>accuracy', '>95 % interval', 'basis', '>time', '>one image', '>bytes']} rows=${best.map(row)} />`, [data]);
+  return html`<${Parallel} axes=${axes()} rows=${best} chosen=${chosen} ranges=${ranges} setRanges=${setRanges} />${table}`;
 }
 
 const number = text => (text == null ? undefined : Number(text));
 
 export function Explore({ id, build, reload, query }) {
   const place = `builds/${encodeURIComponent(id)}`;
-  // Formats change only when results arrive.
-  const { value: data, problem } = useLive(`${place}/formats?fields=${FIELDS}&results=${build.tasks_done}`, 0);
+  // Formats come best first, and change only when results arrive.
+  const { value: data, problem } = useLive(`${place}/ranked?results=${build.tasks_done}`, 0);
   const [limits, setLimits] = useState(() => Object.fromEntries(Object.keys(LIMITS).map(name => [name, number(query.get(name))])));
   const [ranges, setRanges] = useState(() => parseRanges(query.get('ranges')));
   const [cost, setCost] = useState(query.get('over') === 'bytes' ? 'bytes' : 'time_us');
   const [picked, setPicked] = useState(query.get('format'));
   useAddress({ ...limits, ranges: rangesText(ranges), over: cost === 'bytes' ? 'bytes' : '', format: picked });
-  const formats = data?.formats.format ? data.formats : null;
-  const ranks = useMemo(() => (formats ? ranked(formats) : []), [formats]);
-  const axesOf = useAxes(() => (formats ? axes(formats) : []), [formats]);
-  const found = useMemo(() => {
-    const tests = Object.entries(LIMITS).filter(([name]) => limits[name] !== undefined && formats?.[LIMITS[name].column]);
-    const within = tests.map(([name, { column, isLeast }]) => {
-      const [values, limit] = [formats[column], limits[name]];
-      return isLeast ? at => (values[at] ?? -1) >= limit : at => values[at] != null && values[at] <= limit;
-    });
-    const isSelected = selects(axesOf, ranges);
-    return ranks.filter(at => within.every(test => test(at)) && isSelected(at));
-  }, [formats, limits, ranges]);
+  const formats = data?.formats.format.length > 0 ? data.formats : null;
+  const axesOf = useAxes(() => axes(formats), [formats]);
+  const isRanged = Object.keys(ranges).length > 0;
+  const found = useMemo(() => (formats ? admitted(formats, limits).filter(isRanged ? selects(axesOf(), ranges) : () => true) : []), [formats, limits, ranges]);
   const at = picked && formats ? formats.format.indexOf(picked) : -1;
   const chosen = at >= 0 ? at : found[0];
   const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
@@ -134,7 +132,6 @@ export function Explore({ id, build, reload, query }) {
     if (known) throw new Problem('This has already been requested. “Progress” shows what remains to be done.');
     reload();
   };
-  const isRanged = Object.keys(ranges).length > 0;
   const hasLimit = name => formats[LIMITS[name].column].some(value => value != null);
   return html`<${Trouble} problem=${problem} />
     <section class="limits" aria-label="Budgets">
@@ -144,24 +141,30 @@ export function Explore({ id, build, reload, query }) {
       ${chosen === undefined
         ? html`<p class="answer" aria-live="polite">No format meets these budgets${isRanged ? ' within the selected ranges' : ''}. Relax one of them.</p>`
         : html`<${Sentence} formats=${formats} at=${chosen} reference=${reference} />`}
-      ${chosen !== undefined && formats.accuracy[chosen] != null && !formats.measured[chosen] &&
-        html`<${Action} run=${refine} title="Trains formats in the same bucket">Measure instead of predicting</${Action}>`}
-      <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same query'} on the command line:
-        ${' '}<code>imgcalc explore ${id}${(flags.length > 0 ? flags : ['--all']).map(flag => html` <span>${flag}</span>`)}</code></p>
+      <div class="heading next">
+        <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same query'} on the command line:
+          ${' '}<code>imgcalc explore ${id}${(flags.length > 0 ? flags : ['--all']).map(flag => html` <span>${flag}</span>`)}</code></p>
+        ${chosen !== undefined && formats.accuracy[chosen] != null && !formats.measured[chosen] &&
+          html`<${Action} run=${refine} title="Trains formats in the same bucket">Measure instead of predicting</${Action}>`}
+      </div>
     </section>
-    <section>
-      <div class="filters" role="group" aria-label="Horizontal axis">
-        <button type="button" aria-pressed=${cost === 'time_us'} onClick=${() => setCost('time_us')}>Time</button>
-        <button type="button" aria-pressed=${cost === 'bytes'} onClick=${() => setCost('bytes')}>Bytes</button>
+    ${hasLimit('accuracy') && html`<section>
+      <div class="heading">
+        <h2>Accuracy of all formats</h2>
+        <div class="choice" role="group" aria-label="Horizontal axis">
+          <button type="button" aria-pressed=${cost === 'time_us'} onClick=${() => setCost('time_us')}>Time</button>
+          <button type="button" aria-pressed=${cost === 'bytes'} onClick=${() => setCost('bytes')}>Bytes</button>
+        </div>
       </div>
       <${Scatter} formats=${formats} cost=${cost} label=${cost === 'bytes' ? 'bytes per image' : 'time per image'}
         text=${cost === 'bytes' ? bytes : time} admitted=${found} chosen=${chosen} baselines=${data.baselines} name=${filesName} pick=${pick} />
-    </section>
+    </section>`}
     ${chosen !== undefined && html`<${Images} id=${id} format=${formats.format[chosen]} />`}
     <section>
       <h2>What the best formats have in common</h2>
       <${Best} data=${best} pick=${pick} ranges=${ranges} setRanges=${select} />
       <p class="quiet">Times were measured on ${data.hardware}, in batches of ${data.batch}.
+        ${formats.doubtful.includes(true) && ' A question mark means that other work was running, so the time may be too long.'}
         ${' '}<a href=${`api/${place}/report`} target="_blank" rel="noopener">Full report</a></p>
     </section>`;
 }

@@ -51,13 +51,15 @@ export function Limit({ name, values, value, set }) {
     const counts = new Array(BARS).fill(0);
     for (const value of known) counts[Math.min(BARS - 1, Math.floor((BARS * (value - low)) / span))]++;
     const most = Math.max(1, ...counts);
-    const bars = html`<svg viewBox=${`0 0 ${BARS} 10`} preserveAspectRatio="none" aria-hidden="true">
-      <path d=${counts.map((count, at) => `M${at + 0.5} 10V${10 - (10 * count) / most}`).join('')} /></svg>`;
+    const bars = counts.map((count, at) => `M${at + 0.5} 10V${10 - (10 * count) / most}`);
     return { low, span, bars };
   }, [values]);
   const any = isLeast ? 0 : STEPS;
   const step = value === undefined ? any : Math.round((STEPS * (to(value) - low)) / span);
   const text = value === undefined ? 'any' : limit.text(value);
+  // The bars and the part of the track that meet the budget are coloured.
+  const share = Math.min(1, Math.max(0, step / STEPS));
+  const within = isLeast ? bars.slice(Math.round(share * BARS)) : bars.slice(0, Math.round(share * BARS));
   const slide = event => {
     const step = Number(event.target.value);
     set(step === any ? undefined : rounded(from(low + (span * step) / STEPS), isLeast));
@@ -73,8 +75,10 @@ export function Limit({ name, values, value, set }) {
     <input type="text" aria-label=${`${limit.title}, as text`} value=${typed ?? text} aria-invalid=${isWrong ? 'true' : null}
       aria-describedby=${isWrong ? `${name}-wrong` : null} onInput=${event => setTyped(event.target.value)} onChange=${type}
       onKeyDown=${event => event.key === 'Escape' && setTyped(null)} />
-    ${bars}
-    <input id=${name} type="range" min="0" max=${STEPS} value=${step} aria-valuetext=${text} onInput=${slide} />
+    <svg viewBox=${`0 0 ${BARS} 10`} preserveAspectRatio="none" aria-hidden="true">
+      <path d=${bars.join('')} /><path class="within" d=${within.join('')} /></svg>
+    <input id=${name} type="range" min="0" max=${STEPS} value=${step} aria-valuetext=${text} onInput=${slide}
+      class=${isLeast ? 'least' : null} style=${{ '--share': share }} />
     ${isWrong && html`<small id=${`${name}-wrong`}>Enter a value such as ${limit.example}, or “any”.</small>`}
   </div>`;
 }

@@ -28,8 +28,10 @@ function Build({ id, view, query }) {
     ([name, [title]]) => html`<a href=${link(name)} aria-current=${name === view ? 'page' : null}>${title}</a>`,
   );
   const state = build.value && html`<span class=${`state ${build.value.state}`}>${build.value.state}</span>`;
+  const failed = build.value?.quarantined > 0 &&
+    html`<a class="state quarantined" href=${`${link('tasks')}?state=quarantined`}>${build.value.quarantined.toLocaleString()} failed</a>`;
   // Each new address comes with a new `query` object. As the key, it resets the view to the state in the address.
-  return html`<header class="build"><h1>${id} ${state}</h1><nav aria-label="Build">${tabs}</nav></header>
+  return html`<header class="build"><h1>${id} ${state} ${failed}</h1><nav aria-label="Build">${tabs}</nav></header>
     <${Trouble} problem=${build.problem} />
     ${build.value?.refused && html`<p class="trouble">This build cannot be done: ${build.value.refused}</p>`}
     ${build.value && html`<${View} key=${query} id=${id} build=${build.value} reload=${build.reload} query=${query} />`}`;
@@ -57,7 +59,7 @@ function App() {
     event.preventDefault();
     document.querySelector('main').focus();
   }}>Skip to content</a>
-    <nav class="top" aria-label="Main"><b>Image Calculator</b>${top('', 'Builds')}${top('workers', 'Workers')}${top('new', 'New build')}</nav>
+    <nav class="top" aria-label="Main"><b><img src="icon.svg" alt="" /><span>Image Calculator</span></b>${top('', 'Builds')}${top('workers', 'Workers')}${top('new', 'New build')}</nav>
     <main id="main" tabindex="-1">${page ? page() : html`<${Builds} />`}</main>`;
 }
 

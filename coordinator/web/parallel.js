@@ -29,8 +29,16 @@ function placed({ name, values, text = written }) {
   return { name, places: values.map(place), place, value, text: String, step: Math.max(0.05, 1 / last) };
 }
 
-/** Axes with the positions of all rows. @param {any[]} inputs what the values depend on */
-export const useAxes = (make, inputs) => useMemo(() => make().map(placed), inputs);
+/**
+ * Returns a function that gives the axes with the positions of all rows. They are computed when they are first needed.
+ * @param {any[]} inputs what the values depend on
+ */
+export function useAxes(make, inputs) {
+  return useMemo(() => {
+    let axes;
+    return () => (axes ??= make().map(placed));
+  }, inputs);
+}
 
 /**
  * The lowest and highest selected values, by axis name. They stay the same when new rows change the ends of the axis.
@@ -105,7 +113,7 @@ function Axis({ axis, x, range, set }) {
  * @param {{ axes: any[], rows: number[], chosen?: number, ranges: Ranges, setRanges: (ranges: Ranges) => void,
  *   strength?: (row: number) => number }} props `rows` are the rows to draw; `strength` is a line's intensity, from 0 to 1
  */
-export function Parallel({ axes, rows, chosen, ranges, setRanges, strength = () => 0.5 }) {
+export function Parallel({ axes, rows, chosen, ranges, setRanges, strength = () => 0.3 }) {
   const x = at => 80 + (at * (WIDTH - 160)) / Math.max(1, axes.length - 1);
   const line = row =>
     axes.flatMap(({ places }, at) => (Number.isNaN(places[row]) ? [] : [`${x(at).toFixed()} ${y(places[row]).toFixed(1)}`])).join('L');
@@ -116,7 +124,7 @@ export function Parallel({ axes, rows, chosen, ranges, setRanges, strength = () 
     setRanges(ends ? { ...others, [name]: place(ends[0]) > place(ends[1]) ? ends.reverse() : ends } : others);
   };
   return html`<div class="scroll"><svg class="parallel" viewBox=${`0 0 ${WIDTH} ${HEIGHT}`} role="group" aria-label="Parallel coordinates. Each line is a row of the table below.">
-    ${rows.toSorted((a, b) => (a === chosen) - (b === chosen)).map(row => html`<path class=${row === chosen ? 'chosen' : ''} style=${{ strokeOpacity: row === chosen ? 1 : 0.3 + 0.6 * strength(row) }} d=${`M${line(row)}`} />`)}
+    ${rows.toSorted((a, b) => (a === chosen) - (b === chosen)).map(row => html`<path class=${row === chosen ? 'chosen' : ''} style=${{ strokeOpacity: row === chosen ? 1 : 0.25 + 0.6 * strength(row) }} d=${`M${line(row)}`} />`)}
     ${axes.map((axis, at) => html`<${Axis} key=${axis.name} axis=${axis} x=${x(at)} range=${ranges[axis.name]?.map(end => clamped(axis.place(end)))} set=${set(axis)} />`)}
   </svg></div>
   <p class="quiet">Drag along an axis to select a range, and click the axis to clear it. The arrow keys move the lower end of the range;

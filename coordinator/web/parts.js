@@ -35,6 +35,7 @@ export function duration(seconds) {
 // Creating a formatter takes longer than using it a hundred times.
 const dates = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 export const date = ms => dates.format(ms);
+export const period = (from, until) => dates.formatRange(from, until);
 
 /** The display name for a kind of file in a spec: `JPEG 75` for `jpeg-75`. */
 export function filesName(files) {
@@ -54,6 +55,13 @@ export function Meter({ done, all, label }) {
 /** An error message, shown where the reader expects the result. */
 export const Trouble = ({ problem }) =>
   problem && html`<p class="trouble" role="alert">${problem.message}</p>`;
+
+/** Names up to this length are never shortened. */
+const NAME_MAX = 24;
+
+/** A name in a table. A long one loses its middle, because the end is what tells similar names apart. */
+export const Name = ({ of: name }) =>
+  name.length <= NAME_MAX ? name : html`<span class="long" title=${name}><span>${name.slice(0, -10)}</span>${name.slice(-10)}</span>`;
 
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 
@@ -81,12 +89,12 @@ export function Action({ run, confirm: question, meanwhile, children, ...rest })
 
 /**
  * A table with its own scroll bar if it is too wide.
- * @param {{ heads: string[], rows: unknown[][], caption: string, shown?: boolean,
+ * @param {{ heads: string[], rows: unknown[][], notes?: (string | undefined)[], caption: string, shown?: boolean,
  *   sort?: { columns: string[], by: string, ascending: boolean, set: (by: string, ascending: boolean) => void } }} props
  *   a heading that starts with `>` right-aligns its column; `shown` makes the caption visible; `columns` are the names
- *   to sort by, empty for a column that cannot be sorted
+ *   to sort by, empty for a column that cannot be sorted; `notes` say what is wrong with each row
  */
-export function Table({ heads, rows, caption, shown = false, sort }) {
+export function Table({ heads, rows, notes = [], caption, shown = false, sort }) {
   const sides = heads.map(head => (head.startsWith('>') ? 'number' : null));
   const head = (head, at) => {
     const [title, column] = [head.replace(/^>/, ''), sort?.columns[at]];
@@ -95,11 +103,14 @@ export function Table({ heads, rows, caption, shown = false, sort }) {
     return html`<th scope="col" class=${sides[at]} aria-sort=${isBy ? (sort.ascending ? 'ascending' : 'descending') : null}>
       <button type="button" onClick=${() => sort.set(column, isBy && !sort.ascending)}>${title}</button></th>`;
   };
-  return html`<div class="scroll" tabindex="0" role="region" aria-label=${caption}>
+  const row = (cells, at) => html`<tr>${cells.map((cell, at) => html`<td class=${sides[at]}>${cell}</td>`)}</tr>
+    ${notes[at] && html`<tr class="why"><td colspan=${heads.length}><div>${notes[at]}</div></td></tr>`}`;
+  // A visible caption stands outside the table, so that it wraps instead of scrolling.
+  return html`${shown && html`<h3>${caption}</h3>`}<div class="scroll" tabindex="0" role="region" aria-label=${caption}>
     <table>
-      <caption class=${shown ? '' : 'unseen'}>${caption}</caption>
+      ${!shown && html`<caption class="unseen">${caption}</caption>`}
       <thead><tr>${heads.map(head)}</tr></thead>
-      <tbody>${rows.map(row => html`<tr>${row.map((cell, at) => html`<td class=${sides[at]}>${cell}</td>`)}</tr>`)}</tbody>
+      <tbody>${rows.map(row)}</tbody>
     </table>
   </div>`;
 }

@@ -1,21 +1,29 @@
 // Plots on a canvas: uPlot draws axes and curves, and this file draws the dots. Below each plot is a table of the best results.
 
+import { percent } from './parts.js';
 import { html, uPlot, useEffect, useLayoutEffect, useMemo, useRef, useState } from './vendor.js';
 
 const colour = name => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
-/** Ticks as logarithms: at 1, 2 and 5 times powers of ten, or fewer if their labels do not fit in `width` pixels. */
-function ticks(low, high, width) {
-  const found = [];
-  const steps = width / (high - low) > 200 ? [1, 2, 5] : [1, 3];
-  for (let power = Math.floor(low); power <= Math.ceil(high); power++) {
-    for (const step of steps) {
-      const tick = power + Math.log10(step);
-      if (tick >= low && tick <= high) found.push(tick);
-    }
-  }
-  return found;
+/** Least distance in pixels between two labels on the horizontal axis. */
+const LABEL_WIDTH = 58;
+
+/** Ticks as logarithms, as many as fit in `width` pixels: at powers of two for bytes, and at round numbers otherwise. */
+function ticks(low, high, width, isBinary) {
+  const least = (LABEL_WIDTH * (high - low)) / width;
+  const ladders = isBinary
+    ? [[2, [1, 1.25, 1.5, 1.75]], [2, [1]], [4, [1]], [32, [1]], [1024, [1]]]
+    : [[10, [1, 1.5, 2, 3, 4, 5, 6, 8]], [10, [1, 2, 5]], [10, [1, 3]], [10, [1]], [1000, [1]]];
+  const ladder = ([base, steps]) => {
+    const [found, stride] = [[], Math.log10(base)];
+    for (let power = Math.floor(low / stride); power * stride <= high; power++) found.push(...steps.map(step => power * stride + Math.log10(step)));
+    return found.filter(tick => tick >= low && tick <= high);
+  };
+  return ladders.map(ladder).find(all => all.every((tick, at) => at === 0 || tick - all[at - 1] >= least)) ?? [];
 }
+
+/** A value on an axis needs no zeros after the point. */
+const short = text => text.replace(/[\d.]+/, Number);
 
 const axis = (label, values, more = {}) => ({
   label,
@@ -39,7 +47,7 @@ function usePlot(make, inputs, height) {
     const width = () => box.current.clientWidth;
     const made = make();
     const chart = new uPlot(
-      { width: width(), height, legend: { show: false }, cursor: { drag: { x: false, y: false }, points: { show: false } }, ...made.options },
+      { width: width(), height, padding: [16, 14, 0, 0], legend: { show: false }, cursor: { drag: { x: false, y: false }, points: { show: false } }, ...made.options },
       made.data,
       box.current,
     );
@@ -119,6 +127,8 @@ function around(values, least) {
   return [low - edge, high + edge];
 }
 
+const LEGEND = [['filled', 'measured'], ['ring', 'predicted'], ['outside', 'outside the budgets'], ['diamond', 'baseline'], ['circled', 'chosen']];
+
 /**
  * Accuracy against cost, with cost on a logarithmic scale.
  * @param {{
@@ -137,8 +147,9 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
   // The plot is not recreated when these change.
   const now = useRef();
   now.current = { formats, cost, label, text, admitted, chosen, baselines, pick, x, xs, ys };
+  const drawn = useRef();
   const draw = chart => {
-    const { formats, cost, admitted, chosen, baselines, xs } = now.current;
+    const { formats, cost, admitted, chosen, baselines, xs } = (drawn.current = now.current);
     const { ctx } = chart;
     const scale = devicePixelRatio;
     const place = (x, y) => [chart.valToPos(x, 'x', true), chart.valToPos(y, 'y', true)];
@@ -151,7 +162,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
     const { accuracy, measured } = formats;
     const layer = new Layer(ctx.canvas.width, ctx.canvas.height);
     const add = (wanted, isMeasured) => {
-      const place = layer.stamp(dot(wanted ? front : other, (isMeasured ? 4 : 2.5) * scale, isMeasured, wanted ? 0.9 : 0.25));
+      const place = layer.stamp(dot(wanted ? front : other, (isMeasured ? 4 : 2.5) * scale, isMeasured, wanted ? 0.9 : 0.4));
       for (let at = 0; at < xs.length; at++) {
         if (isIn[at] !== wanted || measured[at] !== isMeasured || accuracy[at] == null) continue;
         place(left + (right - left) * xs[at], top + (below - top) * accuracy[at]);
@@ -215,10 +226,10 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
     options: {
       scales: { x: { time: false, range: () => now.current.x }, y: { range: () => now.current.ys } },
       axes: [
-        axis(() => now.current.label, value => now.current.text(10 ** value), {
-          size: 34, splits: (chart, _, low, high) => ticks(low, high, chart.bbox.width / devicePixelRatio), space: 60,
+        axis(() => now.current.label, value => short(now.current.text(Number((10 ** value).toPrecision(10)))), {
+          size: 30, splits: (chart, _, low, high) => ticks(low, high, chart.bbox.width / devicePixelRatio, now.current.cost === 'bytes'),
         }),
-        axis('accuracy', shortPercent, { size: 56 }),
+        axis(undefined, shortPercent, { size: 50 }),
       ],
       series: [{}, { paths: () => null, points: { show: false } }],
       hooks: {
@@ -234,49 +245,61 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
   const [box, plot] = usePlot(make, [], 360);
   useLayoutEffect(() => plot.current.setData([x, [null, null]]), [x]);
   // Dots are redrawn after the next paint, so that the sliders and the text above the plot do not wait for them.
-  useEffect(() => plot.current.redraw(false, false), [admitted, chosen]);
+  useEffect(() => {
+    if (drawn.current?.admitted !== admitted || drawn.current.chosen !== chosen) plot.current.redraw(false, false);
+  }, [admitted, chosen]);
   const words = near != null && [formats.format[near], shortPercent(formats.accuracy[near]), formats.measured[near] ? 'measured' : 'predicted', text(formats[cost][near])];
   return html`<div class="plot" ref=${box} role="img" aria-label=${`Accuracy of formats against ${label}. The table below lists the best formats.`}></div>
-    <p class="quiet hint">${words ? words.join(' · ') : 'Filled: measured. Rings: predicted. Diamonds: baselines. Click a format to preview images in that format.'}</p>`;
+    <ul class="legend">${LEGEND.map(([mark, words]) => html`<li><i class=${mark}></i>${words}</li>`)}</ul>
+    <p class="quiet hint">${words ? words.join(' · ') : 'Click a format to see images in it.'}</p>`;
 }
 
 /** Maximum number of curves that can be told apart. */
 export const DRAWN = 24;
 
-const COLOURS = ['front', 'decode', 'transfer', 'ink'];
+const COLOURS = ['front', 'decode', 'transfer', 'other'];
 const DASHES = [[], [7, 3], [2, 3], [9, 3, 2, 3], [4, 4], [14, 4]];
 
-const dash = at => DASHES[Math.floor(at / COLOURS.length) % DASHES.length];
+/** Running trainings have one colour and differ only in their dashes. */
+export const DRAWN_LIVE = DASHES.length;
 
-/** The line that `Curves` draws for the training at this index. */
-export const Key = ({ at }) => html`<svg class="key" viewBox="0 0 24 6" aria-hidden="true">
-  <path class=${COLOURS[at % COLOURS.length]} d="M0 3H24" stroke-dasharray=${dash(at).join(' ')} /></svg>`;
+/** How the line at this index is drawn. Running and finished trainings are counted separately. */
+const look = ({ at, isLive }) => (isLive
+  ? { ink: 'ink', width: 3, dash: DASHES[at] }
+  : { ink: COLOURS[at % COLOURS.length], width: 1.6, dash: DASHES[Math.floor(at / COLOURS.length)] });
 
-/** Accuracy over epochs, one line each. @param {{ lines: { name: string, points: [number, number][] }[] }} props */
+/** A sample of a line that `Curves` draws. */
+export function Key(line) {
+  const { ink, width, dash } = look(line);
+  return html`<svg class="key" viewBox="0 0 24 6" aria-hidden="true">
+    <path d="M0 3H24" style=${{ stroke: `var(--${ink})` }} stroke-width=${Math.max(2, width)} stroke-dasharray=${dash.join(' ')} /></svg>`;
+}
+
+/** Accuracy over epochs, one line each. @param {{ lines: { at: number, isLive?: boolean, points: [number, number][] }[] }} props */
 export function Curves({ lines }) {
   const epochs = [...new Set(lines.flatMap(line => line.points.map(([epoch]) => epoch)))].sort((a, b) => a - b);
   const rows = lines.map(line => {
     const known = new Map(line.points);
     return epochs.map(epoch => known.get(epoch) ?? null);
   });
-  const style = at => ({
-    stroke: () => colour(COLOURS[at % COLOURS.length]),
-    width: 1.6,
-    dash: dash(at),
-    spanGaps: true,
-    points: { show: epochs.length < 3 },
-  });
+  const style = line => {
+    const { ink, width, dash } = look(line);
+    const stroke = () => colour(ink);
+    // A curve with one point has no line.
+    return { stroke, width, dash, spanGaps: true, points: { show: line.points.length === 1, fill: stroke, size: 7 } };
+  };
   const make = () => ({
     data: [epochs, ...rows],
     options: {
-      scales: { x: { time: false } },
+      scales: { x: { time: false, range: (_, low, high) => [low - 0.2, Math.max(high, low + 1) + 0.2] } },
       axes: [
-        axis('epoch', epoch => (Number.isInteger(epoch) ? epoch : ''), { size: 34, space: 40, incrs: [1, 2, 5, 10, 20, 50, 100] }),
-        axis('validation accuracy', shortPercent, { size: 56 }),
+        axis('epoch', epoch => (Number.isInteger(epoch) ? epoch : ''), { size: 30, space: 40, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500] }),
+        axis(undefined, shortPercent, { size: 50 }),
       ],
-      series: [{}, ...lines.map((_, at) => style(at))],
+      series: [{}, ...lines.map(style)],
     },
   });
-  const [box] = usePlot(make, [JSON.stringify(rows)], 260);
-  return html`<div class="plot" ref=${box} role="img" aria-label="Validation accuracy of each training by epoch"></div>`;
+  const [box] = usePlot(make, [JSON.stringify(lines)], 260);
+  const live = lines.filter(line => line.isLive).map(({ points }) => ` A running one has ${points.length} points, the last at ${percent(points.at(-1)[1])}.`);
+  return html`<h3>Validation accuracy by epoch</h3><div class="plot" ref=${box} role="img" aria-label=${`Validation accuracy of each training by epoch.${live.join('')}`}></div>`;
 }

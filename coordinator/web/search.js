@@ -25,34 +25,56 @@ function Extend({ id, what, limit, now, reload }) {
 }
 
 function Trials({ search }) {
+  const [picked, setPicked] = useState(null);
   const more = [['state', row => row.status], ['>epochs', row => row.epochs]];
   return html`<section><h2>Hyper-parameters, on ${search.format}</h2>
     <p class="quiet">${search.count.toLocaleString()} trials, ${search.epochs_spent.toLocaleString()} epochs${search.is_over ? ', complete' : ''}.</p>
-    <${Compared} rows=${search.rows} count=${search.count} name=${row => `trial ${row.trial}`} more=${more} /></section>`;
+    ${search.rungs.length > 0 && html`<${Rungs} rungs=${search.rungs} picked=${picked} />`}
+    <${Compared} rows=${search.rows} count=${search.count} name=${row => `trial ${row.trial}`} more=${more} picked=${picked} setPicked=${setPicked} /></section>`;
+}
+
+/** For each rung, the trials that reached it, best first, with their accuracy there and whether they continued. */
+function Rungs({ rungs, picked }) {
+  const best = Math.max(...rungs.map(({ rows }) => rows[0]?.accuracy ?? 0)) || 1;
+  const fate = row => (row.continued ? 'continued' : row.status);
+  const rung = ({ epoch, reached, continued, rows }, at) => {
+    const trial = row => html`<li class=${`${fate(row)} ${row.trial === picked ? 'picked' : ''}`}>
+      <span>trial ${row.trial}</span>
+      <i style=${{ '--share': row.accuracy / best }}></i>
+      <span class="number">${percent(row.accuracy)}</span>
+      <span>${fate(row)}</span></li>`;
+    return html`<div key=${epoch}>
+      <h3>Rung at epoch ${epoch}</h3>
+      <p class="quiet">${reached.toLocaleString()} reached it${at < rungs.length - 1 && `, ${continued.toLocaleString()} continued`}.
+        ${rows.length < reached && ` These are the best ${rows.length}.`}</p>
+      ${rows.length > 0 && html`<ol tabindex="0" aria-label=${`Trials at epoch ${epoch}`}>${rows.map(trial)}</ol>`}
+    </div>`;
+  };
+  return html`<div class="rungs">${rungs.map(rung)}</div>`;
 }
 
 function Nets({ nets }) {
+  const [picked, setPicked] = useState(null);
   const more = [['>time', row => (row.time_us == null ? '–' : time(row.time_us))], ['>parameters', row => row.parameters.toLocaleString()]];
   return html`<section><h2>Nets, on ${nets.format}</h2>
     <p class="quiet">${nets.measured.toLocaleString()} of ${nets.count.toLocaleString()} measured, ${nets.fit.toLocaleString()} fast enough${nets.is_over ? ', complete' : ''}.</p>
-    <${Compared} rows=${nets.rows} count=${nets.count} name=${row => `net ${row.number}`} more=${more} /></section>`;
+    <${Compared} rows=${nets.rows} count=${nets.count} name=${row => `net ${row.number}`} more=${more} picked=${picked} setPicked=${setPicked} /></section>`;
 }
 
 /** Curves, parallel coordinates and a table of the same rows, which are sorted by accuracy. */
-function Compared({ rows, count, name, more }) {
-  const [picked, setPicked] = useState(null);
+function Compared({ rows, count, name, more, picked, setPicked }) {
   const [ranges, setRanges] = useState({});
   const names = [...new Set(rows.flatMap(row => Object.keys(row.point)))];
   const axes = useAxes(() => [
     ...names.map(name => ({ name, values: rows.map(row => row.point[name]) })),
     { name: 'accuracy', values: rows.map(row => row.accuracy), text: percent },
-  ], [rows]);
+  ], [rows])();
   if (rows.length === 0) return html`<${Empty}>Nothing has been tried yet.</${Empty}>`;
   const chosen = rows.findIndex(row => row.number === picked);
   const isSelected = selects(axes, ranges);
   const selected = rows.map((_, at) => at).filter(isSelected);
   const trained = selected.filter(at => rows[at].curve.length > 0).slice(0, DRAWN);
-  const lines = trained.map(at => ({ name: name(rows[at]), points: rows[at].curve.map(point => [point.epoch, point.accuracy]) }));
+  const lines = trained.map((row, at) => ({ at, points: rows[row].curve.map(point => [point.epoch, point.accuracy]) }));
   const heads = ['name', ...names, ...more.map(([head]) => head), '>accuracy'];
   const cells = at => {
     const row = rows[at];
@@ -68,6 +90,6 @@ function Compared({ rows, count, name, more }) {
     ? `${selected.length} within the selected ranges, best first`
     : rows.length < count ? `Best ${rows.length} of ${count.toLocaleString()}` : 'All, best first';
   return html`${lines.length > 0 && html`<${Curves} lines=${lines} />`}
-    ${rows.length > 1 && html`<${Parallel} axes=${axes} rows=${trained} chosen=${chosen} ranges=${ranges} setRanges=${setRanges} strength=${at => rows[at].accuracy ?? 0} />`}
+    ${rows.length > 1 && html`<h3>What the best have in common</h3><${Parallel} axes=${axes} rows=${trained} chosen=${chosen} ranges=${ranges} setRanges=${setRanges} strength=${at => axes.at(-1).places[at] || 0} />`}
     <${Table} caption=${caption} heads=${heads} rows=${selected.map(cells)} shown />`;
 }

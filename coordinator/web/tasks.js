@@ -1,7 +1,7 @@
 // The attempted tasks of a build, and its log.
 
 import { useAddress, useLive } from './api.js';
-import { date, duration, Empty, Table, Trouble } from './parts.js';
+import { date, duration, Empty, Name, Table, Trouble } from './parts.js';
 import { html, useEffect, useMemo, useRef, useState } from './vendor.js';
 
 const PAGE = 100;
@@ -21,22 +21,21 @@ export function Tasks({ id, build, query }) {
   }, [value]);
   const row = task => {
     const last = task.attempts.at(-1);
-    const failure = task.attempts.findLast(attempt => attempt.failure)?.failure;
     return [
       task.what,
       html`<span class=${`state ${task.status}`}>${task.status}</span>`,
       task.attempts.length,
-      last?.worker ?? '–',
+      html`<${Name} of=${last?.worker ?? '–'} />`,
       last ? date(last.started_at_ms) : '–',
       task.seconds == null ? '–' : duration(task.seconds),
-      failure?.message ?? '–',
     ];
   };
+  const failure = task => task.attempts.findLast(attempt => attempt.failure)?.failure.message;
   const last = value && Math.min(offset + PAGE, value.total);
-  const columns = ['task', 'state', 'attempts', 'worker', 'started', 'duration', ''];
+  const columns = ['task', 'state', 'attempts', 'worker', 'started', 'duration'];
   // Unchanged rows are not rendered again, because that would delay the request for new rows.
-  const table = useMemo(() => value && html`<${Table} caption="Attempted tasks" heads=${['task', 'state', '>attempts', 'worker', 'started', '>duration', 'last failure']}
-    rows=${value.tasks.map(row)} sort=${{ columns, by: sort, ascending, set: (sort, ascending) => ask({ sort, ascending }) }} />`, [value, sort, ascending]);
+  const table = useMemo(() => value && html`<${Table} caption="Attempted tasks" heads=${['task', 'state', '>attempts', 'worker', 'started', '>duration']}
+    rows=${value.tasks.map(row)} notes=${value.tasks.map(failure)} sort=${{ columns, by: sort, ascending, set: (sort, ascending) => ask({ sort, ascending }) }} />`, [value, sort, ascending]);
   return html`<section>
     <div class="filters">
       <label>Filter <input type="search" value=${text} onInput=${event => ask({ text: event.target.value })} placeholder="task, worker or failure" /></label>

@@ -246,6 +246,7 @@ mod tests {
                 worker: "w".into(),
                 what: "train".into(),
                 progress: None,
+                curve: Vec::new(),
                 reads: Reads::default(),
             };
             let view = BuildView {
@@ -305,6 +306,7 @@ mod tests {
             worker: "w".into(),
             what: "train".into(),
             progress: None,
+            curve: Vec::new(),
             reads: one,
         };
         assert_eq!(running_words(&running), "w: train, read 100 B in 1 request");

@@ -4,7 +4,8 @@
 //! speak gRPC, and this way coordinators need no extra port for them.
 //!
 //! - [`page`]: the files of the page, from `coordinator/web`.
-//! - [`builds`]: reads builds; [`brief`], [`tasks`] and [`work`] provide the details that only the page needs.
+//! - [`builds`]: reads builds; [`brief`], [`ranked`], [`tasks`] and [`work`] provide what only the page needs.
+//! - [`trainings`]: lists the finished trainings of a build, for the Python package.
 //! - [`changes`]: starts and changes builds; [`spec`]: checks specs.
 //! - [`gateway`]: shared access to the coordinators and to cached builds, which [`latest`] keeps up to date.
 //! - [`access`]: who may call what; [`reply`]: errors, compression and security headers.
@@ -16,9 +17,11 @@ mod changes;
 mod gateway;
 mod latest;
 mod page;
+mod ranked;
 mod reply;
 mod spec;
 mod tasks;
+mod trainings;
 mod work;
 
 use super::local::LocalCoordinator;
@@ -166,6 +169,9 @@ mod tests {
             ("POST", "/api/builds"),
             ("POST", "/api/builds/x/cancel"),
             ("POST", "/api/builds/x/priority/3"),
+            ("POST", "/api/builds/x/refine"),
+            ("POST", "/api/builds/x/amend"),
+            ("POST", "/api/builds/x/retry"),
             ("POST", "/api/workers/w/drain"),
         ];
         let refused = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];

@@ -4,12 +4,16 @@ use super::gateway::{Found, Seen};
 use super::reply::Answer;
 use crate::cli::{progress, status};
 use axum::Json;
-use imgcalc_planning::explore::{ChainLink, NetSearchFacts, SearchFacts};
+use imgcalc_planning::explore::{ChainLink, NetSearchFacts, Scored, SearchFacts};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 /// Maximum number of trainings, of trials and of nets.
 const ROWS_MAX: usize = 200;
+/// Maximum number of trials listed for each rung.
+const RUNG_ROWS_MAX: usize = 50;
+/// Fields of rows that the page does not show. They are hashes, which do not compress.
+const UNUSED: [&str; 4] = ["task", "tasks", "weights", "weights_digest"];
 
 pub(super) async fn get(Found(seen): Found) -> Answer {
     Ok(Json(seen.brief.get_or_init(|| value(&seen)).clone()))
@@ -30,6 +34,7 @@ fn value(seen: &Seen) -> Value {
         "seconds_left": progress::time_left(view, plan),
         "device_seconds": status::device_seconds(view),
         "bytes_read": progress::bytes_read(view),
+        "pause_seconds": seen.pause().as_secs(),
         "stages": stages(seen),
         "running": view.running,
         "waits_for": seen.waits,
@@ -75,6 +80,29 @@ fn search(search: &SearchFacts) -> Value {
         "epochs_spent": search.epochs_spent,
         "count": search.trials.len(),
         "rows": best(&search.trials, |trial| trial.accuracy),
+        "rungs": search.levels().into_iter().flatten().map(|epoch| rung(search, epoch)).collect::<Value>(),
+    })
+}
+
+/// The trials that were compared at this epoch, the most accurate first, and which of them continued.
+fn rung(search: &SearchFacts, epoch: u32) -> Value {
+    let trial = |scored: &Scored| &search.trials[scored.trial.0 as usize];
+    let continued = |scored: &Scored| trial(scored).until > epoch;
+    let mut reached: Vec<&Scored> = search.scored.iter().filter(|one| one.epoch == epoch).collect();
+    reached.sort_by(|a, b| b.accuracy.total_cmp(&a.accuracy));
+    let row = |scored: &&Scored| {
+        json!({
+            "trial": scored.trial,
+            "accuracy": scored.accuracy,
+            "continued": continued(scored),
+            "status": trial(scored).status,
+        })
+    };
+    json!({
+        "epoch": epoch,
+        "reached": reached.len(),
+        "continued": reached.iter().filter(|scored| continued(scored)).count(),
+        "rows": reached.iter().take(RUNG_ROWS_MAX).map(row).collect::<Value>(),
     })
 }
 
@@ -87,6 +115,9 @@ fn best<T: Serialize>(all: &[T], accuracy: impl Fn(&T) -> Option<f64>) -> Value 
     let row = |at: usize| {
         let mut row = json!(all[at]);
         row["number"] = at.into();
+        if let Value::Object(fields) = &mut row {
+            fields.retain(|name, _| !UNUSED.contains(&name.as_str()));
+        }
         row
     };
     order.into_iter().map(row).collect()

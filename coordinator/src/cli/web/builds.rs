@@ -2,7 +2,7 @@
 
 use super::gateway::{Found, Gateway, Seen};
 use super::reply::Answer;
-use super::{brief, tasks, work};
+use super::{brief, ranked, tasks, trainings, work};
 use crate::cli::explore::{self, LimitArgs};
 use crate::cli::{candidate, report, status, units};
 use anyhow::anyhow;
@@ -33,8 +33,10 @@ pub(super) fn router() -> Router<Arc<Gateway>> {
         .route("/builds/{build}/brief", get(brief::get))
         .route("/builds/{build}/workers", get(work::get))
         .route("/builds/{build}/formats", get(formats))
+        .route("/builds/{build}/ranked", get(ranked::get))
         .route("/builds/{build}/explore", get(explore))
         .route("/builds/{build}/tasks", get(tasks::get))
+        .route("/builds/{build}/trainings", get(trainings::get))
         .route("/builds/{build}/log", get(log))
         .route("/builds/{build}/report", get(report))
         .route("/builds/{build}/images/{image}", get(image))
@@ -63,25 +65,15 @@ async fn build(Found(seen): Found) -> Answer {
     Ok(Json(value))
 }
 
-#[derive(Deserialize)]
-struct Fields {
-    /// The fields to return for each format, separated by commas; all fields if absent.
-    fields: Option<String>,
-}
-
 /// Every feasible format, one list per field, densest first; with the baselines and buckets.
-async fn formats(Found(seen): Found, Query(Fields { fields }): Query<Fields>) -> Answer {
-    let is_wanted = |field: &str| {
-        let wanted = fields.as_ref().map(|fields| fields.split(','));
-        wanted.is_none_or(|mut fields| fields.any(|wanted| wanted == field))
-    };
+async fn formats(Found(seen): Found) -> Answer {
     let answer = &seen.answer;
     let mut columns = Map::new();
     for candidate in &answer.candidates {
         let Value::Object(row) = candidate::value(candidate) else {
             continue;
         };
-        for (field, value) in row.into_iter().filter(|(field, _)| is_wanted(field)) {
+        for (field, value) in row {
             let column = columns.entry(field).or_insert_with(|| json!([]));
             if let Value::Array(column) = column {
                 column.push(value);

@@ -2,6 +2,7 @@
 
 use super::latest::Latest;
 use super::reply::Problem;
+use super::tasks::{self, Keys};
 use crate::cli::logs;
 use crate::cli::missing_worker::waits_for;
 use crate::cli::source::{Source, find_among};
@@ -20,7 +21,11 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
+
+/// Pause between two reads of a running build, for each of its tasks. The leader sends all of them every time.
+const PAUSE_PER_TASK: Duration = Duration::from_millis(3);
 
 pub(super) struct Gateway {
     pub(super) target: Target,
@@ -44,6 +49,8 @@ pub(super) struct Seen {
     pub(super) view: BuildView,
     pub(super) plan: Plan,
     pub(super) answer: Answer,
+    /// What tasks are filtered and sorted by, in the order of `view.attempts`.
+    pub(super) keys: Vec<Keys>,
     /// The summary that the page shows. Computed on the first request.
     pub(super) brief: OnceLock<Value>,
     /// The worker that it is waiting for.
@@ -53,19 +60,25 @@ pub(super) struct Seen {
     /// Workers that were heard from recently.
     pub(super) workers: Vec<WorkerView>,
     summary: Option<BuildSummary>,
+    read_at: Instant,
 }
 
 impl Seen {
-    /// When an attempt ended, in milliseconds since 1970; `None` if it has not, or if that is not known.
-    pub(super) fn ended_ms(&self, task: &TaskAttempts, attempt: &Attempt) -> Option<u64> {
-        let is_last = task
-            .attempts
-            .last()
-            .is_some_and(|last| last.token == attempt.token);
-        let took = || self.view.results.get(&task.task)?.took.as_ref();
-        let end = || took()?.1.spans.iter().map(|(_, until)| *until).max();
-        attempt.failed_at_ms.or_else(|| end().filter(|_| is_last))
+    /// Minimum time until the build is read again, unless its phase changes.
+    pub(super) fn pause(&self) -> Duration {
+        PAUSE_PER_TASK.mul_f64(self.view.attempts.len() as f64)
     }
+}
+
+/// When an attempt ended, in milliseconds since 1970; `None` if it has not, or if that is not known.
+pub(super) fn ended_ms(view: &BuildView, task: &TaskAttempts, attempt: &Attempt) -> Option<u64> {
+    let is_last = task
+        .attempts
+        .last()
+        .is_some_and(|last| last.token == attempt.token);
+    let took = || view.results.get(&task.task)?.took.as_ref();
+    let end = || took()?.1.spans.iter().map(|(_, until)| *until).max();
+    attempt.failed_at_ms.or_else(|| end().filter(|_| is_last))
 }
 
 impl Gateway {
@@ -133,34 +146,42 @@ impl Gateway {
         let id = find_among(&ids, Some(build))?;
         let summary = overview.builds.iter().find(|summary| summary.id == id).cloned();
         let coordinator = matches!(source, Source::Running(_));
-        // Once all workers have stopped, nothing happens to a build that is not running, unless its summary changes.
-        let unchanged = |seen: &Arc<Seen>| {
+        let will_do = |seen: &Arc<Seen>| {
             let view = &seen.view;
-            view.phase != BuildPhase::Running
-                && view.running.is_empty()
-                && seen.summary == summary
-                && seen.coordinator == coordinator
+            let is_current = match view.phase {
+                BuildPhase::Running => {
+                    let runs = summary
+                        .as_ref()
+                        .is_some_and(|now| now.phase == BuildPhase::Running);
+                    runs && seen.read_at.elapsed() < seen.pause()
+                }
+                // Once all workers have stopped, nothing happens to the build unless its summary changes.
+                _ => view.running.is_empty() && seen.summary == summary,
+            };
+            is_current && seen.coordinator == coordinator
         };
-        if let Some(seen) = before.filter(unchanged) {
+        if let Some(seen) = before.filter(will_do) {
             return Ok(seen);
         }
         let view = source.view(&id).await?;
         // This takes seconds for a long search.
-        let (plan, answer) = block_in_place(|| {
+        let (plan, answer, keys) = block_in_place(|| {
             let plan = view.plan();
             let answer = plan.answer(&view.build);
-            (plan, answer)
+            (plan, answer, tasks::keys(&view))
         });
         let waits = waits(&view, &plan, &overview).filter(|_| coordinator);
         Ok(Arc::new(Seen {
             view,
             plan,
             answer,
+            keys,
             brief: OnceLock::new(),
             waits,
             coordinator,
             workers: overview.workers,
             summary,
+            read_at: Instant::now(),
         }))
     }
 

@@ -92,10 +92,16 @@ impl<T: Send + Sync + 'static> Latest<T> {
         let start = Instant::now();
         let value = read(self.last(|_| true)).await?;
         let pause = (start.elapsed() * PAUSE).clamp(PAUSE_MIN, PAUSE_MAX);
-        *self.seen.lock().unwrap_or_else(PoisonError::into_inner) = Some(Seen {
+        let seen = Seen {
             value: value.clone(),
             current_until: Instant::now() + pause,
-        });
+        };
+        // Freeing a large build takes a while, so it must not happen under the lock.
+        let _previous = self
+            .seen
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .replace(seen);
         Ok(value)
     }
 

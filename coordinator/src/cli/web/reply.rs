@@ -99,16 +99,20 @@ pub(super) async fn finish(request: Request, next: Next) -> Response {
     let accepted = request_headers
         .get(header::ACCEPT_ENCODING)
         .and_then(|value| value.to_str().ok());
-    if bytes.len() >= COMPRESSED_BYTES_MIN && accepted.is_some_and(|accepted| accepted.contains("gzip")) {
-        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-        // Writing to memory cannot fail.
-        if packed.write_all(&bytes).is_ok()
-            && let Ok(packed) = packed.finish()
-        {
-            bytes = packed.into();
-            set(headers, header::CONTENT_ENCODING, "gzip");
-        }
+    if bytes.len() >= COMPRESSED_BYTES_MIN
+        && accepted.is_some_and(|accepted| accepted.contains("gzip"))
+        && let Ok(packed) = compressed(&bytes)
+    {
+        bytes = packed.into();
+        set(headers, header::CONTENT_ENCODING, "gzip");
     }
     headers.insert(header::CONTENT_LENGTH, bytes.len().into());
     Response::from_parts(parts, Body::from(bytes))
+}
+
+pub(super) fn compressed(bytes: &[u8]) -> std::io::Result<Vec<u8>> {
+    // A low level, because every response is compressed while the page waits for it.
+    let mut packed = GzEncoder::new(Vec::new(), Compression::new(2));
+    packed.write_all(bytes)?;
+    packed.finish()
 }

@@ -1,8 +1,9 @@
 //! The attempted tasks of a build, a page at a time. A long search has a hundred thousand of them.
 
-use super::gateway::{Found, Seen};
+use super::gateway::{Found, ended_ms};
 use super::reply::Answer;
-use crate::view::{TaskAttempts, TaskStatus};
+use crate::ledger::Attempt;
+use crate::view::{BuildView, TaskAttempts, TaskStatus};
 use axum::Json;
 use axum::extract::Query;
 use serde::Deserialize;
@@ -41,73 +42,75 @@ enum Column {
     Duration,
 }
 
-/// A task and the start of its last attempt, in milliseconds since 1970.
-type Started<'a> = (Option<u64>, &'a TaskAttempts);
+/// What a task is filtered and sorted by. Looking this up for every request would take most of its time.
+pub(super) struct Keys {
+    /// Description, workers and failures in lower case, one per line.
+    text: String,
+    /// Start of the last attempt, in milliseconds since 1970.
+    started_at_ms: Option<u64>,
+    /// Duration of the last attempt, once it has ended.
+    duration_ms: Option<u64>,
+}
+
+pub(super) fn keys(view: &BuildView) -> Vec<Keys> {
+    let keys = |task: &TaskAttempts| {
+        let mut lines = vec![task.what.clone()];
+        for attempt in &task.attempts {
+            lines.push(attempt.worker.clone());
+            lines.extend(attempt.failure.as_ref().map(ToString::to_string));
+        }
+        let last = task.attempts.last();
+        let duration = |last: &Attempt| Some(ended_ms(view, task, last)?.saturating_sub(last.started_at_ms));
+        Keys {
+            text: lines.join("\n").to_lowercase(),
+            started_at_ms: last.map(|last| last.started_at_ms),
+            duration_ms: last.and_then(duration),
+        }
+    };
+    view.attempts.iter().map(keys).collect()
+}
+
+type Row<'a> = (&'a TaskAttempts, &'a Keys);
 
 pub(super) async fn get(Found(seen): Found, Query(selection): Query<Selection>) -> Answer {
     let text = selection.text.to_lowercase();
-    let suits = |task: &&TaskAttempts| {
-        selection.state.is_none_or(|state| task.status == state) && (text.is_empty() || contains(task, &text))
+    let suits = |(task, keys): &Row<'_>| {
+        selection.state.is_none_or(|state| task.status == state) && keys.text.contains(&text)
     };
-    let found = seen.view.attempts.iter().filter(suits);
-    // Most comparisons need the start time, so it is looked up once and kept with the task.
-    let found: Vec<Started<'_>> = found.map(|task| (started(task), task)).collect();
+    let found: Vec<Row<'_>> = seen.view.attempts.iter().zip(&seen.keys).filter(suits).collect();
     let total = found.len();
     let limit = selection.limit.unwrap_or(100).min(TASKS_MAX);
-    let order = |a: &Started<'_>, b: &Started<'_>| {
-        let order = compare(&seen, selection.sort, a.1, b.1).then_with(|| a.0.cmp(&b.0));
-        // No two tasks are equal, so pages do not overlap.
-        let order = order.then_with(|| a.1.task.cmp(&b.1.task));
-        if selection.ascending {
-            order
-        } else {
-            order.reverse()
-        }
+    let order = |a: &Row<'_>, b: &Row<'_>| match selection.ascending {
+        true => compare(selection.sort, *a, *b),
+        false => compare(selection.sort, *b, *a),
     };
     let tasks = page(found, selection.offset, limit, order);
-    let tasks: Vec<Value> = tasks.into_iter().map(|(_, task)| value(&seen, task)).collect();
+    let tasks: Vec<Value> = tasks.into_iter().map(value).collect();
     Ok(Json(json!({ "total": total, "tasks": tasks })))
 }
 
-fn value(seen: &Seen, task: &TaskAttempts) -> Value {
+fn value((task, keys): Row<'_>) -> Value {
     let mut value = json!(task);
-    value["seconds"] = json!(duration_ms(seen, task).map(|ms| ms as f64 / 1e3));
+    value["seconds"] = json!(keys.duration_ms.map(|ms| ms as f64 / 1e3));
     value
 }
 
-fn contains(task: &TaskAttempts, text: &str) -> bool {
-    let contains = |found: &str| found.to_lowercase().contains(text);
-    let mut attempts = task.attempts.iter();
-    contains(&task.what)
-        || attempts.any(|attempt| {
-            let failure = attempt.failure.as_ref();
-            contains(&attempt.worker) || failure.is_some_and(|failure| contains(&failure.to_string()))
-        })
-}
-
-fn compare(seen: &Seen, column: Column, a: &TaskAttempts, b: &TaskAttempts) -> Ordering {
-    match column {
+/// No two tasks are equal, so pages do not overlap.
+fn compare(column: Column, (a, a_keys): Row<'_>, (b, b_keys): Row<'_>) -> Ordering {
+    let order = match column {
         Column::Task => a.what.cmp(&b.what),
         Column::State => (a.status as u8).cmp(&(b.status as u8)),
         Column::Attempts => a.attempts.len().cmp(&b.attempts.len()),
         Column::Worker => worker(a).cmp(&worker(b)),
         Column::Started => Ordering::Equal,
-        Column::Duration => duration_ms(seen, a).cmp(&duration_ms(seen, b)),
-    }
-}
-
-fn started(task: &TaskAttempts) -> Option<u64> {
-    Some(task.attempts.last()?.started_at_ms)
+        Column::Duration => a_keys.duration_ms.cmp(&b_keys.duration_ms),
+    };
+    let order = order.then(a_keys.started_at_ms.cmp(&b_keys.started_at_ms));
+    order.then_with(|| a.task.cmp(&b.task))
 }
 
 fn worker(task: &TaskAttempts) -> Option<&str> {
     Some(&task.attempts.last()?.worker)
-}
-
-/// Duration of the last attempt, once it has ended.
-fn duration_ms(seen: &Seen, task: &TaskAttempts) -> Option<u64> {
-    let last = task.attempts.last()?;
-    Some(seen.ended_ms(task, last)?.saturating_sub(last.started_at_ms))
 }
 
 /// The part of the sorted list that a page shows. It takes time proportional to the length of the list; a full sort would

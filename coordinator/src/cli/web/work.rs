@@ -1,6 +1,6 @@
 //! What each worker did for a build over time, so that idle workers can be seen at a glance.
 
-use super::gateway::{Found, Seen};
+use super::gateway::{Found, Seen, ended_ms};
 use super::reply::Answer;
 use crate::ledger::BuildPhase;
 use crate::view::TaskStatus;
@@ -102,7 +102,7 @@ fn spans(seen: &Seen, now: Option<u64>) -> BTreeMap<&str, Vec<Span>> {
     for task in &seen.view.attempts {
         for attempt in &task.attempts {
             let runs = task.status == TaskStatus::Leased;
-            let until = seen.ended_ms(task, attempt).or(now.filter(|_| runs));
+            let until = ended_ms(&seen.view, task, attempt).or(now.filter(|_| runs));
             let spans = workers.entry(&attempt.worker).or_default();
             spans.extend(until.map(|until| Span {
                 from: attempt.started_at_ms,
