@@ -108,6 +108,22 @@ impl Browser {
         Ok(self.active_element().await?.send_keys(keys).await?)
     }
 
+    /// Replaces the text of the element that has the focus, as pasting would.
+    pub async fn paste(&self, text: &str) -> anyhow::Result<()> {
+        self.press(Key::Control + "a").await?;
+        let text = json!({ "text": text });
+        self.cdp().send_raw("Input.insertText", text).await?;
+        Ok(())
+    }
+
+    /// Clicks an element with the mouse.
+    pub async fn click(&self, place: By) -> anyhow::Result<()> {
+        let element = self.query(place).wait(CHANGE_MAX, POLL).first().await?;
+        // Controls that are pinned to the top would cover an element that is only just in view.
+        element.scroll_into_view().await?;
+        Ok(element.click().await?)
+    }
+
     /// Presses Tab until the element with this text or label has the focus, and then Enter.
     pub async fn choose(&self, label: &str) -> anyhow::Result<()> {
         self.reach(label).await?;
@@ -120,7 +136,9 @@ impl Browser {
         let focused = "const one = document.activeElement;
             return one.labels?.[0]?.innerText ?? one.getAttribute('aria-label') ?? one.innerText;";
         for _ in 0..STEPS_MAX {
-            self.press(Key::Tab + "").await?;
+            // This is several times as fast as `press`.
+            let tab = json!({ "type": "rawKeyDown", "key": "Tab", "windowsVirtualKeyCode": 9 });
+            self.cdp().send_raw("Input.dispatchKeyEvent", tab).await?;
             if self
                 .run(focused)
                 .await?
@@ -173,19 +191,28 @@ impl Browser {
 
     /// Sets the width of the window in pixels, and the theme, `light` or `dark`.
     pub async fn set_look(&self, width: u32, theme: &str) -> anyhow::Result<()> {
-        self.set_window_rect(0, 0, width, 900).await?;
+        // A real window cannot be narrower than 500 pixels.
+        let size = json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false });
+        self.cdp()
+            .send_raw("Emulation.setDeviceMetricsOverride", size)
+            .await?;
         let features = json!({ "features": [{ "name": "prefers-color-scheme", "value": theme }] });
         self.cdp()
             .send_raw("Emulation.setEmulatedMedia", features)
             .await?;
+        // Plots adapt to their new size in the next frame.
+        let frames = "requestAnimationFrame(() => requestAnimationFrame(arguments[0]))";
+        self.execute_async(frames, vec![]).await?;
         Ok(())
     }
 
     /// Fails if axe-core finds an accessibility violation, or if the page is too wide.
     pub async fn is_usable(&self) -> anyhow::Result<()> {
-        let mut scripts = std::fs::read_dir(root().join(".deps/axe")).context("run `make setup-test`")?;
-        let script = scripts.next().context("axe-core is not set up")??;
-        self.run(&std::fs::read_to_string(script.path())?).await?;
+        if self.run("return 'axe' in window").await? == false {
+            let mut scripts = std::fs::read_dir(root().join(".deps/axe")).context("run `make setup-test`")?;
+            let script = scripts.next().context("axe-core is not set up")??;
+            self.run(&std::fs::read_to_string(script.path())?).await?;
+        }
         let found = self.execute_async(CHECK, vec![]).await?;
         ensure!(found.json() == &json!([]), "{:#}", found.json());
         let wide = self

@@ -1,0 +1,6 @@
+//! The parts of the browser test.
+
+pub mod formats;
+pub mod keyboard;
+pub mod mouse;
+pub mod proxy;
