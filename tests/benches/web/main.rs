@@ -29,8 +29,9 @@ use imgcalc_tests::processes::within;
 use imgcalc_tests::programs::{self, PATIENCE, Running};
 use imgcalc_tests::sandbox::Sandbox;
 use serde_json::json;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use thirtyfour::Cookie;
+use thirtyfour::prelude::{By, ElementQueryable};
 use tokio::runtime::Runtime;
 
 /// Number of formats in the published design space.
@@ -40,8 +41,11 @@ const SIDE: u32 = 1024;
 const WORKERS: usize = 32;
 /// Number of search tasks that are completed before anything is measured.
 const TASKS: usize = 100_000;
+const TASKS_QUICK: usize = 5_000;
 /// Duration of an epoch while the leader's cost is being measured, so that the search keeps running.
 const SLOW: Duration = Duration::from_secs(2);
+/// The gateway reads a running build again after this many milliseconds for each of its tasks.
+const PAUSE_PER_TASK_MS: u64 = 3;
 
 const FORMATS_SPEC: &str = "name = \"formats\"\nbase = \"b\"\ndataset = \"d\"\n\
     [training]\nstrategy = \"scratch\"\nepochs = 10\n\
@@ -107,12 +111,12 @@ impl<'a> Page<'a> {
             fleet.done()?;
             std::thread::sleep(Duration::from_secs(1));
         }
-        let tasks = fleet.done()? + bench.quick_or(5_000, TASKS);
+        let tasks = fleet.done()? + bench.quick_or(TASKS_QUICK, TASKS);
         bench.progress("simulated workers are running the search");
         // Half of the trials continue at each rung, so a trial has almost two tasks on average.
         submit(&simulated::search("search", 8, 2, 60_000))?;
         while fleet.done()? < tasks {
-            std::thread::sleep(Duration::from_secs(1));
+            std::thread::sleep(Duration::from_millis(100));
         }
         fleet.epoch_takes(SLOW);
         let gateway =
@@ -193,9 +197,13 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
         });
     }
     let title = format!("Time to the first plot or table of {FORMATS} formats or trials, medians");
-    let mut table = Table::new(title, ["s", "KB sent", "files"]);
-    for opened in &pages {
-        let mut figures = [const { Vec::new() }; 3];
+    let mut table = Table::new(title, ["s", "KB of the page's files", "KB of data", "requests"]);
+    let mut drawn = Table::new(
+        "From the arrival of the data until it is first drawn, ms",
+        ["median", "budget"],
+    );
+    for (at, opened) in pages.iter().enumerate() {
+        let mut figures = [const { Vec::new() }; 5];
         for _ in 0..bench.quick_or(1, 5) {
             let browser = Browser::start(page.group.sandbox).await?;
             page.sign_in(&browser).await?;
@@ -204,20 +212,25 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
                 all.push(figure);
             }
         }
-        table.row(opened.name, figures.map(|all| short(median(&all))));
+        let [visit @ .., drawn_ms] = figures.map(|all| median(&all));
+        table.row(opened.name, visit.map(short));
+        if at == 0 {
+            drawn.row("6,048 formats", [drawn_ms, 100.0].map(short));
+        }
     }
-    Ok(vec![table])
+    Ok(vec![table, drawn])
 }
 
-/// Opens a page, and returns the seconds until it shows its content, the kilobytes that were sent, and the number of files.
-async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 3]> {
-    // Checks every frame, starting with the first.
+/// Opens a page, and returns the seconds until it shows its content, the kilobytes of its files and of its data, the number
+/// of requests, and, for our page, the milliseconds from the arrival of the formats until they are drawn.
+async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 5]> {
+    // Checks every frame, starting with the first. A timeout set in a frame fires after it is painted.
     let watch = format!(
         "const look = () => {{
            let isShown = false;
            try {{ isShown = !!({}); }} catch {{}}
            if (!isShown) requestAnimationFrame(look);
-           else requestAnimationFrame(() => {{ window.shownAt = performance.now(); }});
+           else setTimeout(() => {{ window.shownAt = performance.now(); }});
          }};
          requestAnimationFrame(look);",
         opened.shown
@@ -233,15 +246,18 @@ async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 3]> {
     let found = browser
         .run(
             "const files = [...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')];
-             return [shownAt / 1000, files.reduce((sum, file) => sum + file.transferSize, 0) / 1000, files.length]",
+             const isData = file => ['fetch', 'xmlhttprequest'].includes(file.initiatorType);
+             const kilobytes = some => some.reduce((sum, file) => sum + file.transferSize, 0) / 1000;
+             const arrived = files.find(file => file.name.includes('/ranked'))?.responseEnd ?? shownAt;
+             return [shownAt / 1000, kilobytes(files.filter(file => !isData(file))), kilobytes(files.filter(isData)), files.length, shownAt - arrived]",
         )
         .await?;
-    Ok([0, 1, 2].map(|at| found[at].as_f64().unwrap_or(f64::NAN)))
+    Ok([0, 1, 2, 3, 4].map(|at| found[at].as_f64().unwrap_or(f64::NAN)))
 }
 
-/// Changes on the page itself. Each has a name, the view in which it happens, a script that triggers it, and a target in ms.
+/// Changes on the page itself. Each has a name, the view in which it happens, a script that triggers it, and a budget in ms.
 /// `rows` returns the text of the table, and the change is complete once `waits` returns false.
-const CHANGES: [(&str, &str, &str, f64); 5] = [
+const CHANGES: [(&str, &str, &str, f64); 6] = [
     (
         "6,048 formats redrawn against bytes instead of time",
         "formats",
@@ -253,9 +269,17 @@ const CHANGES: [(&str, &str, &str, f64); 5] = [
         "a slider moved, and the best format named",
         "formats",
         "const slider = document.getElementById('time');
-         slider.value = 60 + Math.round(100 * Math.random());
+         slider.value = 60 + (slider.valueAsNumber + 37) % 100;
          slider.dispatchEvent(new Event('input', { bubbles: true }))",
         50.0,
+    ),
+    (
+        "100,000 tasks: the view opened",
+        "search/tasks",
+        "location.hash = `#/build/search/tasks?turn=${Math.random()}`;
+         const table = document.querySelector('tbody');
+         waits = () => table.isConnected || !rows()",
+        100.0,
     ),
     (
         "100,000 tasks: the next page",
@@ -267,8 +291,9 @@ const CHANGES: [(&str, &str, &str, f64); 5] = [
     (
         "100,000 tasks: sorted by another column",
         "search/tasks",
-        "const heads = [...document.querySelectorAll('th:not([aria-sort]) button')];
-         heads[Math.floor(heads.length * Math.random())].click();
+        // All tasks have the same state and number of attempts, so sorting by those would change nothing.
+        "const column = ['task', 'worker', 'duration'][(window.turn = (window.turn ?? -1) + 1) % 3];
+         [...document.querySelectorAll('th button')].find(button => button.textContent === column).click();
          waits = () => rows() === before",
         100.0,
     ),
@@ -289,11 +314,17 @@ async fn changes(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
     page.sign_in(&browser).await?;
     let mut table = Table::new(
         "From a click or key press until the change is painted, ms",
-        ["median", "longest", "target"],
+        ["median", "longest", "budget"],
     );
-    for (name, view, change, target) in CHANGES {
+    for (name, view, change, budget) in CHANGES {
         browser.goto("about:blank").await?;
         browser.goto(&page.url(view)).await?;
+        // Until the page shows that the search has ended, the gateway is busy reading it, which may take minutes.
+        let shown = bench.quick_or("h1 .state", "h1 .done");
+        let shown = browser
+            .query(By::Css(shown))
+            .wait(PATIENCE, Duration::from_secs(1));
+        shown.first().await?;
         browser.until("document.querySelector('tbody')").await?;
         browser.settled().await?;
         let script = format!(
@@ -311,33 +342,36 @@ async fn changes(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
         for _ in 0..bench.quick_or(3, 20) {
             let took = browser.execute_async(&script, vec![]).await?;
             all.push(took.json().as_f64().context("the page returned no time")?);
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            tokio::time::sleep(Duration::from_millis(400)).await;
         }
         let longest = all.iter().copied().fold(0.0, f64::max);
-        table.row(name, [median(&all), longest, target].map(short));
+        table.row(name, [median(&all), longest, budget].map(short));
     }
     Ok(vec![table])
 }
 
 /// Measures the leader while the search continues slowly, first without an open page and then with one.
 async fn leader(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
-    let span = Duration::from_secs(bench.quick_or(10, 60));
-    let share = async || -> anyhow::Result<f64> {
-        let before = cpu(page.coordinator)?;
-        tokio::time::sleep(span).await;
-        Ok(100.0 * (cpu(page.coordinator)? - before) / span.as_secs_f64())
-    };
     // Waits until the workers no longer finish at the same moments.
     tokio::time::sleep(10 * SLOW).await;
-    let without = share().await?;
     let browser = Browser::start(page.group.sandbox).await?;
     page.sign_in(&browser).await?;
-    browser.goto(&page.url("search/progress")).await?;
+    let share = async |span: Duration, url: &str| -> anyhow::Result<f64> {
+        let (start, before) = (Instant::now(), cpu(page.coordinator)?);
+        browser.goto(url).await?;
+        tokio::time::sleep(span).await;
+        Ok(100.0 * (cpu(page.coordinator)? - before) / start.elapsed().as_secs_f64())
+    };
+    let without = share(Duration::from_secs(bench.quick_or(10, 60)), "about:blank").await?;
+    // From the first read of the whole build until just before the second. A shorter span could miss the reads.
+    let tasks = bench.quick_or(TASKS_QUICK, TASKS) as u64;
+    let period = Duration::from_millis(PAUSE_PER_TASK_MS * tasks);
+    let with = share(period, &page.url("search/progress")).await?;
     browser.until("document.querySelector('tbody')").await?;
-    let with = share().await?;
+    anyhow::ensure!(runs(&page.group), "the search ended before the measurement did");
     let mut table = Table::new(
         "CPU time of the leader, % of one core",
-        ["all", "for the page", "target"],
+        ["all", "for the page", "budget"],
     );
     table.row("no page is open", [short(without)]);
     table.row(
