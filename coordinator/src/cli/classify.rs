@@ -6,6 +6,7 @@ use super::units::percent;
 use anyhow::{Context, anyhow, bail, ensure};
 use imgcalc_data::{image_file, local_files, prepare};
 use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServiceClient;
+use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{
     InferParameter, InputTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
     RepositoryIndexRequest, TensorContents,
@@ -15,8 +16,10 @@ use imgcalc_shared::package::Package;
 use serde::Serialize;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
+use tokio::time::timeout;
+use tonic::Code;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 /// Maximum number of images in one request. Encoding them together takes fewer bytes.
@@ -31,12 +34,16 @@ pub(super) struct Args {
     /// Image files, or .ic files in the net's format.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Address of `imgcalc-host`: HOST:PORT, or https://HOST:PORT.
+    /// Address of `imgcalc host`: HOST:PORT, or https://HOST:PORT.
     #[arg(long, default_value = "127.0.0.1:8000", value_name = "ADDRESS")]
     host: String,
     /// Name of the net [default: the only one that the host serves].
     #[arg(long, value_name = "NAME")]
     model: Option<String>,
+    /// Latency budget for every 64 images, for example 50ms. If an incremental net cannot finish its second step in
+    /// time, the first net's answers are used.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    timeout: Option<Duration>,
     /// File containing a token that the host accepts.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -50,9 +57,18 @@ pub(super) struct Args {
 #[derive(Serialize)]
 struct Classified {
     file: PathBuf,
+    #[serde(flatten)]
+    found: Found,
+}
+
+#[derive(Clone, Default, Serialize)]
+struct Found {
     class: String,
     /// Probability of the class, 0 to 1.
     confidence: f32,
+    /// False if this is the answer of a first net that was unsure.
+    #[serde(rename = "final")]
+    is_final: bool,
 }
 
 type Client = GrpcInferenceServiceClient<Line>;
@@ -76,21 +92,35 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
         if files.is_empty() {
             continue;
         }
-        let found = net.classify(&values).await?;
-        let found = files.into_iter().zip(found);
-        all.extend(found.map(|(file, (class, confidence))| Classified {
-            file,
-            class,
-            confidence,
-        }));
+        let due = arguments
+            .timeout
+            .and_then(|timeout| Instant::now().checked_add(timeout));
+        let found = net.classify(&values, due).await?;
+        all.extend(
+            files
+                .into_iter()
+                .zip(found)
+                .map(|(file, found)| Classified { file, found }),
+        );
     }
     arguments.output.print(&all, |all| {
-        let row = |one: &Classified| {
-            let confidence = percent(Some(one.confidence.into()));
-            [one.file.display().to_string(), one.class.clone(), confidence]
+        let row = |Classified { file, found }: &Classified| {
+            let class = format!("{}{}", found.class, if found.is_final { "" } else { " (unsure)" });
+            [
+                file.display().to_string(),
+                class,
+                percent(Some(found.confidence.into())),
+            ]
         };
         output::table("file | class | >confidence", all.iter().map(row))
     })?;
+    let unsure = all.iter().filter(|one| !one.found.is_final).count();
+    if unsure > 0 {
+        note!(
+            "{unsure} of {} answers are from the first net although it was unsure: the second step did not fit into --timeout",
+            all.len()
+        );
+    }
     let (failed, given) = (arguments.files.len() - all.len(), arguments.files.len());
     ensure!(failed == 0, "{failed} of {given} files could not be used");
     Ok(())
@@ -119,7 +149,7 @@ impl Args {
         }
         let channel = endpoint.connect().await.with_context(|| {
             format!(
-                "no host is responding at {}; start one with `imgcalc-host PACKAGE`",
+                "no host is responding at {}; start one with `imgcalc host PACKAGE`",
                 self.host
             )
         })?;
@@ -129,7 +159,7 @@ impl Args {
 
 fn refused(status: tonic::Status) -> anyhow::Error {
     match status.code() {
-        tonic::Code::Unauthenticated => {
+        Code::Unauthenticated => {
             anyhow!("the host requires a valid token; pass one with --token-file FILE")
         }
         _ => anyhow!("{}", status.message()),
@@ -153,13 +183,16 @@ struct Net {
 }
 
 /// The host's response to one batch.
-struct Answer {
-    /// Class and probability of each image.
-    classes: Vec<(String, f32)>,
-    /// For each image, 1 if its class is final, or 0 if the host needs the rest of its values. Absent if the host has all values.
-    sure: Option<Vec<u8>>,
-    /// The id under which the host keeps the values of images whose class is not final.
-    doubts: Option<InferParameter>,
+enum Reply {
+    Answer {
+        images: Vec<Found>,
+        /// The id under which the host keeps the values of images whose class is not final.
+        doubts: Option<InferParameter>,
+    },
+    /// The host needs all anti-diagonals.
+    SendAll,
+    /// There was no answer in time.
+    Late,
 }
 
 impl Net {
@@ -173,45 +206,52 @@ impl Net {
         Ok(Net { client, package })
     }
 
-    /// The class of each image and its probability. `images` holds the values of each image.
-    async fn classify(&mut self, images: &[Vec<i16>]) -> anyhow::Result<Vec<(String, f32)>> {
+    /// Classifies images, given their values. The answers are needed by `due`.
+    async fn classify(&mut self, images: &[Vec<i16>], due: Option<Instant>) -> anyhow::Result<Vec<Found>> {
+        const LATE: &str =
+            "the host did not answer within --timeout; allow more time, or try again when it is less busy";
         let keep = self.package.format.keep();
-        let mut found = vec![(String::new(), 0.0); images.len()];
+        let mut found = vec![Found::default(); images.len()];
         let mut left: Vec<usize> = (0..images.len()).collect();
         let (mut from, mut doubts) = (0, None);
-        if let Some(first) = self.package.first.as_ref().map(|first| first.keep)
-            && let Some(answer) = self.ask(images, &left, 0..first, None).await?
-        {
-            found = answer.classes;
-            let sure = answer.sure.unwrap_or_default();
-            left.retain(|&at| sure.get(at) == Some(&0));
-            (from, doubts) = (first, answer.doubts);
+        if let Some(first) = self.package.first.as_ref().map(|first| first.keep) {
+            match self.ask(images, &left, 0..first, None, due).await? {
+                Reply::Answer { images, doubts: id } => (found, from, doubts) = (images, first, id),
+                Reply::SendAll => {}
+                Reply::Late => bail!(LATE),
+            }
+            left.retain(|&at| !found[at].is_final);
         }
         if left.is_empty() {
             return Ok(found);
         }
-        let rest = self.ask(images, &left, from..keep, doubts).await?;
-        let answer = match rest {
-            Some(answer) => Some(answer),
-            None => self.ask(images, &left, 0..keep, None).await?,
-        };
-        let answer = answer.context(OTHER_VERSION)?;
-        for (at, class) in left.into_iter().zip(answer.classes) {
-            found[at] = class;
+        let mut reply = self.ask(images, &left, from..keep, doubts, due).await?;
+        if let Reply::SendAll = reply {
+            reply = self.ask(images, &left, 0..keep, None, due).await?;
+        }
+        match reply {
+            Reply::Answer { images, .. } => left
+                .into_iter()
+                .zip(images)
+                .for_each(|(at, last)| found[at] = last),
+            Reply::SendAll => bail!(OTHER_VERSION),
+            // The first net's answers stand, if there are any.
+            Reply::Late => ensure!(from > 0, LATE),
         }
         Ok(found)
     }
 
-    /// Sends these anti-diagonals of the selected images. Returns `None` if the host needs all anti-diagonals.
+    /// Sends these anti-diagonals of the selected images.
     async fn ask(
         &mut self,
         images: &[Vec<i16>],
         selected: &[usize],
         diagonals: Range<u16>,
         doubts: Option<InferParameter>,
-    ) -> anyhow::Result<Option<Answer>> {
+        due: Option<Instant>,
+    ) -> anyhow::Result<Reply> {
         let selected: Vec<&[i16]> = selected.iter().map(|&at| images[at].as_slice()).collect();
-        let request = ModelInferRequest {
+        let mut request = ModelInferRequest {
             model_name: self.package.name.clone(),
             inputs: vec![InputTensor {
                 name: "image".into(),
@@ -224,36 +264,42 @@ impl Net {
             parameters: doubts.into_iter().map(|id| ("doubts".into(), id)).collect(),
             ..ModelInferRequest::default()
         };
-        match self.client.model_infer(request).await {
-            Ok(answer) => {
-                let answer =
-                    read_answer(answer.into_inner()).filter(|answer| answer.classes.len() == selected.len());
-                Ok(Some(answer.context(OTHER_VERSION)?))
-            }
-            Err(status) if status.code() == tonic::Code::FailedPrecondition => Ok(None),
-            Err(status) => Err(refused(status)),
+        let time_left = due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()));
+        // Without a budget, the time is too long to be sent.
+        if let Ok(us) = time_left.as_micros().try_into() {
+            let parameter_choice = Some(ParameterChoice::Int64Param(us));
+            request
+                .parameters
+                .insert("timeout".into(), InferParameter { parameter_choice });
+        }
+        match timeout(time_left, self.client.model_infer(request)).await {
+            Ok(Ok(answer)) => read_answer(answer.into_inner(), selected.len()).context(OTHER_VERSION),
+            Ok(Err(status)) if status.code() == Code::FailedPrecondition => Ok(Reply::SendAll),
+            Ok(Err(status)) if status.code() != Code::DeadlineExceeded => Err(refused(status)),
+            Ok(Err(_)) | Err(_) => Ok(Reply::Late),
         }
     }
 }
 
-fn read_answer(mut answer: ModelInferResponse) -> Option<Answer> {
+/// Reads an answer for this number of images.
+fn read_answer(mut answer: ModelInferResponse, count: usize) -> Option<Reply> {
     let mut outputs = answer.raw_output_contents.into_iter();
     let (texts, confidences) = (outputs.next()?, outputs.next()?);
+    // Only a first net says whether it is sure.
+    let sure = outputs.nth(1).unwrap_or_default();
     // Each string starts with a four-byte length.
     let mut texts = texts.as_slice();
-    let mut classes = Vec::new();
-    for confidence in confidences.as_chunks().0 {
+    let mut images = Vec::new();
+    for (at, confidence) in confidences.as_chunks().0.iter().enumerate() {
         let (length, rest) = texts.split_first_chunk()?;
         let (class, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
         texts = rest;
-        classes.push((
-            String::from_utf8(class.to_vec()).ok()?,
-            f32::from_le_bytes(*confidence),
-        ));
+        images.push(Found {
+            class: String::from_utf8(class.to_vec()).ok()?,
+            confidence: f32::from_le_bytes(*confidence),
+            is_final: sure.get(at) != Some(&0),
+        });
     }
-    Some(Answer {
-        classes,
-        sure: outputs.nth(1),
-        doubts: answer.parameters.remove("doubts"),
-    })
+    let doubts = answer.parameters.remove("doubts");
+    (images.len() == count).then_some(Reply::Answer { images, doubts })
 }

@@ -36,7 +36,7 @@ pub(super) struct Args {
     /// format only for images that the first net is unsure about.
     #[arg(long)]
     incremental: bool,
-    /// Maximum loss of accuracy due to --incremental. The limit holds with 95 % confidence.
+    /// Maximum loss of accuracy due to --incremental. The limit holds with 97.5 % certainty.
     #[arg(long, default_value = "1%", value_parser = units::parse_share, value_name = "SHARE", requires = "incremental")]
     lose: f64,
     /// Number of local workers to start if no coordinator is running.
@@ -153,7 +153,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .collect();
     let shown = Shown { last, incremental };
     arguments.output.print(&shown, Shown::facts)?;
-    note!("serve it: imgcalc-host {}", files.join(" "));
+    note!("serve it: imgcalc host {}", files.join(" "));
     Ok(())
 }
 

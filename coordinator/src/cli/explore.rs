@@ -37,7 +37,7 @@ pub(super) struct LimitArgs {
     #[arg(long)]
     pub(super) time: Option<TimeBudget>,
     /// Maximum bytes per image, for example 300B or 2KiB.
-    #[arg(long, value_parser = units::parse_bytes)]
+    #[arg(long, visible_alias = "bytes", value_parser = units::parse_bytes)]
     pub(super) space: Option<f64>,
     /// Maximum energy per image, for example 300uJ or 2mJ. Workers measure it where they can read the energy counters of
     /// the processors and the GPU.
