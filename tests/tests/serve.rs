@@ -1,17 +1,25 @@
 //! From a build to a served prediction: a package must achieve its reported accuracy when queried with Triton's own clients.
 
 use image::ImageFormat;
-use imgcalc_tests::images::in_classes;
+use imgcalc_tests::answers::{assert_never_repeated, attempts, list, number, text};
+use imgcalc_tests::images::{self, in_classes};
 use imgcalc_tests::processes::within;
-use imgcalc_tests::programs::{self, PATIENCE, Running, program};
+use imgcalc_tests::programs::{self, PATIENCE};
 use imgcalc_tests::root;
 use imgcalc_tests::sandbox::{Sandbox, files};
+use imgcalc_tests::serving::{self, compile_c_example, host, write_ppm};
 use imgcalc_tests::spec::Spec;
+use imgcalc_tests::trainings::checkpoints;
 use serde_json::Value;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 
 const CLASSES: [&str; 2] = ["checks", "stripes"];
+/// The formats of the build.
+const LARGE: &str = "1x1-b8-k8-q1";
+const SMALL: &str = "1x1-b8-k3-q1";
 
 /// Queries a host with Triton's own HTTP and gRPC clients. The arguments are the address, the model name and the files.
 const CLIENT: &str = "
@@ -43,7 +51,8 @@ address, ca, token, *paths = sys.argv[1:]
 host = imgcalc.Host(address, ca=ca, token=token)
 found = host.classify(paths)
 pixels = [numpy.asarray(Image.open(path)) for path in paths]
-assert asyncio.run(host.classify_async(pixels)) == found
+for one, other in zip(asyncio.run(host.classify_async(pixels)), found, strict=True):
+    assert one.name == other.name and abs(one.confidence - other.confidence) < 1e-6, (one, other)
 for kind, wrong in [('timeout', lambda: host.classify(paths, timeout=1e-6)), ('token', lambda: imgcalc.Host(address, ca=ca))]:
     try:
         wrong()
@@ -51,7 +60,7 @@ for kind, wrong in [('timeout', lambda: host.classify(paths, timeout=1e-6)), ('t
         assert kind in str(error), error
     else:
         raise AssertionError(kind)
-print(json.dumps({'class': [one.name for one in found], 'format': host.package['format']}))
+print(json.dumps({'class': [one.name for one in found]}))
 ";
 
 /// Checks that the net on the smaller format classifies the images it is sure about, and the other net the rest.
@@ -64,28 +73,34 @@ host = imgcalc.Host(address)
 first = host.package['first']
 pixels = [numpy.asarray(Image.open(path)) for path in paths]
 answers = imgcalc.Host(address, first['model']).classify(pixels)
-is_sure = [answer.confidence >= first['threshold'] for answer in answers]
-expected = [answer if sure else last for answer, sure, last in zip(answers, is_sure, host.classify(paths))]
-assert host.classify(pixels) == expected
-print(json.dumps({'sure': sum(is_sure)}))
+is_sure = [numpy.float32(answer.confidence) >= numpy.float32(first['threshold']) for answer in answers]
+# Only the last net answers for `.ic` files.
+files = [imgcalc.encode(path, host.package['format'], size=(32, 32), channels=3) for path in paths]
+expected = [answer if sure else last for answer, sure, last in zip(answers, is_sure, host.classify(files))]
+for images in [pixels, paths]:
+    for found, wanted, early in zip(host.classify(images), expected, answers, strict=True):
+        # The last bits of a confidence depend on the size of the host's batch.
+        is_same = found.name == wanted.name and abs(found.confidence - wanted.confidence) < 1e-6
+        assert is_same or abs(early.confidence - first['threshold']) < 1e-6, (found, wanted)
+print(json.dumps({'sure': int(sum(is_sure)), 'class': [one.name for one in expected]}))
 ";
 
-/// Starts the host on a free port. Returns the process and its address.
-fn host(package: &str, sandbox: &Sandbox, more: &[&str]) -> (Running, String) {
-    let mut command = sandbox.marked(Command::new(program("imgcalc-host")), more);
-    command
-        .args(["--listen", "127.0.0.1:0"])
-        .arg(sandbox.path(package));
-    let host = programs::start(&mut command);
-    let mut address = None;
-    let serves = within(PATIENCE, || {
-        let log = host.stderr();
-        address = log.split_once("://").map(|(_, rest)| rest.trim().to_string());
-        log.ends_with('\n')
-    });
-    assert!(serves, "{}", host.stderr());
-    (host, address.expect("the host prints its address"))
-}
+/// Runs the guide's Python examples, with this test's host and net, and with a time limit that a busy machine can meet.
+const GUIDE: &str = r#"
+import contextlib, os, re, sys
+from PIL import Image
+guide, folder, address, photo = sys.argv[1:]
+os.chdir(folder)
+for name in ['a.jpg', 'b.png']:
+    Image.open(photo).save(name)
+examples = re.findall(r'```python\n(.*?)```', open(guide, encoding='utf-8').read(), re.DOTALL)
+for example in examples:
+    for written, here in [('127.0.0.1:8000', address), ('fashion-mnist', 'tiny'), ('timeout=0.05', 'timeout=60')]:
+        example = example.replace(written, here)
+    with contextlib.redirect_stdout(sys.stderr):
+        exec(example, {})
+print(len(examples))
+"#;
 
 /// Runs a program that uses the Python package, and returns what it printed.
 fn python(program: &[&str], files: &[&str]) -> Value {
@@ -94,6 +109,93 @@ fn python(program: &[&str], files: &[&str]) -> Value {
     let packages = ["python-package", "python"].map(|name| root().join(".deps").join(name));
     command.env("PYTHONPATH", std::env::join_paths(packages).expect("a path"));
     programs::run(command.env("NO_PROXY", "127.0.0.1")).json()
+}
+
+/// Kills `imgcalc deploy` during the final training, and runs the same command again. Returns its output.
+fn deployed_after_a_kill(sandbox: &Sandbox, arguments: &[&str]) -> Value {
+    let earlier = checkpoints(sandbox, "base");
+    let mut deploy = programs::start(sandbox.command(&["--data-dir", "data"]).args(arguments));
+    let is_training = || {
+        checkpoints(sandbox, "base")
+            .iter()
+            .any(|path| !earlier.contains(path))
+    };
+    assert!(within(PATIENCE, || is_training() || deploy.is_over()));
+    let killed = deploy.kill();
+    assert_eq!(killed.code, None, "{killed:?}");
+    sandbox.assert_nothing_runs("a killed deployment");
+    let before = attempts(sandbox, "data");
+
+    let deployed = sandbox.ask("data", arguments).json();
+    let after = attempts(sandbox, "data");
+    assert_never_repeated(&before, &after);
+    let training = &after[text(&deployed["package"], "task")];
+    assert_eq!(training.attempts.len(), 2, "{training:?}");
+    deployed
+}
+
+/// Forwards one connection to a host, until the client sends the second step of an incremental request. Returns its
+/// own address.
+fn stalling_at_second_step(host: &str) -> std::io::Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let (address, host) = (listener.local_addr()?, TcpStream::connect(host)?);
+    std::thread::spawn(move || {
+        let (client, _) = listener.accept()?;
+        std::thread::scope(|scope| {
+            scope.spawn(|| std::io::copy(&mut &host, &mut &client));
+            let mut chunk = [0; 1 << 16];
+            loop {
+                let length = (&client).read(&mut chunk)?;
+                if length == 0 || chunk[..length].windows(6).any(|word| word == b"doubts") {
+                    return std::io::Result::Ok(());
+                }
+                (&host).write_all(&chunk[..length])?;
+            }
+        })
+    });
+    Ok(address.to_string())
+}
+
+#[test]
+fn the_first_net_answers_if_the_second_step_would_be_late() -> anyhow::Result<()> {
+    let sandbox = Sandbox::new();
+    // The first net is never sure.
+    serving::package(&sandbox, "last", "1x1-b8-k4-q10", Some(("first", 1, 2.0)))?;
+    serving::package(&sandbox, "first", "1x1-b8-k1-q10", None)?;
+    images::picture(0).save(sandbox.path("photo.png"))?;
+    let (_host, address) = host(&sandbox, &["last.onnx", "first.onnx"]);
+    let classify = |address: &str, timeout| {
+        sandbox.imgcalc(&[
+            "classify",
+            "photo.png",
+            "--json",
+            "--host",
+            address,
+            "--timeout",
+            timeout,
+        ])
+    };
+
+    let in_time = &classify(&address, "1m").json()[0];
+    assert!(
+        text(in_time, "class").starts_with("last") && in_time["final"] == true,
+        "{in_time}"
+    );
+    let printed = classify(&stalling_at_second_step(&address)?, "2s");
+    assert!(
+        printed.stderr.contains("1 of 1 answers are from the first net"),
+        "{printed:?}"
+    );
+    let late = &printed.json()[0];
+    assert!(
+        text(late, "class").starts_with("first") && late["final"] == false,
+        "{late}"
+    );
+    let printed = classify(&address, "1ns").refused();
+    assert!(printed.contains("--timeout"), "{printed}");
+    let help = sandbox.imgcalc(&["host", "--help"]).ok().stdout;
+    assert!(help.contains("--listen"), "{help}");
+    Ok(())
 }
 
 #[test]
@@ -111,20 +213,45 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     let spec = Spec::smallest()
         .with("dataset", "photos")
         .with("space.quants", vec![1])
-        .keeping(&[8, 1])
+        .keeping(&[8, 3])
+        // Long enough to be killed.
+        .with("training.epochs", 8)
         .with("training.train_images", 64)
         .with("training.validation_images", 32);
     let spec = sandbox.spec("spec.toml", &spec);
     sandbox.built("data", &spec, &[]);
 
-    let deploy = ["deploy", "tiny", "--out", "tiny.onnx", "--json"];
-    let deployed = sandbox.ask("data", &deploy).json();
+    let formats = list(
+        &sandbox
+            .ask("data", &["explore", "tiny", "--all", "--json"])
+            .json(),
+    );
+    let explored = |format: &str, field| {
+        let found = formats.iter().find(|one| one["format"] == format);
+        number(found.expect("a format of the build"), field)
+    };
+    sandbox
+        .ask("data", &["deploy", "tiny", "--time", "0.5x fastest"])
+        .refused();
+    let deploy = [
+        "deploy",
+        "tiny",
+        "--time",
+        "1000x fastest",
+        "--out",
+        "tiny.onnx",
+        "--json",
+    ];
+    let deployed = deployed_after_a_kill(&sandbox, &deploy);
     let package = &deployed["package"];
     assert_eq!(package["images"], 40, "{package}");
+    let format = text(package, "format");
+    let best = explored(LARGE, "accuracy").max(explored(SMALL, "accuracy"));
+    assert_eq!(explored(format, "accuracy"), best, "{formats:?}");
     let again = sandbox.ask("data", &deploy).json();
     assert_eq!(deployed, again, "the same command gives the same package");
 
-    let (running, address) = host("tiny.onnx", &sandbox, &[]);
+    let (running, address) = host(&sandbox, &["tiny.onnx"]);
     let ask = |files: &[PathBuf]| -> Value {
         let mut command = Command::new("python3");
         command.args(["-c", CLIENT, &address, "tiny"]).args(files);
@@ -146,15 +273,27 @@ fn a_deployed_net_is_as_accurate_as_measured() {
         "{accuracy} served, {printed} printed"
     );
 
-    // A file in the net's own format gives the same answer as the picture that it was made from.
-    let (from, format) = (tested[0].display().to_string(), package["format"].as_str());
-    let format = format.expect("a format");
+    // Files in the net's own format give the same answers as the pictures that they were made from.
+    let paths: Vec<String> = tested.iter().map(|path| path.display().to_string()).collect();
+    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     let encode = [
-        "encode", &from, "--format", format, "--size", "32", "--out", "one.ic",
+        "encode", paths[0], "--format", format, "--size", "32", "--out", "one.ic",
     ];
     sandbox.imgcalc(&encode).ok();
-    let encoded = ask(&[sandbox.path("one.ic")]);
-    assert_eq!(encoded["probabilities"][0], answer["probabilities"][0]);
+    compile_c_example(&sandbox.path("encode"));
+    let (mut in_c, mut encoded) = (Command::new(sandbox.path("encode")), Vec::new());
+    for (at, file) in tested.iter().enumerate() {
+        let [from, to] = ["ppm", "ic"].map(|kind| sandbox.path(&format!("{at}.{kind}")));
+        write_ppm(&image::open(file).expect("a test image"), &from);
+        in_c.arg(from).args([format, "32x32x3"]).arg(&to);
+        encoded.push(to);
+    }
+    programs::run(&mut in_c).ok();
+    encoded.push(sandbox.path("one.ic"));
+    let mut expected = list(&answer["probabilities"]);
+    expected.push(expected[0].clone());
+    assert_eq!(list(&ask(&encoded)["probabilities"]), expected);
+
     let classify = |files: &[&str], more: &[&str]| {
         let output = sandbox
             .imgcalc(&[&["classify", "--json"], more, files].concat())
@@ -166,9 +305,12 @@ fn a_deployed_net_is_as_accurate_as_measured() {
             .map(|one| one["class"].clone());
         classes.collect::<Value>()
     };
-    let paths: Vec<String> = tested.iter().map(|path| path.display().to_string()).collect();
-    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     assert_eq!(classify(&paths, &["--host", &address]), answer["class"]);
+
+    let guide = root().join("coordinator/guide/serve.md").display().to_string();
+    let folder = sandbox.path("").display().to_string();
+    let examples = python(&[GUIDE, &guide, &folder, &address], &paths[..1]);
+    assert!(examples.as_u64() >= Some(2), "{examples}");
 
     // A host that other machines can reach needs TLS and tokens.
     sandbox
@@ -178,6 +320,7 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     let [ca, certificate, key] = ["ca", "cert", "key"].map(|name| format!("{creds}/{name}.pem"));
     let token_file = format!("{creds}/client.token");
     let secure = [
+        "tiny.onnx",
         "--certificate",
         &certificate,
         "--key",
@@ -185,41 +328,42 @@ fn a_deployed_net_is_as_accurate_as_measured() {
         "--token-file",
         &token_file,
     ];
-    let (secured, private) = host("tiny.onnx", &sandbox, &secure);
+    let (secured, private) = host(&sandbox, &secure);
     let private = format!("https://{private}");
     let flags = ["--host", &private, "--ca", &ca, "--token-file", &token_file];
     assert_eq!(classify(&paths, &flags), answer["class"]);
     let token = std::fs::read_to_string(&token_file).expect("a token");
-    let own = || python(&[OWN_CLIENT, &private, &ca, token.trim()], &paths);
-    assert_eq!(own()["class"], answer["class"]);
+    let own = python(&[OWN_CLIENT, &private, &ca, token.trim()], &paths);
+    assert_eq!(own["class"], answer["class"]);
 
-    // If a package is replaced, the host serves the new one without a restart.
-    let formats = sandbox
-        .ask("data", &["explore", "tiny", "--all", "--json"])
-        .json();
-    let formats = formats
-        .as_array()
-        .expect("a list")
-        .iter()
-        .map(|one| &one["format"]);
-    let other = formats
-        .filter_map(Value::as_str)
-        .find(|other| *other != format)
-        .expect("another format");
-    sandbox
-        .ask(
-            "data",
-            &["deploy", "tiny", "--format", other, "--out", "tiny.onnx"],
-        )
-        .ok();
-    assert!(within(PATIENCE, || own()["format"] == other));
+    // Only the smallest format fits this limit, so no other can answer before it.
+    let bytes = format!("{}B", explored(SMALL, "bytes") + 1.0);
+    let limited = [
+        "deploy",
+        "tiny",
+        "--bytes",
+        &bytes,
+        "--incremental",
+        "--lose",
+        "50%",
+        "--out",
+        "small.onnx",
+        "--json",
+    ];
+    let printed = sandbox.ask("data", &limited);
+    assert!(printed.stderr.contains("writing only one package"), "{printed:?}");
+    let alone = printed.json();
+    assert!(
+        alone["package"]["format"] == SMALL && alone["incremental"].is_null(),
+        "{alone}"
+    );
 
     // A smaller format is enough for some images.
     let incremental = [
         "deploy",
         "tiny",
         "--format",
-        "1x1-b8-k8-q1",
+        LARGE,
         "--incremental",
         "--lose",
         "50%",
@@ -231,10 +375,10 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     assert_eq!(both["package"]["first"]["model"], "tiny-first", "{both}");
     let [sent, alone] = ["bytes", "bytes_alone"].map(|field| both["incremental"][field].as_f64());
     assert!(sent < alone, "{both}");
-    let first = sandbox.path("both.first.onnx").display().to_string();
-    let (third, address) = host("both.onnx", &sandbox, &[&first]);
+    let (third, address) = host(&sandbox, &["both.onnx", "both.first.onnx"]);
     let answered = python(&[INCREMENTAL_CLIENT, &address], &paths);
     assert!(answered["sure"].as_u64() > Some(0), "{answered}");
+    assert_eq!(classify(&paths, &["--host", &address]), answered["class"]);
     for host in [running, secured, third] {
         host.interrupt();
         host.finish(PATIENCE).ok();

@@ -55,12 +55,13 @@ const ARROWS: [(&str, &[&str]); 12] = [
 ];
 
 /// Additional dependencies that only the tests and benchmarks of a crate may use.
-const TEST_ARROWS: [(&str, &str); 7] = [
+const TEST_ARROWS: [(&str, &str); 8] = [
     ("coordinator", "imgcalc-bench"),
     ("coordinator", "imgcalc-codec"),
     ("coordinator/planning", "imgcalc-bench"),
     ("shared/codec", "imgcalc-bench"),
     ("tests", "imgcalc-bench"),
+    ("tests", "imgcalc-data"),
     ("worker", "imgcalc-bench"),
     ("worker/engine", "imgcalc-planning"),
 ];

@@ -1,51 +1,42 @@
-//! Tests the browser client in a real browser: it encodes images to exactly the same integers as the codec, and a host
-//! classifies them.
+//! Tests the browser client in a real browser: it encodes images to exactly the integers that nets are trained on, and a
+//! host classifies them.
 
-use anyhow::{Context, ensure};
-use image::codecs::jpeg::JpegEncoder;
-use image::{DynamicImage, ImageEncoder, ImageFormat, Rgba, RgbaImage};
-use imgcalc_codec::{encoded, image_file};
-use imgcalc_shared::digest::Digest;
-use imgcalc_shared::format::{Format, Sampling, Size};
-use imgcalc_shared::net;
-use imgcalc_shared::package::{First, InputMap, Package};
-use imgcalc_shared::task::TaskId;
-use imgcalc_shared::training::Net;
+mod odd_images;
+
+use anyhow::Context;
+use image::DynamicImage;
+use imgcalc_shared::format::Size;
 use imgcalc_tests::browser::Browser;
 use imgcalc_tests::dice::Dice;
-use imgcalc_tests::images;
-use imgcalc_tests::processes::within;
-use imgcalc_tests::programs::{self, PATIENCE, program};
-use imgcalc_tests::root;
 use imgcalc_tests::sandbox::Sandbox;
+use imgcalc_tests::serving::{host, package};
+use imgcalc_tests::{images, programs, root};
+use odd_images::{DATASETS, IMAGES, Stored};
 use serde_json::json;
 use std::fs::Permissions;
-use std::io::{BufRead, BufReader, Cursor, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use thirtyfour::prelude::*;
 
-const IMAGES: usize = 200;
 /// The size of a photo from a phone.
 const PHOTO: Size = Size {
     height: 3000,
     width: 4000,
 };
-/// EXIF data that marks the picture as rotated by 90°.
-const ON_ITS_SIDE: &[u8] = b"II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0";
 
-/// Encodes each image, and returns the files, each as a list of its bytes.
+/// Encodes the images in a file, and returns the results, each as its bytes separated by commas.
 const ENCODE: &str = "
-const [tasks, done] = arguments;
+const [name, images, target, done] = arguments;
 const encodeAll = async () => {
     const { encode } = await import('/imgcalc/index.js');
+    const all = await (await fetch(name)).arrayBuffer();
     const files = [];
-    for (const { name, width, ...target } of tasks) {
-        const file = await (await fetch(name)).blob();
-        const pixels = async () => new ImageData(new Uint8ClampedArray(await file.arrayBuffer()), width);
-        files.push(Array.from(await encode(width ? await pixels() : file, target)));
+    for (const { start, end, width } of images) {
+        const bytes = new Uint8ClampedArray(all.slice(start, end));
+        files.push((await encode(width ? new ImageData(bytes, width) : new Blob([bytes]), target)).join());
     }
     return files;
 };
@@ -125,139 +116,45 @@ impl Site {
     }
 }
 
-/// A size with sides of 1 to 300 pixels; short sides are more likely.
-fn size(dice: &mut Dice) -> Size {
-    let mut side = || {
-        let longest = 1 + dice.below(300);
-        1 + dice.below(longest) as u32
-    };
-    Size {
-        height: side(),
-        width: side(),
-    }
-}
-
-/// Gradients with steps and noise, in grey or colour, with or without transparency, and with 8 or 16 bits.
-fn picture(dice: &mut Dice, size: Size) -> DynamicImage {
-    let slope = dice.below(16);
-    let mut level = |at: u32| (u64::from(at) * slope / 32 + dice.below(64)) as u8;
-    let colour = RgbaImage::from_fn(size.width, size.height, |x, y| {
-        Rgba([level(x), level(y), level(x + y), level(x * y)])
-    });
-    let colour = DynamicImage::from(colour);
-    match dice.below(6) {
-        0 => colour.into_luma8().into(),
-        1 => colour.into_luma_alpha8().into(),
-        2 => colour.into_luma16().into(),
-        3 => colour.into_rgb16().into(),
-        4 => colour.into_rgb8().into(),
-        _ => colour,
-    }
-}
-
-/// Encodes the picture as JPEG if possible, otherwise as PNG.
-fn file(picture: &DynamicImage) -> Vec<u8> {
-    let mut file = Cursor::new(Vec::new());
-    if let DynamicImage::ImageLuma8(_) | DynamicImage::ImageRgb8(_) = picture {
-        let mut encoder = JpegEncoder::new(&mut file);
-        encoder
-            .set_exif_metadata(ON_ITS_SIDE.to_vec())
-            .expect("JPEG files can contain EXIF data");
-        picture.write_with_encoder(encoder).expect("a JPEG file");
-    } else {
-        picture.write_to(&mut file, ImageFormat::Png).expect("a PNG file");
-    }
-    file.into_inner()
-}
-
-fn format(dice: &mut Dice) -> Format {
-    let sampling = Sampling::ALL[dice.below(4) as usize];
-    let block = 8 << dice.below(5);
-    let keep = 1 + dice.below(2 * block - 1);
-    let quant = 1 + dice.below(100);
-    Format::new(sampling, block as u16, keep as u16, quant as u16).expect("it is in range")
-}
-
-/// Encodes unusual images in the page, some as files and some as pixels, and compares the integers with the codec's.
+/// Encodes unusual images in the page, some as files and some as pixels, and compares the integers with the columns'.
 async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
     let mut dice = Dice::thrown();
-    let (mut tasks, mut expected) = (Vec::new(), Vec::new());
-    for number in 0..IMAGES {
-        let picture = match number {
-            0 => picture(&mut dice, PHOTO).into_rgb8().into(),
-            _ => {
-                let size = size(&mut dice);
-                picture(&mut dice, size)
-            }
-        };
-        let (to, format, channels) = (size(&mut dice), format(&mut dice), [1, 3][dice.below(2) as usize]);
-        let content = file(&picture);
-        let decoded = image_file::decode(&content, Some(to), Some(channels)).map_err(anyhow::Error::msg)?;
-        expected.push(encoded::decode_values(&encoded::encode(
-            &decoded.picture,
-            format,
-        )?)?);
-        let (name, width) = (format!("image-{number}"), picture.width());
-        let mut task =
-            json!({ "name": name, "format": format.to_string(), "size": to, "channels": channels });
-        match picture {
-            DynamicImage::ImageRgba8(pixels) if dice.below(2) == 0 => {
-                task["width"] = json!(width);
-                std::fs::write(site.join(name), pixels.into_raw())?;
-            }
-            _ => std::fs::write(site.join(name), content)?,
+    for dataset in 0..DATASETS {
+        let (mut files, mut images, mut all) = (Vec::new(), Vec::new(), Vec::new());
+        for number in 0..IMAGES {
+            let picture = match (dataset, number) {
+                (0, 0) => odd_images::picture(&mut dice, PHOTO).into_rgb8().into(),
+                _ => {
+                    let size = odd_images::size(&mut dice);
+                    odd_images::picture(&mut dice, size)
+                }
+            };
+            let file = odd_images::file(&picture, true);
+            let (sent, width) = match &picture {
+                DynamicImage::ImageRgba8(pixels) if dice.below(2) == 0 => {
+                    (pixels.as_raw(), Some(pixels.width()))
+                }
+                _ => (&file, None),
+            };
+            images.push(json!({ "start": all.len(), "end": all.len() + sent.len(), "width": width }));
+            all.extend_from_slice(sent);
+            files.push(file);
         }
-        tasks.push(task);
+        let (name, stored) = (format!("images-{dataset}"), Stored::random(&mut dice));
+        std::fs::write(site.join(&name), all)?;
+        let target =
+            json!({ "format": stored.format.to_string(), "size": stored.size, "channels": stored.channels });
+        let found = browser
+            .execute_async(ENCODE, vec![json!(name), json!(images), target])
+            .await?;
+        let found: Vec<String> = serde_json::from_value(found.json().clone())
+            .with_context(|| format!("the page returned {}", found.json()))?;
+        let found = found.iter().map(|file| file.split(',').map(str::parse).collect());
+        let found = found.collect::<Result<Vec<Vec<u8>>, _>>()?;
+        let checked = tokio::task::block_in_place(|| stored.check(&found, &files));
+        checked.with_context(|| format!("seed {}", dice.seed))?;
     }
-    let files = browser.execute_async(ENCODE, vec![json!(tasks)]).await?;
-    let files: Vec<Vec<u8>> = serde_json::from_value(files.json().clone())
-        .with_context(|| format!("the page returned {}", files.json()))?;
-    for ((file, expected), task) in files.iter().zip(&expected).zip(&tasks) {
-        let found = encoded::decode_values(file)?;
-        ensure!(
-            found == *expected,
-            "seed {}: {task} gives integers that differ from the codec's",
-            dice.seed
-        );
-    }
-    ensure!(files.len() == IMAGES, "{} files", files.len());
     Ok(())
-}
-
-/// Writes a package with arbitrary weights. Its class names contain the package name.
-fn package(path: &Path, name: &str, format: &str, first: Option<First>) -> anyhow::Result<()> {
-    let package = Package {
-        name: name.into(),
-        format: format.parse()?,
-        size: Size {
-            height: 32,
-            width: 24,
-        },
-        channels: 3,
-        classes: vec![format!("{name} a"), format!("{name} b")],
-        accuracy: 0.5,
-        images: 2,
-        dataset: Digest::of(b"dataset"),
-        task: TaskId(Digest::of(b"task")),
-        first,
-    };
-    let net = Net::SmallResnet {
-        width: 2,
-        blocks: vec![1],
-    };
-    let variables = net::variables(&net, 3, 2)?;
-    let values = |name: &str| {
-        let variable = variables.iter().find(|variable| variable.name == name)?;
-        let values = (0..variable.count()).map(|at| (at * 7 % 10) as f32 / 10.0 + 0.1);
-        Some((variable.shape.clone(), values.collect()))
-    };
-    let count = package.shape().values();
-    let input = InputMap::Scaled {
-        mean: vec![0.0; count],
-        scale: vec![0.01; count],
-    };
-    let file = package.write(&input, &net::layers(&net, 3, 2)?, &values);
-    Ok(std::fs::write(path, file.map_err(anyhow::Error::msg)?)?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -269,51 +166,19 @@ async fn a_page_encodes_and_classifies_images() -> anyhow::Result<()> {
 
     // Clients query `small` before `photos` and always accept its answer. They query `tiny` before `small` but never
     // accept its answer.
-    let first = |model: &str, keep, threshold| {
-        Some(First {
-            model: model.into(),
-            keep,
-            threshold,
-        })
-    };
-    package(
-        &sandbox.path("photos.onnx"),
-        "photos",
-        "1x1-b8-k8-q10",
-        first("small", 4, 0.0),
-    )?;
-    package(
-        &sandbox.path("small.onnx"),
-        "small",
-        "1x1-b8-k4-q10",
-        first("tiny", 1, 2.0),
-    )?;
-    package(&sandbox.path("tiny.onnx"), "tiny", "1x1-b8-k1-q10", None)?;
+    package(&sandbox, "photos", "1x1-b8-k8-q10", Some(("small", 4, 0.0)))?;
+    package(&sandbox, "small", "1x1-b8-k4-q10", Some(("tiny", 1, 2.0)))?;
+    package(&sandbox, "tiny", "1x1-b8-k1-q10", None)?;
     let token = "0123456789".repeat(4);
     std::fs::write(sandbox.path("tokens"), &token)?;
     std::fs::set_permissions(sandbox.path("tokens"), Permissions::from_mode(0o600))?;
-    let mut host = sandbox.marked(
-        Command::new(program("imgcalc-host")),
-        &["--listen", "127.0.0.1:0"],
-    );
-    let host =
-        programs::start(host.args(["--token-file", "tokens", "photos.onnx", "small.onnx", "tiny.onnx"]));
-    ensure!(
-        within(PATIENCE, || host.stderr().ends_with('\n')),
-        "{}",
-        host.stderr()
-    );
-    let printed = host.stderr();
-    let address = printed
-        .split("://")
-        .nth(1)
-        .with_context(|| printed.clone())?
-        .trim();
+    let arguments = ["--token-file", "tokens", "photos.onnx", "small.onnx", "tiny.onnx"];
+    let (_host, address) = host(&sandbox, &arguments);
 
     let browser = Browser::start(&sandbox).await?;
     let site = Site {
         folder,
-        host: address.into(),
+        host: address,
     };
     let url = site.clone().serve()?;
 

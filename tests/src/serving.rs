@@ -1,0 +1,116 @@
+//! Hosts, packages with arbitrary weights, and the example program of the C library.
+
+use crate::processes::within;
+use crate::programs::{self, PATIENCE, Running};
+use crate::root;
+use crate::sandbox::Sandbox;
+use image::DynamicImage;
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::net;
+use imgcalc_shared::package::{First, InputMap, Package};
+use imgcalc_shared::task::TaskId;
+use imgcalc_shared::training::Net;
+use std::path::Path;
+use std::process::Command;
+
+/// Starts `imgcalc host` on a free port. Returns the process and its address.
+///
+/// # Panics
+/// If it does not start.
+pub fn host(sandbox: &Sandbox, arguments: &[&str]) -> (Running, String) {
+    let host = programs::start(
+        sandbox
+            .command(&["host", "--listen", "127.0.0.1:0"])
+            .args(arguments),
+    );
+    within(PATIENCE, || host.stderr().ends_with('\n'));
+    let log = host.stderr();
+    let (_, address) = log.split_once("://").unwrap_or_else(|| panic!("{log}"));
+    (host, address.trim().into())
+}
+
+/// Writes the package `NAME.onnx` with arbitrary weights. Its class names start with its name. `first` is the name, keep
+/// and threshold of the net that answers first.
+pub fn package(
+    sandbox: &Sandbox,
+    name: &str,
+    format: &str,
+    first: Option<(&str, u16, f32)>,
+) -> anyhow::Result<()> {
+    let package = Package {
+        name: name.into(),
+        format: format.parse()?,
+        size: Size {
+            height: 32,
+            width: 24,
+        },
+        channels: 3,
+        classes: vec![format!("{name} a"), format!("{name} b")],
+        accuracy: 0.5,
+        images: 2,
+        dataset: Digest::of(b"dataset"),
+        task: TaskId(Digest::of(b"task")),
+        first: first.map(|(model, keep, threshold)| First {
+            model: model.into(),
+            keep,
+            threshold,
+        }),
+    };
+    let net = Net::SmallResnet {
+        width: 2,
+        blocks: vec![1],
+    };
+    let variables = net::variables(&net, 3, 2)?;
+    let values = |name: &str| {
+        let variable = variables.iter().find(|variable| variable.name == name)?;
+        let values = (0..variable.count()).map(|at| (at * 7 % 10) as f32 / 10.0 + 0.1);
+        Some((variable.shape.clone(), values.collect()))
+    };
+    let count = package.shape().values();
+    let input = InputMap::Scaled {
+        mean: vec![0.0; count],
+        scale: vec![0.01; count],
+    };
+    let file = package.write(&input, &net::layers(&net, 3, 2)?, &values);
+    Ok(std::fs::write(
+        sandbox.path(&format!("{name}.onnx")),
+        file.map_err(anyhow::Error::msg)?,
+    )?)
+}
+
+/// Builds the C library in the Python package's target folder, to share dependencies, and compiles the example to this path.
+pub fn compile_c_example(example: &Path) {
+    let (source, target) = (root().join("shared/codec/c"), root().join("target/python"));
+    let mut cargo = Command::new("cargo");
+    cargo
+        .args(["build", "--release", "--locked", "--target-dir"])
+        .arg(&target);
+    programs::run(cargo.current_dir(&source)).ok();
+    let mut cc = Command::new("cc");
+    cc.args([
+        "-std=c99",
+        "-Wall",
+        "-Wextra",
+        "-Werror",
+        "-I.",
+        "examples/encode.c",
+    ])
+    .arg(target.join("release/libimgcalc.a"))
+    .args(["-lm", "-o"])
+    .arg(example);
+    programs::run(cc.current_dir(&source)).ok();
+}
+
+/// Writes a PPM or PGM file, as the C example reads them.
+///
+/// # Panics
+/// If the file cannot be written.
+pub fn write_ppm(picture: &DynamicImage, path: &Path) {
+    let (kind, samples) = match picture.color().has_color() {
+        true => ("P6", picture.to_rgb8().into_raw()),
+        false => ("P5", picture.to_luma8().into_raw()),
+    };
+    let head = format!("{kind} {} {} 255\n", picture.width(), picture.height());
+    std::fs::write(path, [head.into_bytes(), samples].concat()).expect("an image can be written");
+}
