@@ -18,6 +18,7 @@ mod explore;
 mod extend;
 mod first_weights;
 mod gc;
+mod host;
 mod inspect;
 mod local;
 mod logs;
@@ -55,12 +56,11 @@ mod workers;
 
 use crate::ledger::Wanted;
 use clap::{Parser, Subcommand};
-use output::{Exit, note};
-use std::io::IsTerminal;
+use imgcalc_data::logging;
+use output::Exit;
 use std::process::ExitCode;
 use target::{Target, TargetArgs};
 use tokio::task::block_in_place;
-use tracing_subscriber::EnvFilter;
 
 /// Finds the storage format that gives an image-AI task the best accuracy for its inference time and size.
 #[derive(Debug, Parser)]
@@ -88,9 +88,11 @@ enum Verb {
     Refine(refine::Args),
     /// Continue a build's search with a larger budget.
     Extend(extend::Args),
-    /// Fully train the net for a format, and write it to a package that `imgcalc-host` can serve.
+    /// Fully train the net for a format, and write it to a package that `imgcalc host` can serve.
     Deploy(deploy::Args),
-    /// Classify images with a running `imgcalc-host`.
+    /// Serve packages over HTTP and gRPC.
+    Host(host::Args),
+    /// Classify images with a running `imgcalc host`.
     Classify(classify::Args),
     /// Write the report of a build: one HTML file with plots.
     Report(report::Args),
@@ -155,20 +157,14 @@ enum Verb {
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
     let cli: Cli = imgcalc_data::arguments::parse();
-    tracing_subscriber::fmt()
-        .with_env_filter(EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn")))
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
-        // A log line that cannot be written must not stop a coordinator.
-        .log_internal_errors(false)
-        .init();
+    logging::init("warn");
     let Err(error) = run(cli) else {
         return ExitCode::SUCCESS;
     };
     if let Some(Exit(status)) = error.downcast_ref() {
         return ExitCode::from(*status);
     }
-    note!("error: {error:#}");
+    logging::fatal(error);
     ExitCode::FAILURE
 }
 
@@ -190,6 +186,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Refine(arguments) => refine::run(arguments, &target()?).await,
             Verb::Extend(arguments) => extend::run(arguments, &target()?).await,
             Verb::Deploy(arguments) => deploy::run(arguments, &target()?).await,
+            Verb::Host(arguments) => host::run(arguments),
             Verb::Classify(arguments) => classify::run(arguments).await,
             Verb::Report(arguments) => report::run(arguments, &target()?).await,
             Verb::Ls(arguments) => ls::run(arguments, &target()?).await,

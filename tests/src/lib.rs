@@ -17,10 +17,12 @@
 //! - [`group`]: coordinators and workers that are started, killed and restarted.
 //! - [`slurm`]: a real Slurm cluster.
 //! - [`kubernetes`]: a real Kubernetes control plane, with a node that runs containers as processes.
+//! - [`scaling`]: the faults that a build must survive on every cluster.
 //! - [`browser`]: a real browser, driven by keys, clicks and scripts.
 //! - [`logs`]: finds unexpected warnings and errors in logs.
 //! - [`images`]: colour images in class folders.
 //! - [`disk`]: a disk that is too small.
+//! - [`serving`]: hosts, packages with arbitrary weights, and the example program of the C library.
 //! - [`builds`]: the builds of a benchmark.
 //! - [`dice`]: pseudo-random numbers that can be replayed from their seed.
 
@@ -39,6 +41,7 @@ pub mod store;
 pub mod sandbox;
 
 pub mod kubernetes;
+pub mod scaling;
 
 pub mod profile;
 pub mod trainings;
@@ -50,6 +53,7 @@ pub mod answers;
 pub mod browser;
 pub mod builds;
 pub mod disk;
+pub mod serving;
 
 use std::path::Path;
 

@@ -189,7 +189,7 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     }
     let mut table = Table::new(
         "One client: median response time",
-        ["µs", "÷ best peer", "target"],
+        ["µs", "÷ best peer", "budget"],
     );
     for server in &servers {
         let mut cells = vec![
@@ -227,7 +227,7 @@ fn rates(
     shared: &Shared,
     servers: &[Server],
     title: &str,
-    target: &str,
+    budget: &str,
 ) -> anyhow::Result<Vec<Table>> {
     let span = Duration::from_secs(bench.quick_or(1, 3));
     let (mut rates, mut kept) = (Figures::default(), Figures::default());
@@ -260,20 +260,20 @@ fn rates(
     let head = [
         "requests per second",
         "÷ best peer",
-        "target",
+        "budget",
         "at twice the rate: timely answers ÷ highest rate",
-        "target",
+        "budget",
     ];
     let mut table = Table::new(title, head);
     for server in servers {
         let [rate, ratio] = [rates.median(&server.name), rates.ratio(&server.name, BEST)].map(short);
-        let [target, target_kept] = if server.is_ours {
-            [target, "≥ 0.9"]
+        let [budget, budget_kept] = if server.is_ours {
+            [budget, "≥ 0.9"]
         } else {
             ["–"; 2]
         };
         let kept = short(kept.median(&server.name));
-        table.row(&server.name, [&rate, &ratio, target, &kept, target_kept]);
+        table.row(&server.name, [&rate, &ratio, budget, &kept, budget_kept]);
     }
     Ok(vec![table])
 }

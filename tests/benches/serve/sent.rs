@@ -85,7 +85,7 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     ] {
         table.figures(what, &[bytes, bytes / jpeg, bytes / everything, accuracy]);
     }
-    table.row("target", ["–", "≤ 0.1", "≤ 0.5"]);
+    table.row("budget", ["–", "≤ 0.1", "≤ 0.5"]);
     Ok(vec![table])
 }
 

@@ -2,7 +2,7 @@
 
 use crate::engine::Served;
 use crate::runtime::Runtime;
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -151,6 +151,18 @@ impl Nets {
                 "{}: the net needs {}, which is not being served; restart the host with both packages",
                 file.path.display(),
                 first.model
+            );
+        }
+        let needs_old = |other: &&Arc<Served>| {
+            let first = other.package.first.as_ref();
+            first.is_some_and(|first| first.model == file.name)
+        };
+        if let Some(other) = served.values().find(needs_old).filter(|_| name != file.name) {
+            bail!(
+                "{}: the new net is named {name}, but {} needs {}; restart the host to serve other packages",
+                file.path.display(),
+                other.package.name,
+                file.name
             );
         }
         served.remove(&file.name);

@@ -18,7 +18,6 @@ def folder(package: str) -> str | None:
 
 own, torch, runtime = folder("imgcalc"), folder("torch"), folder("onnxruntime")
 name = os.path.basename(sys.argv[0])
-arguments = sys.argv[1:]
 if name == "imgcalc-worker":
     installed = importlib.metadata.version("torch") if torch else "none"
     if installed.split("+")[0] != TORCH:
@@ -27,13 +26,15 @@ if name == "imgcalc-worker":
 if torch and os.path.dirname(torch) != os.path.dirname(own):
     folders = [os.path.join(torch, "lib"), os.environ.get("LD_LIBRARY_PATH")]
     os.environ["LD_LIBRARY_PATH"] = ":".join(filter(None, folders))
-if name == "imgcalc-host" and runtime and not any(argument.startswith("--onnxruntime") for argument in arguments):
+# `imgcalc host` starts the host without this launcher, so the library is passed in a variable.
+if runtime:
     libraries = os.path.join(runtime, "capi")
-    library = next(file for file in os.listdir(libraries) if file.startswith("libonnxruntime.so"))
-    arguments = ["--onnxruntime", os.path.join(libraries, library), *arguments]
+    for file in os.listdir(libraries):
+        if file.startswith("libonnxruntime.so"):
+            os.environ.setdefault("ORT_DYLIB_PATH", os.path.join(libraries, file))
 if name == "imgcalc":
     # `imgcalc` starts workers through this launcher too, so that the torch version is checked.
     worker = os.path.join(os.path.dirname(os.path.abspath(sys.argv[0])), "imgcalc-worker")
     os.environ.setdefault("IMGCALC_WORKER", worker)
 program = os.path.join(own, "bin", name)
-os.execv(program, [program, *arguments])
+os.execv(program, [program, *sys.argv[1:]])
