@@ -29,7 +29,7 @@ impl Kubernetes {
 
     fn kubectl(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
-        // With options such as `--request-timeout`, kubectl ignores the service account of its pod.
+        // Do not add options such as `--request-timeout`: they make kubectl ignore the service account of its pod.
         command.args(arguments);
         command.args(self.namespace.iter().map(|name| format!("--namespace={name}")));
         command

@@ -1,10 +1,10 @@
 //! Decides when a net's answer for a small format is good enough that the image need not be sent in a larger format.
 //!
-//! Confidence is the highest class probability. A threshold comes with a guarantee: with 97.5 % certainty, accuracy is
-//! at most `lose` below that of the last net alone. This holds for images like those used to set the threshold.
+//! Confidence is the highest class probability. A threshold comes with a guarantee: with at least 95 % certainty,
+//! accuracy is at most `lose` below that of the last net alone. This holds for images like those used to set the threshold.
 
-/// One-sided 97.5 % quantile of the normal distribution. The interval is approximate; this leaves a margin, so that the
-/// guarantee holds for at least 95 % of samples.
+/// One-sided 97.5 % quantile of the normal distribution. The confidence interval is approximate; using 97.5 % leaves a
+/// margin, so that the guarantee holds for at least 95 % of samples.
 const Z: f64 = 1.96;
 /// Number of thresholds that are tried.
 const STEPS: usize = 200;

@@ -94,7 +94,7 @@ pub enum InputMap {
     },
     /// The scaled inverse transform of each block, followed by colour conversion.
     Picture {
-        /// Side of the square that a block fills. Without blocks, it is 1.
+        /// Side of the square that a block fills. It is 1 if the stored values are pixels.
         side: u32,
         /// Frequency × pixel.
         inverse: Vec<f32>,

@@ -158,7 +158,9 @@ impl Search {
                 }
                 None
             }
-            _ => None,
+            (Algorithm::Random {} | Algorithm::Grid { .. }, None) => None,
+            // These always have a way of halving.
+            (Algorithm::Asha { .. } | Algorithm::Hyperband { .. } | Algorithm::Bohb { .. }, None) => None,
         };
         continued.or_else(|| self.start(history))
     }

@@ -1,4 +1,5 @@
 //! Lease expiry: an attempt counts as lost only after its lease and a grace period have passed without a report.
+//! [`super::LeaseTerms`] has the durations.
 
 use super::core::Core;
 use imgcalc_shared::task::{Failure, FailureClass};

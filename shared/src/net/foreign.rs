@@ -50,7 +50,7 @@ impl WeightsFacts {
         }
         if self.channels != channels {
             return Err(NetError(format!(
-                "the weights take images with {0} channels, but the dataset has {channels}: import it again with {0} channels",
+                "the number of channels is {0} for the weights, but {channels} for the dataset; import the dataset again with {0}",
                 self.channels
             )));
         }

@@ -5,7 +5,7 @@
 //! largest    in each stage, the maximum width, depth, kernel and expansion of all nets
 //! smallest   in each stage, the minimum; only the stages that all nets have
 //!
-//! a net's variable ─ its name ─▶ the shared variable of that name: its first channels, the centre of its kernels
+//! a net's variable ─▶ a slice of the shared variable with the same name: the first channels, the centre of each kernel
 //! ```
 //!
 //! The input to the layers that follow the stages depends on the number of stages, so only nets with the same number of

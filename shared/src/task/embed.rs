@@ -14,7 +14,7 @@ const STEPS_PER_UNIT: f64 = 10_000.0;
 const POINTS_MAX: usize = 1000;
 
 /// Train one net, without labels, to recognise the same images in all formats, and compute a vector for each
-/// format. Formats that look similar to the net get similar vectors.
+/// format. Formats that the net finds similar get similar vectors.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EmbedTask {

@@ -89,7 +89,7 @@ impl Team {
         self.number == 0
     }
 
-    /// The first turn of this process, and the number of processes that take turns.
+    /// The index of the first batch that this process evaluates, and the number of processes that take turns.
     pub(crate) fn turns(&self) -> (usize, usize) {
         (self.number.into(), self.size.into())
     }

@@ -30,7 +30,7 @@ fn a_training_resumed_at_any_epoch_equals_an_uninterrupted_one_bit_for_bit() {
 #[test]
 fn a_training_stopped_at_any_step_and_resumed_equals_an_uninterrupted_one_bit_for_bit() {
     setup();
-    // Enough steps for losses to be read in groups.
+    // Enough steps for the losses to be read from the device several at a time.
     let data = TrainData {
         train: samples(300, 6, 2, 1),
         ..data(6, 2)

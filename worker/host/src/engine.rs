@@ -31,7 +31,7 @@ const BLOCKING_MAX: Duration = Duration::from_millis(2);
 const FAST_BATCH_MIN: usize = 8;
 /// Number of recent images that the pace is averaged over. At least `BATCH_MAX`.
 const PACE_IMAGES: u64 = 64;
-/// Number of runs before a net is served. The first is slow, and the fastest is the first estimate of its time.
+/// Number of runs before a net is served. The first is slow; the fastest gives the initial estimate of the time per image.
 const WARM_UPS: usize = 4;
 
 /// A net that is being served.
@@ -213,7 +213,7 @@ async fn work(mut net: Net, mut jobs: UnboundedReceiver<Job>) {
         }
         if is_fast {
             net.answer(&mut batch);
-            // Lets the answers leave and new requests arrive.
+            // Lets the answers be sent and new requests be received.
             yield_now().await;
         } else {
             let answered = spawn_blocking(move || {

@@ -57,7 +57,7 @@ pub enum TraceError {
     #[error("{format} has no vector; embed it together with the others")]
     NoVector { format: Format },
     /// A format without a time, or with one that is not finite.
-    #[error("{format} has no time; profile it first")]
+    #[error("{format} has no measured time; profile it first")]
     NoTime { format: Format },
 }
 

@@ -20,7 +20,9 @@ impl Answer {
     /// training is planned or has failed, and so are those slower than `time_us`. On a tie, the faster one wins.
     pub fn most_promising(&self, chosen: &BTreeSet<Format>, time_us: Option<f64>) -> Option<Promising<'_>> {
         let mut by_time: Vec<&Candidate> = self.candidates.iter().collect();
-        by_time.sort_by(|a, b| a.time_us.total_cmp(&b.time_us).then(a.format.cmp(&b.format)));
+        // Among equally fast formats, the measured ones come first, since the others are compared with them.
+        let tie = |candidate: &Candidate| (!candidate.measured, candidate.format);
+        by_time.sort_by(|a, b| a.time_us.total_cmp(&b.time_us).then(tie(a).cmp(&tie(b))));
         let mut best: Option<(f64, Promising)> = None;
         let mut measured: Option<f64> = None;
         for candidate in by_time {

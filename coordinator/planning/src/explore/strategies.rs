@@ -16,8 +16,8 @@ pub struct CriticalPath {
     pub cost: f64,
 }
 
-/// Results of one strategy. The cost is that of the strategy alone; a training that two strategies share runs
-/// only once.
+/// Results of one strategy. The cost is what it would cost on its own, although a training that two strategies share
+/// runs only once.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StrategyFacts {

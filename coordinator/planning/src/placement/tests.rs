@@ -203,7 +203,7 @@ fn a_training_goes_where_its_parents_weights_are() {
         placed(vec![child(9), child(1), other], workers),
         [(0, 2), (1, 1), (2, 0)]
     );
-    // A runner is warm within one build only.
+    // A worker's runner keeps weights and columns loaded only within one build.
     let stranger = Ready { build: 1, ..child(2) };
     assert_eq!(placed(vec![stranger], vec![worker("a"), after("a", 2)]), [(0, 0)]);
 }

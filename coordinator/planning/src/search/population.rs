@@ -199,7 +199,7 @@ mod tests {
             moved += usize::from(point.0["c"] != from.0["c"]);
             assert_ne!(point.0["a"], from.0["a"]);
         }
-        // A quarter is drawn again from three values, so two thirds of these change.
+        // A quarter are drawn again from three values, so two thirds of those change.
         assert!((17..=50).contains(&moved), "{moved}");
     }
 }

@@ -11,8 +11,8 @@
 //! The formulas are from Montgomery, "Design and Analysis of Experiments" (2017), sections 10.3 to 10.5:
 //! estimates b = (XᵀX)⁻¹Xᵀy, residual variance s² = Σ e² ÷ (n − p), and the interval cᵀb ± t · s ·
 //! √(cᵀ(XᵀX)⁻¹c) for a combination c of the estimates. The effect of a primitive is the mean difference
-//! between formats that differ in nothing else, so it avoids, where possible, combinations of levels that do not
-//! exist.
+//! between formats that differ in nothing else. Where possible, this mean leaves out combinations of levels that do
+//! not exist.
 
 use super::grid::{Grid, Levels, Primitive, levels};
 use imgcalc_shared::format::Format;

@@ -181,8 +181,8 @@ impl Spec {
         });
         match unmeasured {
             Some((field, time)) => {
-                let allowed = "no JPEG files of the dataset's size are measured; add \"jpeg-75\" to profile.baselines, or write \
-                               the budget as a multiple of `fastest`";
+                let allowed = "no JPEG files of full-size images are measured; add \"jpeg-75\" to profile.baselines, or \
+                               write the budget as a multiple of `fastest`";
                 Err(FieldError::new(field, time, allowed))
             }
             None => Ok(build),
@@ -282,7 +282,7 @@ impl Spec {
         let Some(size) = encoding.scaled(dataset.size) else {
             let Size { height, width } = dataset.size;
             return Some(format!(
-                "images of {height}x{width} cannot be divided by {}",
+                "the sides of {height}x{width} images are not divisible by {}",
                 encoding.divisor
             ));
         };

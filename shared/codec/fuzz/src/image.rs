@@ -38,7 +38,7 @@ pub fn check(input: &[u8]) {
     inspect(&sealed(MAGIC, head, &run));
 }
 
-/// The number of values according to a head, if the head is valid.
+/// The number of values according to a header, if the header is valid.
 fn stated_values(head: &[u8]) -> Option<usize> {
     let layout = Layout::from_bytes(*head.first_chunk()?).ok()?;
     let &[keep_low, keep_high, quant_low, quant_high] = head.get(LAYOUT_BYTES..)?.first_chunk()?;
@@ -85,7 +85,7 @@ fn inspect(bytes: &[u8]) {
     }
 }
 
-/// Number of samples of the stored image, if the head is valid.
+/// Number of samples of the stored image, if the header is valid.
 fn samples(head: &[u8]) -> usize {
     let layout = head
         .first_chunk()

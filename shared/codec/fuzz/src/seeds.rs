@@ -20,7 +20,7 @@ fn numbers(count: usize) -> impl Iterator<Item = u32> {
         .take(count)
 }
 
-/// Runs in every coding, with and without differences.
+/// Encoded runs in every coding, with and without differences between neighbouring blocks.
 pub fn runs() -> Vec<Vec<u8>> {
     let steep = |number: u32| number.leading_zeros() as i16 - 9;
     let noise: Vec<i16> = numbers(384).map(|number| number as i16).collect();

@@ -107,7 +107,7 @@ def test_a_thousand_images_of_odd_sizes_give_the_same_values_as_their_columns(tm
         pixels = ((ramp + dice.integers(0, 120, shape)) % 256).astype(np.uint8)
         file = tmp_path / "images" / "ab"[number % 2] / f"{number}.{'png' if number % 5 else 'jpg'}"
         file.parent.mkdir(parents=True, exist_ok=True)
-        # Cameras store the orientation instead of turning the photo.
+        # Cameras store the orientation instead of rotating the photo.
         exif = Image.Exif()
         exif[0x0112] = 1 if number % 5 else int(dice.integers(1, 9))
         Image.fromarray(pixels).save(file, exif=exif)

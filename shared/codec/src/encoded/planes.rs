@@ -28,7 +28,7 @@ pub struct Planes<'d> {
     pub channels: u16,
     /// Rows and columns of a plane.
     pub plane: Size,
-    /// Channels × rows × columns, with zeros outside the triangle.
+    /// Channels × rows × columns, with zeros outside each block's triangle of kept coefficients.
     pub values: &'d [i16],
 }
 

@@ -2,8 +2,8 @@
 
 use super::Augment;
 
-/// Maximum number of crop sizes in one training. Each size has its own operator, whose memory grows with the square of
-/// the side length.
+/// Maximum number of crop sizes in one training. Each size has its own resize matrices, whose memory grows with the
+/// square of the side length.
 pub const CROP_SIZES_MAX: usize = 16;
 
 /// Tolerance for decimal fractions that miss a whole number of blocks by a rounding error.

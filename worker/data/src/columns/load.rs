@@ -1,4 +1,4 @@
-//! Loads stored columns as the integers that a net sees.
+//! Loads stored columns as planes: the integers that a net sees. The engine's `Planes` then turns them into a tensor.
 
 use super::ahead::{self, Gates};
 use super::object::Object;

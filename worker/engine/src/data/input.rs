@@ -69,6 +69,12 @@ impl Input {
                 .f_to_device(device)?)
         };
         let n = channels as i64;
+        let inverse = inverse(blocks)?;
+        // With one value per block, the transform is only a factor. It is then skipped, and the colours apply the factor.
+        let gain = match blocks.side() {
+            1 => inverse.f_double_value(&[0, 0])?.powi(2),
+            _ => 1.0,
+        };
         let mut colours = vec![0.0; channels * channels];
         for stored in 0..channels {
             let mut unit = [0.0; 3];
@@ -79,7 +85,7 @@ impl Input {
                 false => levels_of(unit),
             };
             for (made, (_, std)) in expected.iter().enumerate() {
-                colours[made * channels + stored] = levels[made.min(2)] / (PIXEL_MAX * std);
+                colours[made * channels + stored] = gain * levels[made.min(2)] / (PIXEL_MAX * std);
             }
         }
         let offsets: Vec<f64> = expected
@@ -87,7 +93,7 @@ impl Input {
             .map(|(mean, std)| (MIDDLE / PIXEL_MAX - mean) / std)
             .collect();
         Ok(Input::Picture {
-            inverse: inverse(blocks)?.f_to_kind(Kind::Float)?.f_to_device(device)?,
+            inverse: inverse.f_to_kind(Kind::Float)?.f_to_device(device)?,
             colours: upload(&colours, &[n, n])?,
             offsets: upload(&offsets, &[n, 1])?,
         })
@@ -232,6 +238,8 @@ mod tests {
             ("1x1-b16-k4-q1", 3),
             ("1x1-b8-k15-q1", 3),
             ("1x1-b16-k4-q1", 1),
+            ("1x1-b8-k1-q1", 3),
+            ("1x1-b16-k1-q20", 1),
         ] {
             let (small, pixels) = both(format, channels);
             let furthest = (&small - &pixels).abs().max().double_value(&[]);

@@ -1,4 +1,5 @@
-//! Images on the device as 16-bit integers, which take half the space of floats.
+//! Images on the device as 16-bit integers, which take half the space of floats. The values come from
+//! `imgcalc_data::columns`.
 
 use super::{Blocks, check_shape};
 use crate::{EngineError, device};

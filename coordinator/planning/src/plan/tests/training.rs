@@ -282,7 +282,11 @@ fn a_start_from_an_unknown_training_is_refused_before_any_work() {
             )
         })
         .collect();
-    assert_eq!(inputs, [false, true, false], "the root, pixels, smaller files");
+    assert_eq!(
+        inputs,
+        [false, true, false],
+        "the root, pixels, downscaled images"
+    );
     results.retain(|id, outcome| *id == training || !matches!(outcome, Outcome::Train(_)));
     let derived = plan(&build, &ended(&results));
     let baselines = derived

@@ -308,7 +308,7 @@ fn pbt_does_not_wait_for_other_trials() {
         "{:?}",
         next.why
     );
-    // The worst of five copies nothing while the sixth has no score.
+    // The worst of five trials does not copy any weights while the sixth has no score.
     history.push(&Event::Decided(next.decision)).unwrap();
     for (trial, score) in [(0, 0.001), (1, 0.5), (2, 0.5), (3, 0.5)] {
         history.push(&reported(trial, 1, score)).unwrap();
