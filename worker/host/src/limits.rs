@@ -34,7 +34,7 @@ const SMALL_BYTES: usize = 1 << 20;
 /// The complete body of a request.
 pub(crate) struct Received {
     pub(crate) bytes: Bytes,
-    /// When the headers had been read. A request's `timeout` counts from here.
+    /// When the headers were read. A request's `timeout` counts from here.
     pub(crate) arrived: Instant,
     /// Counts the bytes towards `ROOM_BYTES`, so keep this until the request has been answered.
     _room: Option<SemaphorePermit<'static>>,

@@ -15,7 +15,7 @@ const INPUT: &str = "image";
 /// Maximum number of images in a request. A few bytes can decode to a large image.
 const IMAGES_MAX: usize = 256;
 
-/// Parameter in answers and in the requests that complete them: the id under which a host keeps the values of the
+/// Parameter in answers and in follow-up requests: the id under which a host keeps the values of the
 /// images about which the first net was unsure.
 pub const DOUBTS: &str = "doubts";
 
