@@ -4,6 +4,9 @@ image: imgcalc:0.1.0
 # Names of Secrets whose entries become environment variables in all containers, such as AWS_ACCESS_KEY_ID.
 environmentSecrets: []
 
+# text, or json for one JSON object per line.
+logFormat: text
+
 credentials:
   # Creates a CA and the Secrets <release>-ca, -peer, -worker and -client. All but the CA are renewed on each upgrade. Set it
   # to false if you create them yourself with `imgcalc certs`.
@@ -17,6 +20,9 @@ coordinators:
   storageClassName: null
   resources:
     requests: { cpu: 500m, memory: 1Gi }
+
+# GPU hours that all pools together may spend on tasks; null means no limit.
+hours: null
 
 # Workers are started when tasks are waiting. Pools are used in the order listed. The fields are the same as in pools.toml.
 pools: []

@@ -25,5 +25,8 @@ COPY --from=registry.k8s.io/kubectl:v1.34.3 /bin/kubectl /usr/local/bin/
 COPY --from=build /source/target/release/imgcalc /source/target/release/imgcalc-worker /source/target/release/imgcalc-host \
     /usr/local/bin/
 ENV ORT_DYLIB_PATH=/usr/local/lib/python3.11/site-packages/onnxruntime/capi/libonnxruntime.so.1.32.0
+# The volumes of compose.yaml take their owner and mode from these folders.
+RUN install -d -o 1000 -g 1000 -m 700 /base /var/lib/imgcalc \
+    /etc/imgcalc/ca /etc/imgcalc/peer /etc/imgcalc/worker /etc/imgcalc/client
 USER 1000:1000
 CMD ["imgcalc", "--help"]

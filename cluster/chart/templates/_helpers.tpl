@@ -15,13 +15,15 @@ app.kubernetes.io/name: imgcalc
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{/* Environment variables from Secrets. */}}
+{{/* Environment variables of all programs. It ends with the list `env`, so that a container can add its own. */}}
 {{- define "imgcalc.environment" -}}
 {{- $sources := list -}}
 {{- range .Values.environmentSecrets -}}
 {{- $sources = append $sources (dict "secretRef" (dict "name" .)) -}}
 {{- end -}}
 envFrom: {{ toJson $sources }}
+env:
+- { name: IMGCALC_LOG_FORMAT, value: {{ .Values.logFormat | quote }} }
 {{- end -}}
 
 {{- define "imgcalc.user" -}}

@@ -62,10 +62,9 @@ spec:
         - --listen=0.0.0.0:4700
         - --data-dir=/var/lib/imgcalc
         - --credentials=/etc/imgcalc/credentials
-        env:
+        {{- include "imgcalc.environment" . | nindent 8 }}
         - name: ID
           valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
-        {{- include "imgcalc.environment" . | nindent 8 }}
         ports:
         - { name: grpc, containerPort: 4700 }
         readinessProbe: { tcpSocket: { port: grpc } }

@@ -37,8 +37,8 @@ spec:
       labels: {{- include "imgcalc.labels" . | nindent 8 }}
         app.kubernetes.io/component: scaler
       annotations:
-        # Changing the pools restarts the scaler.
-        checksum/pools: {{ .Values.pools | toJson | sha256sum }}
+        # Changing the pools or their hours restarts the scaler.
+        checksum/pools: {{ list .Values.hours .Values.pools | toJson | sha256sum }}
     spec:
       {{- include "imgcalc.user" . | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}
@@ -52,11 +52,10 @@ spec:
         # Without pools, this pod is only used to run commands.
         command: [sleep, infinity]
         {{- end }}
-        env:
+        {{- include "imgcalc.environment" . | nindent 8 }}
         - { name: IMGCALC_TO, value: {{ include "imgcalc.addresses" . | quote }} }
         - { name: IMGCALC_CREDENTIALS, value: /etc/imgcalc/credentials }
         - { name: IMGCALC_DATA_DIR, value: /var/lib/imgcalc }
-        {{- include "imgcalc.environment" . | nindent 8 }}
         volumeMounts:
         - { name: data, mountPath: /var/lib/imgcalc }
         - { name: pools, mountPath: /etc/imgcalc/pools }

@@ -47,6 +47,9 @@ metadata:
   name: {{ .Release.Name }}-pools
 data:
   pools.toml: |
+    {{- if not (kindIs "invalid" .Values.hours) }}
+    hours = {{ toJson .Values.hours }}
+    {{- end }}
     {{- range .Values.pools }}
     [[pool]]
     max = {{ required "every pool needs a max" .max | toJson }}
