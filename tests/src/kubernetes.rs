@@ -9,6 +9,7 @@ use crate::root;
 use crate::sandbox::Sandbox;
 use node::Node;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -18,6 +19,8 @@ use std::time::Duration;
 const START_LIMIT: Duration = Duration::from_secs(120);
 /// Controllers that the chart needs; all others would only slow things down.
 const CONTROLLERS: &str = "--controllers=job,statefulset,deployment,replicaset";
+/// While a configuration of this name exists, it overrides that of every container.
+const OUTAGE: &str = "outage";
 
 #[derive(Debug)]
 pub struct Kubernetes {
@@ -32,19 +35,21 @@ pub struct Kubernetes {
 struct Access {
     programs: PathBuf,
     folder: PathBuf,
+    /// Address of the API server.
     server: String,
 }
 
 impl Access {
-    /// Writes a configuration for `kubectl` with this token.
-    fn configuration(&self, name: &str, token: &str) -> PathBuf {
+    /// Writes a configuration for `kubectl` with this address and token.
+    fn configuration(&self, name: &str, server: &str, token: &str) -> PathBuf {
         let path = self.folder.join(name);
         let authority = self.folder.join("certs/apiserver.crt");
+        let server = format!("https://{server}");
         let text = json!({
             "apiVersion": "v1",
             "kind": "Config",
             "current-context": "test",
-            "clusters": [{ "name": "test", "cluster": { "server": self.server, "certificate-authority": authority } }],
+            "clusters": [{ "name": "test", "cluster": { "server": server, "certificate-authority": authority } }],
             "users": [{ "name": "test", "user": { "token": token } }],
             "contexts": [{ "name": "test", "context": { "cluster": "test", "user": "test" } }],
         });
@@ -108,10 +113,10 @@ impl Kubernetes {
         .expect("the tokens are written");
         let access = Access {
             programs: deps.join("kubernetes"),
-            server: format!("https://127.0.0.1:{server}"),
+            server: format!("127.0.0.1:{server}"),
             folder,
         };
-        access.configuration("admin", token);
+        access.configuration("admin", &access.server, token);
         let mut cluster = Kubernetes {
             node: None,
             access,
@@ -157,6 +162,15 @@ impl Kubernetes {
         cluster
     }
 
+    /// Makes containers connect to a closed port instead of the API server. The node and the administrator can still reach it.
+    pub fn cut_off_api_server(&self) {
+        self.access.configuration(OUTAGE, "127.0.0.1:1", "");
+    }
+
+    pub fn reconnect_api_server(&self) {
+        std::fs::remove_file(self.access.folder.join(OUTAGE)).expect("it was cut off");
+    }
+
     /// Runs `kubectl` as the administrator.
     pub fn kubectl(&self, arguments: &[&str]) -> ProgramOutput {
         self.access.kubectl(arguments)
@@ -189,6 +203,11 @@ impl Kubernetes {
         self.node.as_ref().expect("it is running").resolved(text)
     }
 
+    /// The output of each pod so far, by its name.
+    pub fn pod_logs(&self) -> BTreeMap<String, String> {
+        self.node.as_ref().map(Node::logs).unwrap_or_default()
+    }
+
     /// What the control plane and the containers have written.
     pub fn logs(&self) -> String {
         let daemons = self.daemons.iter().map(|daemon| {
@@ -197,7 +216,8 @@ impl Kubernetes {
             lines[lines.len().saturating_sub(5)..].join("\n")
         });
         let daemons: Vec<String> = daemons.collect();
-        let pods = self.node.as_ref().map(Node::logs).unwrap_or_default();
+        let pods = self.pod_logs().into_iter();
+        let pods: String = pods.map(|(name, text)| format!("--- {name}\n{text}\n")).collect();
         format!("{}\n{pods}", daemons.join("\n"))
     }
 

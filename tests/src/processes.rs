@@ -104,7 +104,7 @@ fn role(command: &[u8]) -> Role {
         .and_then(|path| path.rsplit(|byte| *byte == b'/').next());
     match (program, words.next()) {
         (Some(b"imgcalc"), _) => Role::Coordinator,
-        (Some(b"imgcalc-worker"), Some(b"--coordinators")) => Role::Worker,
+        (Some(b"imgcalc-worker"), Some([b'-', b'-', ..])) => Role::Worker,
         (Some(b"imgcalc-worker"), Some(b"runner")) => Role::Runner,
         _ => Role::Other,
     }

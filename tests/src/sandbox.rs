@@ -52,6 +52,11 @@ impl Sandbox {
         self.folder.path().join(name)
     }
 
+    /// The value of [`MARK_VARIABLE`] in the processes of this test.
+    pub(crate) fn mark(&self) -> &str {
+        &self.mark
+    }
+
     /// The URL of a base below the folder.
     pub fn url(&self, base: &str) -> String {
         format!("file://{}", self.path(base).display())

@@ -144,7 +144,8 @@ impl Slurm {
              ProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\nJobAcctGatherType=jobacct_gather/none\n\
              SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\n\
              SchedulerParameters=batch_sched_delay=0,sched_interval=2,sched_min_interval=0,bf_interval=2\n\
-             SlurmdParameters=config_overrides\nReturnToService=2\nKillWait=10\nPreemptType=preempt/partition_prio\n\
+             SlurmdParameters=config_overrides\nReturnToService=2\nKillWait=10\nMessageTimeout=4\n\
+             PreemptType=preempt/partition_prio\n\
              PreemptMode=CANCEL\n{}\n\
              PartitionName=main Nodes=ALL Default=YES MaxTime=60 PriorityTier=10 PreemptMode=OFF\n\
              PartitionName=spot Nodes=ALL MaxTime=60 PriorityTier=1 GraceTime=20\n",

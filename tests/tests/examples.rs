@@ -1,6 +1,7 @@
 //! Tests the examples that start workers on other systems. EC2 is replaced by a server that speaks its protocol but
 //! starts no machines, and PBS by Slurm with PBS-compatible commands.
 
+use imgcalc_tests::group::Group;
 use imgcalc_tests::processes::within;
 use imgcalc_tests::programs::{self, PATIENCE, ProgramOutput};
 use imgcalc_tests::root;
@@ -64,7 +65,7 @@ fn program(folder: &Path, name: &str, text: &str) {
 }
 
 #[test]
-fn pbs_jobs_are_started_listed_and_ended_by_their_names() {
+fn the_scaler_starts_pbs_jobs_which_are_listed_and_ended_by_their_names() {
     let (sandbox, slurm) = (Sandbox::new(), Slurm::start());
     let folder = sandbox.path("bin");
     std::fs::create_dir(&folder).expect("an empty folder");
@@ -87,11 +88,25 @@ fn pbs_jobs_are_started_listed_and_ended_by_their_names() {
         refused.code == Some(1) && refused.stderr.contains("nvalid partition"),
         "{refused:?}"
     );
-    call(&["start", "a-1", "--name", "a-1", "--base", "s3://a b/c"]).ok();
+
+    let example = root().join("cluster/examples/pbs.py");
+    let pools = format!(
+        "[[pool]]\nname = \"a\"\nmax = 1\nthreads = 1\nworker = [\"--base\", \"s3://a b/c\"]\ncommand = [{example:?}, {log:?}]\n"
+    );
+    std::fs::write(sandbox.path("pools.toml"), pools).expect("the pools are written");
+    let mut group = Group::new(&sandbox, 1, &[]);
+    group.start();
+    group.set_env([env.clone(), vec![("PYTHONDONTWRITEBYTECODE".into(), "1".into())]].concat());
+    // It starts a worker straight away, to find out the hardware class.
+    let scaler = group.asking(&["scale", "pools.toml"]);
+    let arguments = || std::fs::read_to_string(&told).unwrap_or_default();
+    let is_started = within(PATIENCE, || arguments().contains("\n--base\ns3://a b/c\n"));
+    assert!(is_started, "{}\n{}", arguments(), scaler.stderr());
+    drop(scaler);
     let listed = || call(&["list"]).ok().stdout;
-    assert!(within(PATIENCE, || listed().trim() == "a-1 running" && told.exists()));
-    let arguments = std::fs::read_to_string(&told).expect("the worker's arguments");
-    assert_eq!(arguments, "--name\na-1\n--base\ns3://a b/c\n");
-    call(&["stop", "a-1"]).ok();
+    let line = listed();
+    let name = line.trim().strip_suffix(" running").expect("the job is running");
+    assert!(arguments().contains(&format!("--name\n{name}\n")), "{line}");
+    call(&["stop", name]).ok();
     assert!(within(PATIENCE, || !listed().contains("running")));
 }

@@ -2,39 +2,145 @@
 
 use imgcalc_tests::answers::list;
 use imgcalc_tests::kubernetes::Kubernetes;
-use imgcalc_tests::processes::within;
-use imgcalc_tests::programs::{self, PATIENCE};
-use imgcalc_tests::root;
+use imgcalc_tests::processes::{self, Process};
 use imgcalc_tests::sandbox::Sandbox;
-use imgcalc_tests::spec::Spec;
-use serde_json::{Value, json};
+use imgcalc_tests::scaling::{self, Scenario, WORKER_ARGUMENTS};
+use imgcalc_tests::{programs, root};
+use serde_json::json;
+use std::path::PathBuf;
 
-const IMAGES: u32 = 1000;
 const ADDRESSES: &str = "imgcalc-1.imgcalc:4700,imgcalc-2.imgcalc:4700,imgcalc-3.imgcalc:4700";
+/// The end of a worker's argument, which Kubernetes must not expand.
+const DOLLARS: &str = "$(IMGCALC_NODE)$$";
+const REFUSAL: &str = "this team has no GPUs";
 
 #[test]
 fn the_chart_starts_a_group_whose_workers_come_and_go() {
     let sandbox = Sandbox::new();
-    sandbox.import_fashion("base", IMAGES);
     let cluster = Kubernetes::start(&sandbox, 2);
-    let cpu = json!({ "requests": { "cpu": 1 } });
+    refuse_jobs_of_the_wrong_pool(&cluster);
+    install(&sandbox, &cluster);
+    let credentials = client_credentials(&sandbox, &cluster);
+    let to = cluster.resolved(ADDRESSES);
+    let scenario = Scenario {
+        sandbox: &sandbox,
+        ask: &|arguments| {
+            let mut command = sandbox.command(&[arguments, &["--to", &to]].concat());
+            programs::start(command.env("IMGCALC_CREDENTIALS", &credentials))
+        },
+        logs: &|| {
+            let mut logs = cluster.pod_logs();
+            // This pod also runs `kubectl`.
+            logs.retain(|pod, _| !pod.starts_with("imgcalc-credentials"));
+            logs.into_values().collect()
+        },
+    };
+    let waiting = scenario.submit();
+    scenario.advance();
+    scenario.wait_for_pause("wrong", REFUSAL);
+    assert!(
+        process_with(&sandbox, DOLLARS).is_some(),
+        "an argument was changed"
+    );
+
+    // Only a scaler that the Deployment has brought back can report the outage.
+    cluster.cut_off_api_server();
+    processes::kill(process_with(&sandbox, "pools.toml").expect("the scaler is running"));
+    scenario.advance();
+    scenario.wait_for_pause("spot", "its workers cannot be listed");
+    cluster.reconnect_api_server();
+    scenario.assert_recovers();
+
+    scenario.lose_workers();
+    scenario.advance();
+    let file = |name: &str| credentials.join(name).display().to_string();
+    let token = std::fs::read_to_string(file("token")).expect("the token");
+    let options = [
+        ("--cacert", file("ca.pem")),
+        ("--cert", file("cert.pem")),
+        ("--key", file("key.pem")),
+        ("--oauth2-bearer", token.trim().into()),
+    ];
+    let options = options.into_iter().flat_map(|(name, value)| [name.into(), value]);
+    let pages = to.split(',').map(|address| format!("https://{address}/metrics"));
+    scaling::assert_metrics(&options.chain(pages).collect::<Vec<_>>());
+
+    // This pod needs the whole node, so the scheduler pre-empts the workers.
+    cluster.create(&json!({
+        "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": { "name": "urgent" }, "value": 1000,
+    }));
+    let container = json!({
+        "name": "urgent", "image": "any", "command": ["true"], "resources": { "requests": { "cpu": 2 } },
+    });
+    scenario.preempt(|| {
+        cluster.create(&json!({
+            "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "urgent" },
+            "spec": { "priorityClassName": "urgent", "restartPolicy": "Never", "containers": [container] },
+        }));
+    });
+    scenario.finish(waiting);
+    scenario.wait("idle workers have exited", || cluster.jobs().is_empty());
+    scenario.wait_for_pool("spot", |pool| pool["hours"].as_f64() > Some(0.0));
+    let status = (scenario.ask)(&["status", "--json"])
+        .finish(programs::PATIENCE)
+        .json();
+    assert!(
+        status["budgets"].to_string().contains("7.5"),
+        "{}",
+        status["budgets"]
+    );
+}
+
+/// Makes the API server refuse the Jobs that carry the labels of the pool `wrong`.
+fn refuse_jobs_of_the_wrong_pool(cluster: &Kubernetes) {
+    let (version, metadata) = ("admissionregistration.k8s.io/v1", json!({ "name": "teams" }));
+    let jobs = json!({ "apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["jobs"] });
+    cluster.create(&json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": metadata,
+        "spec": {
+            "matchConstraints": { "resourceRules": [jobs], "objectSelector": { "matchLabels": { "team": "other" } } },
+            "validations": [{ "expression": "false", "message": REFUSAL }],
+        },
+    }));
+    cluster.create(&json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicyBinding", "metadata": metadata,
+        "spec": { "policyName": "teams", "validationActions": ["Deny"] },
+    }));
+}
+
+/// Validates, installs and upgrades the chart.
+fn install(sandbox: &Sandbox, cluster: &Kubernetes) {
     let pod = json!({ "securityContext": { "supplementalGroups": [5] }, "volumes": [{ "name": "data", "emptyDir": {} }] });
-    let pool = json!({
-        "name": "spot", "max": 2, "threads": 1, "idle_seconds": 3, "resources": cpu, "pod": pod,
-        "volumeMounts": [{ "name": "data", "mountPath": "/data" }],
+    let cache = format!("--cache=/data/{DOLLARS}");
+    let spot = json!({
+        "name": "spot", "max": 2, "threads": 1, "idle_seconds": 3, "worker": ([&WORKER_ARGUMENTS[..], &[&cache]].concat()),
+        "resources": { "requests": { "cpu": 1 } }, "pod": pod, "volumeMounts": [{ "name": "data", "mountPath": "/data" }],
     });
     let values = json!({
         "coordinators": { "storage": "", "resources": null },
-        "pools": [pool],
+        "hours": 7.5,
+        "logFormat": "json",
+        "pools": [spot, { "name": "wrong", "max": 1, "threads": 1, "labels": { "team": "other" } }],
         "metrics": { "dashboard": true },
     });
-    let file = sandbox.path("values.yaml");
-    std::fs::write(&file, values.to_string()).expect("the values are written");
-    let chart = root().join("cluster/chart").display().to_string();
-    let values = file.to_str().expect("a plain path");
-    let helm = |verb: &str, more: &[&str]| {
-        cluster.helm(&[&[verb, "imgcalc", &chart, "--values", values][..], more].concat())
+    let write = |name: &str, text: String| {
+        std::fs::write(sandbox.path(name), text).expect("the file is written");
+        sandbox.path(name).display().to_string()
     };
+    let values = write("values.yaml", values.to_string());
+    let chart = root().join("cluster/chart").display().to_string();
+    let helm = |verb: &str, more: &[&str]| {
+        cluster.helm(&[&[verb, "imgcalc", &chart, "--values", &values][..], more].concat())
+    };
+    // The defaults include volume claims, which the test's node cannot provide.
+    let rendered = [
+        cluster.helm(&["template", "defaults", &chart]),
+        helm("template", &[]),
+    ];
+    let manifests = write("manifests.yaml", rendered.map(|done| done.ok().stdout).concat());
+    let strictly = ["--dry-run=server", "--validate=strict", "--filename", &manifests];
+    cluster.kubectl(&[&["apply"][..], &strictly].concat()).ok();
+
     let certificate = || {
         let output = "--output=jsonpath={.data.cert\\.pem}";
         let get = ["get", "secret", "imgcalc-client", output];
@@ -45,8 +151,9 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
     for verb in ["install", "upgrade"] {
         let done = helm(verb, &[]);
         assert_eq!(done.code, Some(0), "{}\n{}", done.stderr, cluster.logs());
-        assert_ne!(certificate(), earlier);
-        earlier = certificate();
+        let renewed = certificate();
+        assert_ne!(renewed, earlier);
+        earlier = renewed;
     }
     let refused = helm("upgrade", &["--set", "coordinators.count=5"]).stderr;
     assert!(refused.contains("cannot change"), "{refused}");
@@ -58,75 +165,27 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
         json!({ "runAsNonRoot": true, "runAsUser": 1000, "runAsGroup": 1000, "fsGroup": 1000, "supplementalGroups": [5] })
     );
     assert_eq!(list(&pod["volumes"]).len(), 2, "{pod}");
+}
 
+/// Copies the client's credentials from their Secret to a folder.
+fn client_credentials(sandbox: &Sandbox, cluster: &Kubernetes) -> PathBuf {
     let credentials = sandbox.path("client");
     std::fs::create_dir(&credentials).expect("an empty folder");
     for name in ["ca.pem", "cert.pem", "key.pem", "token"] {
         let template = format!("--output=go-template={{{{index .data {name:?} | base64decode}}}}");
-        let value = cluster
-            .kubectl(&["get", "secret", "imgcalc-client", &template])
-            .ok()
-            .stdout;
+        let value = cluster.kubectl(&["get", "secret", "imgcalc-client", &template]);
         let path = credentials.join(name);
-        std::fs::write(&path, value).expect("a file with credentials");
+        std::fs::write(&path, value.ok().stdout).expect("a file with credentials");
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o600);
         std::fs::set_permissions(&path, mode).expect("its mode");
     }
-    let to = cluster.resolved(ADDRESSES);
-    let ask = |arguments: &[&str]| {
-        let mut command = sandbox.command(&[arguments, &["--to", &to]].concat());
-        command.env("IMGCALC_CREDENTIALS", &credentials);
-        programs::start(&mut command)
-    };
-    let answer = |arguments: &[&str]| -> Option<Value> {
-        let printed = ask(arguments).finish(PATIENCE);
-        serde_json::from_str(&printed.stdout).ok()
-    };
-    let spec = sandbox.spec("spec.toml", &Spec::few().with("training.epochs", 100));
-    // No worker is running yet: the hardware class becomes known when the pool's first worker registers.
-    let mut waiting = ask(&["submit", &spec, "--wait", "--json"]);
-    let trains = within(PATIENCE, || {
-        // There is no status before the build is submitted.
-        let status = answer(&["status", "--json"]);
-        let running = status.map(|status| list(&status["running"])).unwrap_or_default();
-        waiting.is_over() || running.iter().any(|task| task["epoch"].as_u64() > Some(1))
-    });
-    assert!(
-        trains && !waiting.is_over(),
-        "{}\n{}",
-        waiting.stderr(),
-        cluster.logs()
-    );
+    credentials
+}
 
-    // This pod needs the whole node, so the scheduler pre-empts the workers.
-    cluster.create(&json!({
-        "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": { "name": "urgent" }, "value": 1000,
-    }));
-    let container = json!({
-        "name": "urgent", "image": "any", "command": ["sleep", "2"], "resources": { "requests": { "cpu": 2 } },
-    });
-    cluster.create(&json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "urgent" },
-        "spec": { "priorityClassName": "urgent", "restartPolicy": "Never", "containers": [container] },
-    }));
-    assert!(within(PATIENCE, || waiting.is_over()), "{}", cluster.logs());
-    waiting.finish(PATIENCE).ok();
-    let status = answer(&["status", "--json"]).expect("the status");
-    let attempts = list(&status["attempts"])
-        .into_iter()
-        .flat_map(|task| list(&task["attempts"]));
-    let failures: Vec<String> = attempts
-        .filter(|attempt| !attempt["failure"].is_null())
-        .map(|attempt| attempt["failure"]["class"].to_string())
-        .collect();
-    let all_preempted = failures.iter().all(|class| class == "\"preempted\"");
-    assert!(!failures.is_empty() && all_preempted, "{failures:?}");
-    let is_empty = within(PATIENCE, || cluster.jobs().is_empty());
-    assert!(is_empty, "idle workers did not exit:\n{}", cluster.logs());
-    let pools = answer(&["pools", "--json"]).expect("the pools");
-    assert_eq!(
-        pools[0]["hours"].as_f64().map(|hours| hours > 0.0),
-        Some(true),
-        "{pools}"
-    );
+/// A process with an argument that ends in this text.
+fn process_with(sandbox: &Sandbox, end: &str) -> Option<Process> {
+    sandbox.processes().into_iter().find(|process| {
+        let arguments = std::fs::read_to_string(format!("/proc/{}/cmdline", process.pid));
+        arguments.is_ok_and(|arguments| arguments.split('\0').any(|argument| argument.ends_with(end)))
+    })
 }

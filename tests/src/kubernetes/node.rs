@@ -3,10 +3,11 @@
 //! Containers have neither a file system nor host names of their own here, so the node gives each pod a loopback
 //! address, and replaces mount paths, host names and 0.0.0.0 in commands and variables with what they stand for.
 
-use super::Access;
+use super::{Access, OUTAGE};
 use crate::processes::{self, MARK_VARIABLE};
 use crate::programs::{self, Running};
 use crate::sandbox::Sandbox;
+use crate::scaling::LOG_FILTER;
 use rustix::process::Signal;
 use serde_json::{Deserializer, Value, json};
 use std::collections::BTreeMap;
@@ -79,8 +80,9 @@ impl Node {
                 .for_each(drop);
         });
         let network = std::process::id() as u16;
-        let mut variables = vec![(MARK_VARIABLE.to_string(), sandbox.path("").display().to_string())];
+        let mut variables = vec![(MARK_VARIABLE.to_string(), sandbox.mark().to_string())];
         variables.push(("IMGCALC_MEASURE_SECONDS".into(), "0".into()));
+        variables.push(("RUST_LOG".into(), LOG_FILTER.into()));
         let path = std::env::var("PATH").unwrap_or_default();
         let programs = programs::program("imgcalc");
         let programs = programs.parent().expect("it is in a folder").display();
@@ -114,11 +116,9 @@ impl Node {
         resolved(text, self.network)
     }
 
-    /// The output of all containers.
-    pub(super) fn logs(&self) -> String {
-        let printed = self.printed.lock().expect("the node has not panicked");
-        let logs = printed.iter().map(|(name, text)| format!("--- {name}\n{text}\n"));
-        logs.collect()
+    /// The output of each pod, by its name.
+    pub(super) fn logs(&self) -> BTreeMap<String, String> {
+        self.printed.lock().expect("the node has not panicked").clone()
     }
 }
 
@@ -153,14 +153,15 @@ impl Kubelet {
         }
         let mut ended = Vec::new();
         for (name, pod) in &mut self.pods {
+            // Checked first, so that the last lines of its output are not missed.
+            if pod.running.is_over() {
+                ended.push(name.clone());
+            }
             let mut printed = self.printed.lock().expect("no panic under the lock");
             printed.insert(
                 name.clone(),
                 [pod.running.stderr(), pod.running.stdout()].concat(),
             );
-            if pod.running.is_over() {
-                ended.push(name.clone());
-            }
         }
         for name in ended {
             let Some(pod) = self.pods.remove(&name) else {
@@ -240,8 +241,10 @@ impl Kubelet {
         let account = text(&object["spec"]["serviceAccountName"]);
         if !account.is_empty() {
             let token = self.access.kubectl(&["create", "token", &account]).ok().stdout;
-            let path = self.access.configuration(&account, token.trim());
-            variables.push(("KUBECONFIG".into(), path.display().to_string()));
+            let server = &self.access.server;
+            let path = self.access.configuration(&account, server, token.trim());
+            let paths = format!("{}:{}", self.access.folder.join(OUTAGE).display(), path.display());
+            variables.push(("KUBECONFIG".into(), paths));
         }
         for variable in list(&container["env"]) {
             let value = match text(&variable["valueFrom"]["fieldRef"]["fieldPath"]).as_str() {
@@ -257,7 +260,11 @@ impl Kubelet {
         let expanded = |text: String| {
             let replace =
                 |text: String, (name, value): &(String, String)| text.replace(&format!("$({name})"), value);
-            variables.iter().fold(text, replace)
+            // `$$` stands for a `$` that does not start a reference.
+            let parts = text
+                .split("$$")
+                .map(|part| variables.iter().fold(part.to_string(), replace));
+            parts.collect::<Vec<_>>().join("$")
         };
         let words = list(&container["command"]).iter().chain(list(&container["args"]));
         let words: Vec<String> = words.map(|word| translated(expanded(text(word)))).collect();
