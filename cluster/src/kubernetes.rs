@@ -152,7 +152,9 @@ fn listed_job(job: &Value, pods: &[&Value]) -> Listed {
         (None, None) => {
             let mut pods = pods.iter();
             let pod = pods.find(|pod| pod["metadata"]["labels"]["batch.kubernetes.io/job-name"] == *name);
-            WorkerState::Queued(pod.map(|pod| obstacle(pod)).unwrap_or_default())
+            // A quota or Kueue can keep a Job from getting its pod.
+            let no_pod = || format!("it has no pod yet; see `kubectl describe job/{name}`");
+            WorkerState::Queued(pod.map_or_else(no_pod, |pod| obstacle(pod)))
         }
     };
     Listed { name, state }

@@ -87,7 +87,8 @@ fn a_folder_keeps_its_structure_and_bad_files_are_named_at_the_end() {
     write(&source.join("x/one.png"), &png(&rgb(1, 8, 8)));
     assert!(refused(&encode).contains("would become"));
     assert!(
-        refused(&["decode", text(&source), "--out", text(&back)]).contains("holds no file that ends in ic")
+        refused(&["decode", text(&source), "--out", text(&back)])
+            .contains("no files with a supported extension (ic)")
     );
 }
 

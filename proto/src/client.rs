@@ -67,7 +67,10 @@ pub enum CallError {
     #[error("{0}")]
     Credentials(String),
     /// No coordinator served the call in time.
-    #[error("no leader has answered for {seconds} s (tried {coordinators}; last: {last})")]
+    #[error(
+        "no leader has answered for {seconds} s (tried {coordinators}; last error: {last}); \
+         check the addresses, and that a majority of the coordinators are running"
+    )]
     Silent {
         /// Addresses of all known coordinators, separated by commas.
         coordinators: String,

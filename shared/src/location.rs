@@ -47,8 +47,8 @@ impl Location {
                 "s3" => store(rest),
                 "memory" if rest == b"//" => Ok(Location::Memory),
                 _ => Err(format!(
-                    "{scheme}: is not supported; write a path, file:///folder or s3://bucket/prefix; in WSL, drive \
-                     C: is /mnt/c; put ./ before a name that begins like this"
+                    "{scheme}: is not supported; write a path, file:///folder or s3://bucket/prefix (in WSL, drive \
+                     C: is /mnt/c; if this is a relative path, put ./ before it)"
                 )),
             };
         }
@@ -62,8 +62,8 @@ impl Location {
                 ))
             }
             [b'~' | b'$', ..] => error(
-                "variables and ~user are not expanded here, only ~/ is; write the whole path, or put ./ before a name \
-                 that begins like this",
+                "variables and ~user are not expanded here, only ~/ is; write the whole path, or put ./ before it if \
+                 the name really begins with ~ or $",
             ),
             b"-" => error("write /dev/stdin or /dev/stdout, or ./- for a file of that name"),
             [b' ' | b'\t', ..] => error("it begins with a space; remove the space, or put ./ before it"),
@@ -94,7 +94,7 @@ fn local(rest: &[u8]) -> Result<Location, String> {
     // If the name of a folder really begins with `~` or `C:`, these characters are percent-encoded in its URL.
     match path {
         [b'~', ..] | [b'/', b'~', ..] => {
-            return Err("~ does not mean the home folder in a URL; write ~/folder without file:".into());
+            return Err("~ does not mean the home folder in a URL; write ~/folder without `file:`".into());
         }
         [b'/', drive, b':', ..] if drive.is_ascii_alphabetic() => {
             return Err("there are no drives here; in WSL, drive C: is /mnt/c".into());
@@ -103,7 +103,7 @@ fn local(rest: &[u8]) -> Result<Location, String> {
     }
     if !path.starts_with(b"/") {
         return Err(
-            "a file URL needs an absolute path, as in file:///folder; write other paths without file:".into(),
+            "a file URL needs an absolute path, as in file:///folder; for a relative path, leave out `file://`".into(),
         );
     }
     let name: Vec<u8> = percent_decode(path).collect();

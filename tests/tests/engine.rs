@@ -185,7 +185,7 @@ fn a_script_is_added_and_listed_and_its_weights_fit_other_sizes() {
     let refusal = refused(&with_script("vgg"));
     for part in [
         "net.script = \"vgg\"",
-        "it holds flat, swin",
+        "added so far: flat, swin",
         "imgcalc nets add FILE --base",
         "--name vgg",
     ] {

@@ -282,7 +282,7 @@ fn weights_are_added_to_a_base_and_a_training_starts_from_them() {
     for (net, reason) in [
         ("resnet18", "they belong to SmallResnet"),
         ("small_resnet", "give --net"),
-        ("vgg", "there is no nets/names/vgg"),
+        ("vgg", "\"vgg\" has not been added"),
         ("{\"name\": \"vgg\"}", "is not a net"),
     ] {
         let error = refused(&add(net));

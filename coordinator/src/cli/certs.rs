@@ -107,7 +107,7 @@ fn new(dir: &Path, hosts: &[String]) -> anyhow::Result<()> {
         "created a development CA in {}, valid for {CA_DAYS} days; keep its key.pem private: it signs new credentials",
         ca.display()
     );
-    note!("certificates are valid for {CERTIFICATE_DAYS} days; create more with `imgcalc certs add --help`");
+    note!("certificates are valid for {CERTIFICATE_DAYS} days; create more with `imgcalc certs add`");
     Ok(())
 }
 

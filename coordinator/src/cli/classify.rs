@@ -149,7 +149,7 @@ impl Args {
         }
         let channel = endpoint.connect().await.with_context(|| {
             format!(
-                "no host is responding at {}; start one with `imgcalc host PACKAGE`",
+                "no host is responding at {} (start one with `imgcalc host PACKAGE`)",
                 self.host
             )
         })?;
@@ -161,6 +161,12 @@ fn refused(status: tonic::Status) -> anyhow::Error {
     match status.code() {
         Code::Unauthenticated => {
             anyhow!("the host requires a valid token; pass one with --token-file FILE")
+        }
+        _ if status.message().is_empty() => {
+            anyhow!(
+                "the server is not an `imgcalc host` ({}); check --host",
+                status.code()
+            )
         }
         _ => anyhow!("{}", status.message()),
     }

@@ -94,8 +94,9 @@ pub(super) fn dry_run(
 ) -> anyhow::Result<DryRun> {
     let dataset = match size {
         Some(size) => imagined(size, &file.spec.training),
-        None => spec_file::dataset(file)
-            .context("the dataset cannot be opened (to plan without it, use for example --size 256x256)")?,
+        None => spec_file::dataset(file).context(
+            "the dataset cannot be opened (to plan without it, pass a size such as --size 256x256)",
+        )?,
     };
     let hardware = file.spec.profile.hardware.clone().unwrap_or("any".into());
     let mut surroundings = spec_file::surroundings(file, dataset, hardware)?;

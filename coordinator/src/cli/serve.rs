@@ -157,7 +157,10 @@ async fn identity(arguments: &Args, target: &Target) -> anyhow::Result<(Identity
     };
     let own = founders.get(&id).with_context(|| {
         let ids: Vec<String> = founders.keys().map(PeerId::to_string).collect();
-        format!("--peers names {}, but not this peer, {id}", ids.join(", "))
+        format!(
+            "--id {id} is not among the ids in --peers ({}); use one of them, or add this peer to --peers",
+            ids.join(", ")
+        )
     })?;
     let listen = arguments.listen.clone().unwrap_or_else(|| own.clone());
     Ok((Identity::new(&arguments.group, id, founders), listen))
@@ -186,7 +189,7 @@ async fn group_of(arguments: &Args, target: &Target) -> anyhow::Result<(String, 
 fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
     let mut found = address
         .to_socket_addrs()
-        .with_context(|| format!("{address:?} is not an address to listen on; write host:port"))?;
+        .with_context(|| format!("{address:?} is not an address to listen on (use host:port)"))?;
     found
         .next()
         .with_context(|| format!("{address:?} resolves to no address"))

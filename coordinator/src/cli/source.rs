@@ -41,7 +41,7 @@ impl Source {
                 }
                 None if !data_dir.ledger().exists() => {
                     bail!(
-                        "there is no build in {}; start one with `imgcalc build SPEC`",
+                        "there is no build in {}; start one with `imgcalc build SPEC`, or name running coordinators with --to",
                         data_dir.0.display()
                     )
                 }
@@ -147,7 +147,9 @@ pub(super) fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<
     let list = |ids: &[&BuildId]| ids.iter().map(|id| id.0.as_str()).collect::<Vec<_>>().join(", ");
     match matching.as_slice() {
         [one] => Ok((*one).clone()),
-        [] if ids.is_empty() => bail!("there is no build {text:?}, nor any other"),
+        [] if ids.is_empty() => {
+            bail!("there is no build {text:?}: there are no builds yet; start one with `imgcalc build SPEC`")
+        }
         [] => {
             let known: Vec<&BuildId> = ids.iter().collect();
             bail!("there is no build {text:?}; there are: {}", list(&known))

@@ -23,7 +23,7 @@ pub(super) struct SpecFile {
 pub(super) fn read(path: &Path) -> anyhow::Result<SpecFile> {
     anyhow::ensure!(
         !path.is_dir(),
-        "{} is a folder; name the spec in it, a TOML file",
+        "{} is a folder; give the path of the spec, a TOML file",
         path.display()
     );
     let bytes = local_files::read(path, BYTES_MAX)?;

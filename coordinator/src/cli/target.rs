@@ -23,7 +23,7 @@ pub(super) struct Target {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Coordinators")]
 pub(super) struct TargetArgs {
-    /// Data directory of the coordinator, with ledger, logs and reports [default: ~/.local/share/imgcalc].
+    /// Data directory of the coordinator, with its ledger, logs and reports [default: ~/.local/share/imgcalc].
     #[arg(
         long,
         global = true,

@@ -21,7 +21,7 @@ pub(super) fn parse_bytes(text: &str) -> Result<f64, String> {
     match number_and_unit(text).map(|(number, name)| (number, unit(name))) {
         Some((number, Ok(unit))) => Ok(number * unit),
         _ => Err(format!(
-            "{text:?} is not a size; write for example 300B, 2KiB or 1.5MB"
+            "{text:?} is not a size; use a value such as 300B, 2KiB or 1.5MB"
         )),
     }
 }
@@ -35,7 +35,7 @@ pub(super) fn parse_energy(text: &str) -> Result<f64, String> {
         _ => None,
     };
     let energy = number_and_unit(text).and_then(|(number, unit)| Some(number * scale(unit)?));
-    energy.ok_or_else(|| format!("{text:?} is not an energy value; write for example 300uJ or 2mJ"))
+    energy.ok_or_else(|| format!("{text:?} is not an energy value; use a value such as 300uJ or 2mJ"))
 }
 
 /// Parses a share, written as `0.85` or `85%`.
@@ -44,7 +44,7 @@ pub(super) fn parse_share(text: &str) -> Result<f64, String> {
         Some((share, "")) if share <= 1.0 => Ok(share),
         Some((percent, "%")) if percent <= 100.0 => Ok(percent / 100.0),
         _ => Err(format!(
-            "{text:?} is not a share from 0 to 1; write for example 0.85 or 85%"
+            "{text:?} is not a share from 0 to 1; use a value such as 0.85 or 85%"
         )),
     }
 }

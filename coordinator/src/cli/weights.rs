@@ -46,7 +46,7 @@ struct AddArgs {
     /// Default: the values from the Hub, or those for torchvision's weights, 0.485,0.456,0.406.
     #[arg(long, value_name = "R,G,B")]
     mean: Option<String>,
-    /// Standard deviation by which the pixels were then divided. Default: the values from the Hub, or 0.229,0.224,0.225.
+    /// Standard deviations by which the pixels were then divided. Default: the values from the Hub, or 0.229,0.224,0.225.
     #[arg(long, value_name = "R,G,B")]
     std: Option<String>,
     #[command(flatten)]

@@ -107,7 +107,9 @@ impl Members {
                 }
                 Step::Remove { peer } => {
                     if !self.contains(*peer) {
-                        return Some(format!("there is no peer {peer}"));
+                        return Some(format!(
+                            "there is no peer {peer}; `imgcalc peers list` shows all peers"
+                        ));
                     }
                     voters.remove(peer);
                 }

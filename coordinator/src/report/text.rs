@@ -27,6 +27,7 @@ pub(super) fn escape(text: &str) -> String {
 pub(crate) fn time(us: f64) -> String {
     let (value, decimals, unit) = match us {
         us if !us.is_finite() => return NONE.to_string(),
+        0.0 => (0.0, 0, "s"),
         us if us < 10.0 => (us, 2, "µs"),
         us if us < 1e3 => (us, 1, "µs"),
         us if us < 1e6 => (us / 1e3, 2, "ms"),

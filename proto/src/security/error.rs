@@ -8,7 +8,8 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum CredentialsError {
     /// A required file does not exist.
-    #[error("{} is missing; create a complete folder with `imgcalc certs`", path.display())]
+    #[error("{} is missing; use the folder of one role, such as DIR/client or DIR/worker, \
+         created by `imgcalc certs new DIR`", path.display())]
     Missing {
         /// The missing file.
         path: PathBuf,

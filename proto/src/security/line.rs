@@ -64,7 +64,9 @@ pub fn endpoint(address: &str, credentials: Option<&Credentials>) -> Result<Endp
     let name = host
         .strip_prefix('[')
         .map_or(Some(host), |rest| rest.strip_suffix(']'));
-    let name = name.filter(|name| !name.is_empty()).ok_or_else(bad)?;
+    let name = name
+        .filter(|name| !name.is_empty() && !name.contains('/'))
+        .ok_or_else(bad)?;
     let scheme = if credentials.is_some() { "https" } else { "http" };
     let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
         .map_err(|_| bad())?

@@ -12,7 +12,7 @@ use twox_hash::XxHash3_64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadBytes {
     /// The object does not start with this name, so it is of a different kind.
-    #[error("it does not start with the magic bytes of an {}", .0.trim_end_matches('\0'))]
+    #[error("it does not start with the magic bytes of an {} file", .0.trim_end_matches('\0'))]
     Magic(&'static str),
     /// The object is of the expected kind, but has a different version.
     #[error("it has version {found}, but this program reads version {known}")]

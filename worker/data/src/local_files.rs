@@ -106,7 +106,7 @@ pub(crate) fn jobs(
     enter(input, extensions, &mut found)?;
     if found.is_empty() {
         bail!(
-            "{} holds no file that ends in {}",
+            "{} holds no files with a supported extension ({})",
             input.display(),
             extensions.join(", ")
         );

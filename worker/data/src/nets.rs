@@ -114,7 +114,8 @@ fn by_name<T>(
             };
             let url = base.url();
             Err(Failure::bad_data(format!(
-                "there is no {key} in {url}: it holds {known}; to add one, run `imgcalc {verb} FILE --base {url} --name {name}`"
+                "{name:?} has not been added to {url} (added so far: {known}); to add it, run \
+                 `imgcalc {verb} FILE --base {url} --name {name}`"
             )))
         }
         Some(bytes) if bytes > FACTS_BYTES_MAX => Err(damaged(format!("it has {bytes} bytes"))),

@@ -2,7 +2,7 @@
 
 use crate::engine::Served;
 use crate::runtime::Runtime;
-use anyhow::{bail, ensure};
+use anyhow::{Context, ensure};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -38,6 +38,21 @@ fn version(path: &Path) -> Option<Version> {
     Some((metadata.modified().ok()?, metadata.len()))
 }
 
+/// Refuses a set of nets in which one lacks the net that answers before it.
+fn check_first_nets(nets: &BTreeMap<String, Arc<Served>>) -> anyhow::Result<()> {
+    for (name, served) in nets {
+        if let Some(first) = &served.package.first {
+            ensure!(
+                nets.contains_key(&first.model),
+                "{name} needs {}, whose net answers first; start the host with both packages (`imgcalc deploy` wrote them to \
+                 the same folder)",
+                first.model
+            );
+        }
+    }
+    Ok(())
+}
+
 impl Nets {
     /// Opens packages. Must be called within a Tokio runtime.
     pub fn open(runtime: Runtime, paths: Vec<PathBuf>) -> anyhow::Result<(Nets, Vec<File>)> {
@@ -56,16 +71,7 @@ impl Nets {
             nets.load(&mut file)?;
             files.push(file);
         }
-        for served in nets.all() {
-            if let Some(first) = &served.package.first {
-                ensure!(
-                    nets.get(&first.model).is_some(),
-                    "{} needs {}, whose net answers first; serve both packages (`imgcalc deploy` wrote them to the same folder)",
-                    served.package.name,
-                    first.model
-                );
-            }
-        }
+        check_first_nets(&nets.served.read().unwrap_or_else(PoisonError::into_inner))?;
         Ok((nets, files))
     }
 
@@ -144,29 +150,14 @@ impl Nets {
             "{}: another package is also named {name}; deploy one of them from a build with a different name",
             file.path.display()
         );
-        // At startup, the first net may still be missing; `open` checks for it at the end.
-        if let Some(first) = new.package.first.as_ref().filter(|_| !file.name.is_empty()) {
-            ensure!(
-                served.contains_key(&first.model),
-                "{}: the net needs {}, which is not being served; restart the host with both packages",
-                file.path.display(),
-                first.model
-            );
+        let mut next = served.clone();
+        next.remove(&file.name);
+        next.insert(name.clone(), Arc::new(new));
+        // At startup, a first net may still be missing; `open` checks at the end.
+        if !file.name.is_empty() {
+            check_first_nets(&next).with_context(|| file.path.display().to_string())?;
         }
-        let needs_old = |other: &&Arc<Served>| {
-            let first = other.package.first.as_ref();
-            first.is_some_and(|first| first.model == file.name)
-        };
-        if let Some(other) = served.values().find(needs_old).filter(|_| name != file.name) {
-            bail!(
-                "{}: the new net is named {name}, but {} needs {}; restart the host to serve other packages",
-                file.path.display(),
-                other.package.name,
-                file.name
-            );
-        }
-        served.remove(&file.name);
-        served.insert(name.clone(), Arc::new(new));
+        *served = next;
         (file.name, file.version) = (name, version);
         Ok(())
     }

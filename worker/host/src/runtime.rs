@@ -46,8 +46,8 @@ impl Runtime {
         let library = library.unwrap_or(Path::new("libonnxruntime.so"));
         let loaded = ort::init_from(library).with_context(|| {
             format!(
-                "cannot load ONNX Runtime from {}; install it with `pip install onnxruntime`, and pass the file \
-                 onnxruntime/capi/libonnxruntime.so.… with --onnxruntime",
+                "cannot load ONNX Runtime from {} (install it with `pip install onnxruntime`, and pass the file \
+                 onnxruntime/capi/libonnxruntime.so.… with --onnxruntime)",
                 library.display()
             )
         })?;

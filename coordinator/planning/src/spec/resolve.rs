@@ -100,7 +100,10 @@ impl Spec {
         }
         let training = &self.training;
         let image_count = |field: &str, requested: Option<u32>, available: u32| {
-            let allowed = format!("the dataset {:?} has {available}", self.dataset);
+            let allowed = format!(
+                "the dataset {:?} has {available} images in this split",
+                self.dataset
+            );
             let images = requested.unwrap_or(available);
             ensure(images <= available, format!("training.{field}"), images, allowed)?;
             Ok(images)
@@ -268,7 +271,9 @@ impl Spec {
         let encoding = match files {
             Files::Source | Files::SourceScaled if dataset.has_jpeg_files => return None,
             Files::Source | Files::SourceScaled => {
-                return Some("the images were not imported from JPEG files".into());
+                return Some(
+                    "the images were not imported from JPEG files; use a baseline such as jpeg-75".into(),
+                );
             }
             Files::Encoded(encoding) => encoding,
         };

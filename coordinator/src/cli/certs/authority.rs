@@ -53,8 +53,12 @@ impl Authority {
     pub(super) fn open(folder: &Path) -> anyhow::Result<Self> {
         let read = |name| {
             let path = folder.join(name);
-            std::fs::read_to_string(&path)
-                .with_context(|| format!("cannot read {}; `imgcalc certs new` creates a CA", path.display()))
+            std::fs::read_to_string(&path).with_context(|| {
+                format!(
+                    "cannot read {} (`imgcalc certs new` creates a CA)",
+                    path.display()
+                )
+            })
         };
         let key = KeyPair::from_pem(&read("key.pem")?)
             .with_context(|| format!("{} contains no private key", folder.join("key.pem").display()))?;

@@ -48,9 +48,7 @@ fn text(stats: &Stats) -> String {
     ];
     let columns = match &stats.diagonals {
         Some(diagonals) => table(diagonals),
-        None if stats.columns.is_empty() => {
-            "no such columns are stored; a build creates the columns it needs".into()
-        }
+        None if stats.columns.is_empty() => "no columns found; a build creates the columns it needs".into(),
         None => sizes::table(&stats.columns),
     };
     output::sections([output::facts(facts), columns])

@@ -6,6 +6,16 @@ use imgcalc_shared::field::{FieldError, SECONDS_MAX, ensure};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 
+/// Options of `imgcalc-worker` that a pool must not repeat.
+const SET_BY_SCALER: [&str; 6] = [
+    "--coordinators",
+    "--name",
+    "--threads",
+    "--devices",
+    "--workers",
+    "--idle-seconds",
+];
+
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
@@ -161,6 +171,17 @@ impl PoolSpec {
             format!("must be at most {SECONDS_MAX}, a day"),
         )?;
         check_hours("pool.hours", self.hours)?;
+        let mut names = self
+            .worker
+            .iter()
+            .filter_map(|argument| argument.split('=').next());
+        let repeated = names.find(|name| SET_BY_SCALER.contains(name));
+        ensure(
+            repeated.is_none(),
+            "pool.worker",
+            repeated.unwrap_or_default(),
+            "is set by the scaler; remove it, and use the pool's own fields",
+        )?;
         let is_empty = self.command.as_ref().is_some_and(Vec::is_empty);
         ensure(!is_empty, "pool.command", "[]", "must name a program")?;
         let allowed = "takes at most one of `slurm`, `kubernetes` and `command`; without any, workers run on this machine";
@@ -238,6 +259,10 @@ mod tests {
             (
                 "hours = 0\n[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1",
                 "hours = 0",
+            ),
+            (
+                "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nworker = [\"--threads=3\"]",
+                "--threads",
             ),
             ("", "pool"),
         ] {
