@@ -68,6 +68,22 @@ fn content_length(head: &[u8]) -> anyhow::Result<usize> {
 }
 
 impl Requests {
+    /// A GET request for one page of a server.
+    pub fn page(to: SocketAddr, path: &str) -> Requests {
+        let request = format!("GET {path} HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n");
+        Requests {
+            to,
+            bytes: vec![request.into_bytes()],
+        }
+    }
+
+    /// The response to the first request, including its headers.
+    pub async fn response(&self) -> anyhow::Result<String> {
+        let mut connection = Connection::open(self.to).await?;
+        connection.ask(&self.bytes[0]).await?;
+        Ok(String::from_utf8(connection.answer)?)
+    }
+
     /// Whether the server gives a successful answer to the first of these requests.
     pub async fn is_answered(&self) -> bool {
         match Connection::open(self.to).await {

@@ -15,6 +15,7 @@ use image::codecs::jpeg::JpegEncoder;
 use imgcalc_bench::{Bench, Figures, Section, Table, root, short};
 use imgcalc_codec::{Picture, Transform, encoded, place};
 use imgcalc_shared::format::{Format, Size};
+use load::Requests;
 use server::{Kind, Server};
 use std::path::PathBuf;
 use std::process::Command;
@@ -45,6 +46,9 @@ const STEPS: usize = 7;
 /// Share of the answers that must arrive in time.
 const IN_TIME_MIN: f64 = 0.99;
 const BEST: &str = "best peer";
+/// Two parts of an answer's time that no work on the host's own code can remove.
+const HEALTH: &str = "limit: a health check of imgcalc-host";
+const NET: &str = "limit: ONNX Runtime alone";
 
 struct Shared {
     runtime: Runtime,
@@ -176,6 +180,8 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let servers = shared.same(bench, 1)?;
     let span = Duration::from_secs(1);
     let mut times = Figures::default();
+    let [health, metrics] =
+        ["/v2/health/live", "/metrics"].map(|path| Requests::page(servers[0].requests.to, path));
     for _ in 0..bench.quick_or(5, 20) {
         let mut best = f64::INFINITY;
         for server in &servers {
@@ -186,6 +192,8 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
             }
         }
         times.push(BEST, best);
+        times.push(HEALTH, shared.runtime.block_on(health.alone(span))?);
+        times.push(NET, net_us(&shared.runtime.block_on(metrics.response())?)?);
     }
     let mut table = Table::new(
         "One client: median response time",
@@ -199,7 +207,22 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
         cells.extend(server.is_ours.then(|| "≤ 0.25".to_string()));
         table.row(&server.name, cells);
     }
+    for limit in [HEALTH, NET] {
+        table.figures(limit, &[times.median(limit), times.ratio(limit, BEST)]);
+    }
     Ok(vec![table])
+}
+
+/// The mean time that the net has taken per image, in µs, according to the host's metrics.
+fn net_us(metrics: &str) -> anyhow::Result<f64> {
+    let value = |name: &str| {
+        let line = metrics
+            .lines()
+            .find(|line| !line.starts_with('#') && line.contains(name));
+        let value = line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok());
+        value.with_context(|| format!("the host has no metric {name}"))
+    };
+    Ok(1e6 * value("busy_seconds_total")? / value("images_total")?)
 }
 
 fn rate(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
