@@ -58,7 +58,9 @@ impl Provider for Kubernetes {
         let items = listed["items"].as_array().map(Vec::as_slice).unwrap_or_default();
         let of_kind = |kind: &'static str| items.iter().filter(move |item| item["kind"] == kind);
         let pods: Vec<&Value> = of_kind("Pod").collect();
-        Ok(of_kind("Job").map(|job| listed_job(job, &pods)).collect())
+        let mut jobs: Vec<&Value> = of_kind("Job").collect();
+        jobs.sort_by_key(|job| job["metadata"]["creationTimestamp"].as_str());
+        Ok(jobs.into_iter().map(|job| listed_job(job, &pods)).collect())
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {

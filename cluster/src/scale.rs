@@ -37,6 +37,8 @@ pub struct Limits {
     pub max: usize,
     /// At most this many may be waiting for a machine at the same time.
     pub queued: usize,
+    /// Workers are started and withdrawn in groups of this many.
+    pub group: usize,
 }
 
 /// A snapshot of a pool.
@@ -105,7 +107,9 @@ impl Scaler {
             since.map_or(Duration::ZERO, |since| now - since)
         };
         let patience = lasted(&mut self.queued_since, seen.queued > 0) / 10;
-        if lasted(&mut self.surplus_since, there > wanted) >= patience.clamp(SURPLUS_MIN, SURPLUS_MAX) {
+        if lasted(&mut self.surplus_since, there >= wanted + limits.group)
+            >= patience.clamp(SURPLUS_MIN, SURPLUS_MAX)
+        {
             return Decision {
                 start: 0,
                 withdraw: (there - wanted).min(seen.queued),
@@ -167,6 +171,7 @@ mod tests {
         min: 1,
         max: 6,
         queued: 2,
+        group: 1,
     };
 
     #[test]

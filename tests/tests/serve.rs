@@ -215,7 +215,7 @@ fn a_deployed_net_is_as_accurate_as_measured() {
         .with("space.quants", vec![1])
         .keeping(&[8, 3])
         // Long enough to be killed.
-        .with("training.epochs", 8)
+        .with("training.epochs", 24)
         .with("training.train_images", 64)
         .with("training.validation_images", 32);
     let spec = sandbox.spec("spec.toml", &spec);

@@ -140,7 +140,11 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
     checked.map_err(system("find devices for all workers"))?;
     let mut workers = JoinSet::new();
     for number in 0..options.workers {
-        workers.spawn(run_one(options.clone(), Some(number), clock.clone()));
+        let worker = run_one(options.clone(), Some(number), clock.clone());
+        workers.spawn(async move {
+            let failed = |error: &AgentError| tracing::error!("worker {number} has stopped: {error}");
+            worker.await.inspect_err(failed)
+        });
     }
     workers.join_all().await.into_iter().collect()
 }

@@ -281,7 +281,9 @@ impl Net {
         match timeout(time_left, self.client.model_infer(request)).await {
             Ok(Ok(answer)) => read_answer(answer.into_inner(), selected.len()).context(OTHER_VERSION),
             Ok(Err(status)) if status.code() == Code::FailedPrecondition => Ok(Reply::SendAll),
-            Ok(Err(status)) if status.code() != Code::DeadlineExceeded => Err(refused(status)),
+            Ok(Err(status)) if due.is_none() || status.code() != Code::DeadlineExceeded => {
+                Err(refused(status))
+            }
             Ok(Err(_)) | Err(_) => Ok(Reply::Late),
         }
     }

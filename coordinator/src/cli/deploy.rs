@@ -36,7 +36,7 @@ pub(super) struct Args {
     /// format only for images that the first net is unsure about.
     #[arg(long)]
     incremental: bool,
-    /// Maximum loss of accuracy due to --incremental. The limit holds with 97.5 % certainty.
+    /// Maximum loss of accuracy due to --incremental. The limit holds with at least 95 % certainty.
     #[arg(long, default_value = "1%", value_parser = units::parse_share, value_name = "SHARE", requires = "incremental")]
     lose: f64,
     /// Number of local workers to start if no coordinator is running.

@@ -28,7 +28,8 @@ pub(super) fn budgets(pools: &[PoolView]) -> Vec<HoursBudget> {
     all
 }
 
-/// One labelled line for each budget. `needed` is the number of GPU hours that a build is expected to take.
+/// One labelled line for each budget. `needed` is the number of hours that a build is expected to take on one worker,
+/// and so the least that it takes in GPU hours.
 pub(super) fn budget_facts(budgets: &[HoursBudget], needed: Option<f64>) -> Vec<(&'static str, String)> {
     let line = |budget: &HoursBudget| {
         let left = (budget.hours_max - budget.hours).max(0.0);

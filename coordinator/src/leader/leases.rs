@@ -5,7 +5,7 @@ use super::core::Core;
 use imgcalc_shared::task::{Failure, FailureClass};
 
 impl Core {
-    pub(super) fn expire(&mut self, now_ms: u64) {
+    pub(crate) fn expire(&mut self, now_ms: u64) {
         let patience = (self.terms.lease + self.terms.grace).as_millis() as u64;
         // Reports cannot arrive while this process is suspended, and a clock change is no evidence that a worker has
         // failed. Such a gap does not count against a lease.

@@ -16,8 +16,11 @@ use std::time::Duration;
 /// Interval between searches for workers that can shut down, in ms. Each search may derive a plan for every running build.
 const RELEASE_MS: u64 = 2_000;
 
-/// The leader does not look ahead in plans with more tasks than this, because deriving one could delay its heartbeats.
-const FORESIGHT_TASKS_MAX: usize = 500;
+/// The leader does not look ahead in plans with more tasks than this, because deriving one takes too long. While such a
+/// build is running, workers exit only after their own idle time.
+const FORESIGHT_TASKS_MAX: usize = 2_000;
+/// Each running build extends the time for which a forecast is used by this many ms, since only one is derived per turn.
+const FORESIGHT_MS_PER_BUILD: u64 = 100;
 
 impl Core {
     /// Answers a scaler that reports its pools.
@@ -159,7 +162,7 @@ impl Core {
     fn wanted_soon(&mut self, id: &BuildId, now_ms: u64) -> Option<usize> {
         let agenda = &self.agendas[id];
         if agenda.tasks().len() > FORESIGHT_TASKS_MAX {
-            return Some(agenda.ready().into_iter().flatten().count());
+            return Some(self.workers.known.len());
         }
         let held = self.workers.held.iter().map(|(_, held)| held);
         let running: Vec<&Held> = held.filter(|held| agenda.wants(&held.task)).collect();
@@ -170,7 +173,7 @@ impl Core {
         };
         let ending: BTreeSet<TaskId> = running.iter().filter(ends_soon).map(|held| held.task).collect();
         if let Some((at_ms, ready)) = agenda.foreseen
-            && at_ms.abs_diff(now_ms) < RELEASE_MS
+            && at_ms.abs_diff(now_ms) < RELEASE_MS.max(FORESIGHT_MS_PER_BUILD * self.agendas.len() as u64)
         {
             // Each busy worker is either running one of these tasks or will take one.
             return Some(ready.saturating_sub(running.len()));

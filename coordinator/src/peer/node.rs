@@ -372,7 +372,8 @@ impl<D: Disk> Node<D> {
             let logbook = Logbook::new(self.log_folder.clone());
             let mut core = Box::new(Core::new(self.state.clone(), logbook, term, self.terms));
             tracing::info!(peer = self.replica.id(), term, "became the leader");
-            core.advance(now_ms);
+            // This only restarts the leases. Plans are derived in `decide`, during which heartbeats continue.
+            core.expire(now_ms);
             self.role = Role::Leading { core, term };
         }
         self.waiting.release(self.replica.applied());

@@ -1,8 +1,8 @@
 //! Heartbeats on behalf of a leader that is busy computing.
 //!
 //! A new leader derives the plans of all open builds, and that of a long search can take seconds. Without heartbeats, its
-//! followers would elect another leader, which would start on the same plans. Waiting for the disk does not count as
-//! computing: a leader whose disk hangs must be replaced.
+//! followers would elect another leader, which would start on the same plans. Writing the replicated log does not count as
+//! computing: a leader that cannot commit must be replaced.
 
 use crate::replica::Message;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -79,6 +79,7 @@ impl Rule for Ours {
             min: 0,
             max: MACHINES,
             queued: QUEUED_MAX,
+            group: 1,
         };
         let seen = Seen {
             busy: look.busy,

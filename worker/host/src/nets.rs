@@ -2,7 +2,7 @@
 
 use crate::engine::Served;
 use crate::runtime::Runtime;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -12,22 +12,22 @@ use tokio::task::spawn_blocking;
 /// Interval between checks of the files.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Nets, keyed by package name.
+type ByName = BTreeMap<String, Arc<Served>>;
+
 #[derive(Debug)]
 pub struct Nets {
     runtime: Runtime,
-    served: RwLock<BTreeMap<String, Arc<Served>>>,
+    served: RwLock<ByName>,
 }
 
-/// A package on disk, as it was when it was last opened.
+/// A package on disk.
 #[derive(Debug)]
 pub struct File {
     path: PathBuf,
-    /// Name of its net.
-    name: String,
+    /// The version that was last opened, with or without success.
     version: Option<Version>,
-    /// Whether this version failed to load.
-    is_refused: bool,
+    /// The net of the last usable version.
+    net: Arc<Served>,
 }
 
 /// What changes when a file is replaced.
@@ -38,41 +38,43 @@ fn version(path: &Path) -> Option<Version> {
     Some((metadata.modified().ok()?, metadata.len()))
 }
 
-/// Refuses a set of nets in which one lacks the net that answers before it.
-fn check_first_nets(nets: &BTreeMap<String, Arc<Served>>) -> anyhow::Result<()> {
-    for (name, served) in nets {
-        if let Some(first) = &served.package.first {
+/// The nets of these files, if they can be served together.
+fn by_name(files: &[File]) -> anyhow::Result<ByName> {
+    let mut nets = ByName::new();
+    for File { path, net, .. } in files {
+        let name = &net.package.name;
+        ensure!(
+            nets.insert(name.clone(), Arc::clone(net)).is_none(),
+            "{}: another package is also named {name}; deploy one of them from a build with a different name",
+            path.display()
+        );
+    }
+    for (name, net) in &nets {
+        if let Some(first) = &net.package.first {
             ensure!(
                 nets.contains_key(&first.model),
-                "{name} needs {}, whose net answers first; start the host with both packages (`imgcalc deploy` wrote them to \
-                 the same folder)",
+                "{name} needs {}, whose net answers first; start the host with both packages (`imgcalc deploy` wrote \
+                 them to the same folder)",
                 first.model
             );
         }
     }
-    Ok(())
+    Ok(nets)
 }
 
 impl Nets {
     /// Opens packages. Must be called within a Tokio runtime.
     pub fn open(runtime: Runtime, paths: Vec<PathBuf>) -> anyhow::Result<(Nets, Vec<File>)> {
-        let nets = Nets {
-            runtime,
-            served: RwLock::default(),
-        };
-        let mut files = Vec::new();
-        for path in paths {
-            let mut file = File {
+        let open = |path: PathBuf| {
+            Ok(File {
+                version: version(&path),
+                net: Arc::new(Served::open(&runtime, &path)?),
                 path,
-                name: String::new(),
-                version: None,
-                is_refused: false,
-            };
-            nets.load(&mut file)?;
-            files.push(file);
-        }
-        check_first_nets(&nets.served.read().unwrap_or_else(PoisonError::into_inner))?;
-        Ok((nets, files))
+            })
+        };
+        let files: Vec<File> = paths.into_iter().map(open).collect::<anyhow::Result<_>>()?;
+        let served = RwLock::new(by_name(&files)?);
+        Ok((Nets { runtime, served }, files))
     }
 
     pub fn get(&self, name: &str) -> Option<Arc<Served>> {
@@ -109,56 +111,34 @@ impl Nets {
         }
     }
 
-    /// Loads the files that have changed. If a package cannot be used, the old net stays in service.
+    /// Loads the files that have changed. The old nets stay in service until the new ones can be served together, for
+    /// example until both packages of an incremental deployment have been replaced.
     fn reload(&self, mut files: Vec<File>) -> Vec<File> {
-        let mut is_any_new = false;
+        let mut replaced = Vec::new();
         for file in &mut files {
             let now = version(&file.path);
             if now.is_none() || now == file.version {
                 continue;
             }
-            let loaded = self.load(file);
-            file.is_refused = loaded.is_err();
-            match loaded {
-                Ok(()) => {
-                    tracing::info!("{} was replaced; now serving its new net", file.path.display());
-                    is_any_new = true;
+            file.version = now;
+            match Served::open(&self.runtime, &file.path) {
+                Ok(net) => {
+                    file.net = Arc::new(net);
+                    replaced.push(file.path.display().to_string());
                 }
                 // If the file was still being written, it will change again.
-                Err(why) => {
-                    tracing::warn!("still serving the previous package: {why:#}");
-                    file.version = now;
-                }
+                Err(why) => tracing::warn!("still serving the previous package: {why:#}"),
             }
         }
-        if is_any_new {
-            // Refused packages may need the first net that has just been loaded.
-            let refused = files.iter_mut().filter(|file| file.is_refused);
-            refused.for_each(|file| file.version = None);
+        if !replaced.is_empty() {
+            match by_name(&files) {
+                Ok(nets) => {
+                    *self.served.write().unwrap_or_else(PoisonError::into_inner) = nets;
+                    tracing::info!("now serving the new nets in {}", replaced.join(", "));
+                }
+                Err(why) => tracing::warn!("still serving the previous packages: {why:#}"),
+            }
         }
         files
-    }
-
-    /// Opens a package, whose net then replaces the one that the file contained before.
-    fn load(&self, file: &mut File) -> anyhow::Result<()> {
-        let version = version(&file.path);
-        let new = Served::open(&self.runtime, &file.path)?;
-        let name = new.package.name.clone();
-        let mut served = self.served.write().unwrap_or_else(PoisonError::into_inner);
-        ensure!(
-            name == file.name || !served.contains_key(&name),
-            "{}: another package is also named {name}; deploy one of them from a build with a different name",
-            file.path.display()
-        );
-        let mut next = served.clone();
-        next.remove(&file.name);
-        next.insert(name.clone(), Arc::new(new));
-        // At startup, a first net may still be missing; `open` checks at the end.
-        if !file.name.is_empty() {
-            check_first_nets(&next).with_context(|| file.path.display().to_string())?;
-        }
-        *served = next;
-        (file.name, file.version) = (name, version);
-        Ok(())
     }
 }

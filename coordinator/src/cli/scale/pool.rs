@@ -28,7 +28,7 @@ pub(super) struct Pool {
     queued_since: Option<Duration>,
     /// Start of the period in which the provider has been unable to list its workers.
     unlisted_since: Option<Duration>,
-    /// The spec's `max`, minus the registered workers that cannot work at present.
+    /// The spec's `max`, minus the workers that cannot work at present or have left a machine that is still running.
     max: usize,
     /// What its workers have in common; `None` until their hardware class is known.
     capabilities: Option<Capabilities>,
@@ -153,7 +153,7 @@ impl Pool {
         }
         if let Some((decision, listed)) = self.decide(demand, met, coordinators, now) {
             self.start(decision.start, coordinators, now);
-            // Providers list the front of the queue first.
+            // Slurm and Kubernetes list the front of the queue first.
             let queued = listed
                 .iter()
                 .rev()
@@ -271,11 +271,12 @@ impl Pool {
         let is_fit = |worker: &&WorkerView| worker.task.is_some() || worker.can_work(&bases, now_ms);
         let busy = registered.iter().filter(|worker| worker.task.is_some()).count();
         let fit = registered.iter().filter(is_fit).count();
-        self.max = self.spec.max.saturating_sub(registered.len() - fit);
+        let (seen, departed) = self.roster.count(registered, listed, self.size(), now);
+        self.max = self.spec.max.saturating_sub(registered.len() - fit + departed);
         let seen = Seen {
             busy,
             idle: fit - busy,
-            ..self.roster.count(registered, listed, self.size(), now)
+            ..seen
         };
         self.queued_since = match seen.queued {
             0 => None,
@@ -316,17 +317,12 @@ impl Pool {
             Some(_) => self.spec.min,
             None => self.spec.min.max(1),
         };
-        match self.is_spent() {
-            true => Limits {
-                min: 0,
-                max: 0,
-                queued: 0,
-            },
-            false => Limits {
-                min: min.min(self.max),
-                max: self.max,
-                queued: QUEUED_MAX * self.size(),
-            },
+        let max = if self.is_spent() { 0 } else { self.max };
+        Limits {
+            min: min.min(max),
+            max,
+            queued: QUEUED_MAX * self.size(),
+            group: self.size(),
         }
     }
 

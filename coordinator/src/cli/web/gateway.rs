@@ -1,6 +1,6 @@
 //! Access to the coordinators, and a cache of builds.
 
-use super::latest::Latest;
+use super::latest::{Latest, PAUSE_MAX};
 use super::reply::Problem;
 use super::tasks::{self, Keys};
 use crate::cli::logs;
@@ -64,6 +64,11 @@ pub(super) struct Seen {
 }
 
 impl Seen {
+    /// Time since the build was read.
+    pub(super) fn age(&self) -> Duration {
+        self.read_at.elapsed()
+    }
+
     /// Minimum time until the build is read again, unless its phase changes.
     pub(super) fn pause(&self) -> Duration {
         PAUSE_PER_TASK.mul_f64(self.view.attempts.len() as f64)
@@ -129,14 +134,22 @@ impl Gateway {
         latest.get(false, read).await
     }
 
-    /// The build that `build` refers to, as described in [`Source::find`]. With `old_will_do`, it may be out of date by
-    /// up to a minute if reading it is slow.
+    /// The build that `build` refers to, as described in [`Source::find`]. A running build may be out of date by up to
+    /// [`PAUSE_MAX`], or with `old_will_do` by [`Seen::pause`].
     pub(super) async fn build(self: &Arc<Self>, build: &str, old_will_do: bool) -> anyhow::Result<Arc<Seen>> {
+        let will_do = move |seen: &Arc<Seen>| {
+            old_will_do || seen.view.phase != BuildPhase::Running || seen.age() < PAUSE_MAX
+        };
         let (gateway, name) = (self.clone(), build.to_string());
-        let read = async move |before| gateway.read(&name, before).await;
-        latest(&self.builds, build.to_string())
+        let read = async move |before: Option<_>| gateway.read(&name, before.filter(will_do)).await;
+        let seen = latest(&self.builds, build.to_string())
             .get(old_will_do, read)
-            .await
+            .await?;
+        match will_do(&seen) {
+            true => Ok(seen),
+            // A page has just accepted this old state.
+            false => self.read(build, None).await,
+        }
     }
 
     async fn read(&self, build: &str, before: Option<Arc<Seen>>) -> anyhow::Result<Arc<Seen>> {
@@ -153,12 +166,12 @@ impl Gateway {
                     let runs = summary
                         .as_ref()
                         .is_some_and(|now| now.phase == BuildPhase::Running);
-                    runs && seen.read_at.elapsed() < seen.pause()
+                    runs && seen.age() < seen.pause()
                 }
                 // Once all workers have stopped, nothing happens to the build unless its summary changes.
                 _ => view.running.is_empty() && seen.summary == summary,
             };
-            is_current && seen.coordinator == coordinator
+            is_current && view.id == id && seen.coordinator == coordinator
         };
         if let Some(seen) = before.filter(will_do) {
             return Ok(seen);

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 /// Minimum time between two reads, however many pages show the value.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// A value is never considered current for longer than this.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Pause between two reads, as a multiple of the time that a read takes. An open page therefore costs the leader at most
 /// one per cent of a core, as long as a read takes less than 0.3 s.
 const PAUSE: u32 = 100;

@@ -44,7 +44,7 @@ struct Span {
 
 pub(super) async fn get(Found(seen): Found, Query(period): Query<Period>) -> Answer {
     let is_open = seen.view.phase == BuildPhase::Running;
-    let now = is_open.then(now_ms);
+    let now = is_open.then(|| now_ms().saturating_sub(seen.age().as_millis() as u64));
     let mut workers = spans(&seen, now);
     let all = || workers.values().flatten();
     let until = now.or_else(|| all().map(|span| span.until).max()).unwrap_or(0);

@@ -6,7 +6,8 @@ use imgcalc_cluster::{Listed, Seen, WorkerState};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A new allocation may be missing from a cloud provider's list for this long.
+/// A new allocation may be missing from a cloud provider's list for this long, and so may a worker from the leader's
+/// list after the others in its allocation have registered.
 const LAG: Duration = Duration::from_secs(60);
 /// An allocation that runs for this long without a registered worker is stopped. Otherwise, its machine would be paid
 /// for indefinitely.
@@ -19,6 +20,8 @@ pub(super) struct Roster {
     unregistered: BTreeMap<String, Option<Duration>>,
     /// Allocations that are running without a registered worker, each with the time at which this was first seen.
     silent: BTreeMap<String, Duration>,
+    /// The same for allocations of which only some workers are registered.
+    partial: BTreeMap<String, Duration>,
 }
 
 /// The registered workers of an allocation.
@@ -70,33 +73,44 @@ impl Roster {
         failed
     }
 
-    /// Counts the workers that are queued or starting. Each allocation runs `size` workers.
+    /// Counts the workers that are queued or starting, and those that have left an allocation in which others are still
+    /// running. Each allocation starts with `size` workers.
     pub(super) fn count(
         &mut self,
         registered: &[WorkerView],
         listed: &[Listed],
         size: usize,
         now: Duration,
-    ) -> Seen {
+    ) -> (Seen, usize) {
         let mut seen = Seen {
             // Those that the provider has not listed yet.
             queued: size * self.unregistered.values().flatten().count(),
             ..Seen::default()
         };
-        let before = std::mem::take(&mut self.silent);
+        let mut departed = 0;
+        let (silent, partial) = (
+            std::mem::take(&mut self.silent),
+            std::mem::take(&mut self.partial),
+        );
         for Listed { name, state } in listed {
-            let missing = size.saturating_sub(workers_of(name, registered).count());
-            match state {
-                WorkerState::Running => seen.starting += missing,
-                WorkerState::Queued(_) => seen.queued += missing,
-                WorkerState::Ended(_) | WorkerState::Preempted => {}
-            }
-            if *state == WorkerState::Running && missing == size {
-                let since = before.get(name).copied().unwrap_or(now);
-                self.silent.insert(name.clone(), since);
+            let since = |before: &BTreeMap<String, Duration>| before.get(name).copied().unwrap_or(now);
+            match (state, size.saturating_sub(workers_of(name, registered).count())) {
+                (WorkerState::Ended(_) | WorkerState::Preempted, _) | (_, 0) => {}
+                (WorkerState::Queued(_), missing) => seen.queued += missing,
+                (WorkerState::Running, missing) if missing == size => {
+                    seen.starting += missing;
+                    self.silent.insert(name.clone(), since(&silent));
+                }
+                (WorkerState::Running, missing) => {
+                    match now - since(&partial) < LAG {
+                        true => seen.starting += missing,
+                        false => departed += missing,
+                    }
+                    self.partial.insert(name.clone(), since(&partial));
+                }
             }
         }
-        seen
+        (seen, departed)
     }
 
     /// Takes the allocations that have been running for too long without reaching a coordinator.

@@ -241,3 +241,18 @@ fn hours_count_every_gpu_and_a_shared_budget_stops_all_pools() {
         assert_eq!(pools.each_ref().map(Pool::is_spent), [is_spent; 2]);
     }
 }
+
+#[test]
+fn a_worker_that_has_left_its_machine_is_replaced() {
+    let (mut pool, place) = pool("workers_per_machine = 2", &[OWN]);
+    pool.spec.max = 4;
+    let busy = WorkerView {
+        task: Some("a training".into()),
+        ..WorkerView::idle(&format!("{OWN}.0"))
+    };
+    // At first, the other worker may still be starting.
+    for (seconds, started) in [(0, 0), (59, 0), (60, 1)] {
+        step(&mut pool, &mut demand(vec![busy.clone()]), seconds);
+        assert_eq!(place.0.lock().unwrap().started.len(), started);
+    }
+}

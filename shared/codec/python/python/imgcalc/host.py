@@ -135,24 +135,33 @@ class Host:
         format, (size, channels) = _imgcalc.Format(package["format"]), _shape(package)
         keep = package["first"]["keep"] if package.get("first") else format.keep
         unsure = []
+
+        def improve() -> None:
+            while unsure:
+                batch, values, doubts = unsure.pop(0)
+                found.update({at: found[at]._replace(provisional=True) for at in batch})
+                if end is None or time.monotonic() < end:
+                    try:
+                        answer = self._send(package, values, range(keep, format.keep), end, doubts)
+                        found.update(zip(batch, _answers(answer), strict=True))
+                    except _Late:
+                        if end is None:
+                            raise
+
         # Each value takes at most two bytes.
         for batch in _batches([at for at in range(len(images)) if at not in found], lambda _: 2 * size[0] * size[1] * channels):
             values = _imgcalc.values([_pixels(images, at, package) for at in batch], format, size, channels)
             answer = self._send(package, values, range(keep), end)
             found |= zip(batch, _answers(answer), strict=True)
             if left := [at for at, sure in enumerate(_output(answer, "sure")) if not sure]:
+                if keep == format.keep:
+                    raise _Refused("the host expects more frequencies than its package had when this client connected")
                 unsure.append(([batch[at] for at in left], values[left], answer["parameters"]["doubts"]))
-
-        # Every image has an answer before any time is spent on improving one.
-        for batch, values, doubts in unsure:
-            found |= {at: found[at]._replace(provisional=True) for at in batch}
-            if end is None or time.monotonic() < end:
-                try:
-                    answer = self._send(package, values, range(keep, format.keep), end, doubts)
-                    found |= zip(batch, _answers(answer), strict=True)
-                except _Late:
-                    if end is None:
-                        raise
+            # With a timeout, every image gets an answer before any time is spent on improving one. Without one, waiting
+            # would only let the host forget what it has received.
+            if end is None:
+                improve()
+        improve()
         return [found[at] for at in range(len(images))]
 
     def _send(self, package: dict, values: np.ndarray, diagonals: range, end: float | None, doubts: str | None = None):
