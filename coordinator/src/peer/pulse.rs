@@ -69,7 +69,7 @@ mod tests {
         }
         let leader = nodes.iter().position(Node::leads).unwrap();
         let term = nodes[leader].replica().status();
-        let (queue, mut sent) = channel(1024);
+        let (queue, mut sent) = channel::<Message>(1024);
         let heartbeats = nodes[leader].replica().heartbeats().into_iter();
         let heartbeats = heartbeats.map(|heartbeat| (queue.clone(), heartbeat)).collect();
         let pulse = Pulse::start(Duration::from_millis(1));
