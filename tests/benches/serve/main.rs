@@ -182,7 +182,7 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let mut times = Figures::default();
     let [health, metrics] =
         ["/v2/health/live", "/metrics"].map(|path| Requests::page(servers[0].requests.to, path));
-    for _ in 0..bench.quick_or(5, 20) {
+    for _ in 0..bench.quick_or(5, 10) {
         let mut best = f64::INFINITY;
         for server in &servers {
             let time = shared.runtime.block_on(server.requests.alone(span))?;
@@ -252,9 +252,9 @@ fn rates(
     title: &str,
     budget: &str,
 ) -> anyhow::Result<Vec<Table>> {
-    let span = Duration::from_secs(bench.quick_or(1, 3));
+    let span = Duration::from_secs(bench.quick_or(1, 2));
     let (mut rates, mut kept) = (Figures::default(), Figures::default());
-    for _ in 0..bench.quick_or(1, 5) {
+    for _ in 0..bench.quick_or(1, 3) {
         let mut best: f64 = 0.0;
         for server in servers {
             let requests = &server.requests;

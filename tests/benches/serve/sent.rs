@@ -36,7 +36,7 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let folder = fresh(bench.folder.join("sent"))?;
     let images = root().canonicalize()?.join(".deps/fashion-mnist");
     let builds = Builds::prepare(&folder, &images, SIDE)?;
-    let (training, validation) = bench.quick_or((5000, 1000), (50_000, 5000));
+    let (training, validation) = bench.quick_or((5000, 1000), (20_000, 2000));
     let splits = format!("train_images = {training}\nvalidation_images = {validation}\n");
     builds.run("net", &format!("{SPEC}{splits}"))?;
 

@@ -62,7 +62,8 @@ pub struct Counts {
     pub busy_ns: AtomicU64,
     /// The shortest time per image in any batch.
     fastest_ns: AtomicU64,
-    /// The recent time per image, including the work on connections between batches. The queue moves at this pace.
+    /// The recent time per image in full batches, including the work on connections between them. A long queue
+    /// moves at this pace.
     pace_ns: AtomicU64,
 }
 
@@ -225,7 +226,12 @@ async fn work(mut net: Net, mut jobs: UnboundedReceiver<Job>) {
         }
         let pace_ns = &net.counts.pace_ns;
         let earlier_ns = pace_ns.load(Ordering::Relaxed) * (PACE_IMAGES - images);
-        pace_ns.store((earlier_ns + ns_since(begin)) / PACE_IMAGES, Ordering::Relaxed);
+        // Small batches take longer per image, but say nothing about how fast a long queue would move.
+        let took_ns = match images == most as u64 {
+            true => ns_since(begin),
+            false => images * net.counts.fastest_ns.load(Ordering::Relaxed),
+        };
+        pace_ns.store((earlier_ns + took_ns) / PACE_IMAGES, Ordering::Relaxed);
     }
 }
 
