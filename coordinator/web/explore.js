@@ -1,10 +1,10 @@
 // The answer of a build: the best format within the budgets, and what images look like in it.
 
 import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
-import { Limit, LIMITS } from './limit.js';
+import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
 import { Action, bytes, Empty, filesName, interval, percent, Table, time, Trouble } from './parts.js';
-import { Scatter } from './plot.js';
+import { BlankScatter, Scatter } from './plot.js';
 import { html, useCallback, useMemo, useState } from './vendor.js';
 
 /** Number of formats in the table; `imgcalc explore` lists them all. */
@@ -95,6 +95,23 @@ function Listed({ data, pick, ranges, setRanges }) {
   return html`<${Parallel} axes=${axes()} rows=${best} chosen=${chosen} ranges=${ranges} setRanges=${setRanges} />${table}`;
 }
 
+/** The outline of the view while the formats load. It uses the same fonts and controls, which are slow to lay out for the first time. */
+const Loading = ({ id }) => html`<p class="unseen" role="status">Loading formats…</p>
+  <div class="loading" inert>
+    <section class="limits">${['time', 'bytes', 'accuracy'].map(name => html`<${BlankLimit} name=${name} />`)}</section>
+    <section>
+      <p class="pending"><b class="format">…</b> has an accuracy of <b>…</b> <span>(loading)</span></p>
+      <div class="heading next"><p class="quiet">The same query on the command line: <code>imgcalc explore ${id} …</code></p></div>
+    </section>
+    <section>
+      <div class="heading">
+        <h2>Accuracy of all formats</h2>
+        <div class="choice"><button type="button" disabled>Time</button><button type="button" disabled>Bytes</button></div>
+      </div>
+      <${BlankScatter} />
+    </section>
+  </div>`;
+
 const number = text => (text == null ? undefined : Number(text));
 
 export function Explore({ id, build, reload, query }) {
@@ -114,6 +131,7 @@ export function Explore({ id, build, reload, query }) {
   const chosen = at >= 0 ? at : found[0];
   const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
   const pick = useCallback(at => setPicked(formats.format[at]), [formats]);
+  if (!data && !problem) return html`<${Loading} id=${id} />`;
   if (!formats) {
     return html`<${Trouble} problem=${problem} />${data && html`<${Empty}>No format has been measured yet. <a href=${`#/build/${encodeURIComponent(id)}/progress`}>View progress.</a></${Empty}>`}`;
   }

@@ -39,6 +39,10 @@ function rounded(value, isLeast) {
   return Number(((isLeast ? Math.floor : Math.ceil)(value / digit + (isLeast ? 1e-9 : -1e-9)) * digit).toPrecision(12));
 }
 
+/** Stands in for a budget until the formats arrive. */
+export const BlankLimit = ({ name }) => html`<div class="limit">
+  <label>${LIMITS[name].title}</label><input type="text" value="…" disabled /><svg></svg><input type="range" disabled /></div>`;
+
 export function Limit({ name, values, value, set }) {
   const limit = LIMITS[name];
   const { isLeast } = limit;
@@ -49,7 +53,7 @@ export function Limit({ name, values, value, set }) {
     const [low, high] = known.length > 0 ? [Math.min(...known), Math.max(...known)] : [0, 1];
     const span = high - low || 1;
     const counts = new Array(BARS).fill(0);
-    for (const value of known) counts[Math.min(BARS - 1, Math.floor((BARS * (value - low)) / span))]++;
+    known.forEach(value => counts[Math.min(BARS - 1, Math.floor((BARS * (value - low)) / span))]++);
     const most = Math.max(1, ...counts);
     const bars = counts.map((count, at) => `M${at + 0.5} 10V${10 - (10 * count) / most}`);
     return { low, span, bars };

@@ -32,10 +32,11 @@ export function duration(seconds) {
   return seconds < 48 * 3600 ? `${(seconds / 3600).toFixed(1)} h` : `${(seconds / 86400).toFixed(1)} days`;
 }
 
-// Creating a formatter takes longer than using it a hundred times.
-const dates = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
-export const date = ms => dates.format(ms);
-export const period = (from, until) => dates.formatRange(from, until);
+// Creating a formatter takes longer than using it a hundred times, and some views show no dates.
+let formatter;
+const dates = () => (formatter ??= new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' }));
+export const date = ms => dates().format(ms);
+export const period = (from, until) => dates().formatRange(from, until);
 
 /** The display name for a kind of file in a spec: `JPEG 75` for `jpeg-75`. */
 export function filesName(files) {

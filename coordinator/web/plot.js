@@ -25,11 +25,13 @@ function ticks(low, high, width, isBinary) {
 /** A value on an axis needs no zeros after the point. */
 const short = text => text.replace(/[\d.]+/, Number);
 
+const FONT = '12px system-ui, sans-serif';
+
 const axis = (label, values, more = {}) => ({
   label,
   labelSize: 24,
-  font: '12px system-ui, sans-serif',
-  labelFont: '12px system-ui, sans-serif',
+  font: FONT,
+  labelFont: FONT,
   stroke: () => colour('quiet'),
   grid: { stroke: () => colour('rule'), width: 1 },
   ticks: { show: false },
@@ -90,6 +92,12 @@ function dot(colour, radius, isFilled, alpha) {
   return DOTS.get(key);
 }
 
+/** The dot of a format, given the colour that shows whether it meets the budgets. */
+const formatDot = (ink, isIn, isMeasured) => dot(ink, (isMeasured ? 4 : 2.5) * devicePixelRatio, isMeasured, isIn ? 0.9 : 0.4);
+
+/** Whether a format meets the budgets, and whether it is measured. The most important dots are drawn last, so that nothing covers them. */
+const KINDS = [[0, false], [0, true], [1, false], [1, true]];
+
 /** Thousands of dots, drawn together. Copying pixels takes a tenth of the time of drawing circles. */
 class Layer {
   constructor(width, height) {
@@ -129,6 +137,24 @@ function around(values, least) {
 
 const LEGEND = [['filled', 'measured'], ['ring', 'predicted'], ['outside', 'outside the budgets'], ['diamond', 'baseline'], ['circled', 'chosen']];
 
+const Legend = () => html`<ul class="legend">${LEGEND.map(([mark, words]) => html`<li><i class=${mark}></i>${words}</li>`)}</ul>`;
+
+const SCATTER_HEIGHT = 360;
+
+/** Stands in for `Scatter` until the formats arrive, and uses the wait to prepare the dots and the font of the axes. */
+export function BlankScatter() {
+  const canvas = useRef();
+  useEffect(() => {
+    for (const [isIn, isMeasured] of KINDS) formatDot(colour(isIn ? 'front' : 'other'), isIn, isMeasured);
+    const ctx = canvas.current.getContext('2d');
+    ctx.scale(devicePixelRatio, devicePixelRatio);
+    Object.assign(ctx, { font: FONT, fillStyle: colour('quiet'), textAlign: 'center', textBaseline: 'middle' });
+    ctx.fillText('Loading…', 40, 10);
+  }, []);
+  return html`<div class="blank" style=${{ height: `${SCATTER_HEIGHT}px` }}>
+    <canvas ref=${canvas} width=${80 * devicePixelRatio} height=${20 * devicePixelRatio}></canvas></div><${Legend} />`;
+}
+
 /**
  * Accuracy against cost, with cost on a logarithmic scale.
  * @param {{
@@ -140,8 +166,8 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
   const [near, setNear] = useState(null);
   const { x, xs, ys } = useMemo(() => {
     const xs = formats[cost].map(Math.log10);
-    const known = [...formats.accuracy, ...baselines.map(baseline => baseline.accuracy)].filter(one => one != null);
-    const x = around([...xs, ...baselines.map(baseline => Math.log10(baseline[cost]))], 0.02);
+    const known = formats.accuracy.concat(baselines.map(baseline => baseline.accuracy)).filter(one => one != null);
+    const x = around(xs.concat(baselines.map(baseline => Math.log10(baseline[cost]))), 0.02);
     return { x, xs, ys: around(known.length ? known : [0, 1], 0.005) };
   }, [formats, cost, baselines]);
   // The plot is not recreated when these change.
@@ -155,22 +181,21 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
     const place = (x, y) => [chart.valToPos(x, 'x', true), chart.valToPos(y, 'y', true)];
     const [front, other, jpeg, ink, card] = ['front', 'other', 'jpeg', 'ink', 'card'].map(colour);
     const isIn = new Uint8Array(xs.length);
-    for (const at of admitted) isIn[at] = 1;
+    admitted.forEach(at => (isIn[at] = 1));
     // Both scales are linear, so two positions determine all the others.
     const [left, top] = place(0, 0);
     const [right, below] = place(1, 1);
     const { accuracy, measured } = formats;
     const layer = new Layer(ctx.canvas.width, ctx.canvas.height);
     const add = (wanted, isMeasured) => {
-      const place = layer.stamp(dot(wanted ? front : other, (isMeasured ? 4 : 2.5) * scale, isMeasured, wanted ? 0.9 : 0.4));
+      const place = layer.stamp(formatDot(wanted ? front : other, wanted, isMeasured));
       for (let at = 0; at < xs.length; at++) {
         if (isIn[at] !== wanted || measured[at] !== isMeasured || accuracy[at] == null) continue;
         place(left + (right - left) * xs[at], top + (below - top) * accuracy[at]);
       }
     };
     ctx.save();
-    // The most important dots are drawn last, so that nothing covers them.
-    for (const [wanted, isMeasured] of [[0, false], [0, true], [1, false], [1, true]]) add(wanted, isMeasured);
+    for (const [wanted, isMeasured] of KINDS) add(wanted, isMeasured);
     layer.drawOn(ctx);
     ctx.fillStyle = ctx.strokeStyle = jpeg;
     ctx.font = `${12 * scale}px system-ui, sans-serif`;
@@ -242,7 +267,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
       },
     },
   });
-  const [box, plot] = usePlot(make, [], 360);
+  const [box, plot] = usePlot(make, [], SCATTER_HEIGHT);
   useLayoutEffect(() => plot.current.setData([x, [null, null]]), [x]);
   // Dots are redrawn after the next paint, so that the sliders and the text above the plot do not wait for them.
   useEffect(() => {
@@ -250,7 +275,7 @@ export function Scatter({ formats, cost, label, text, admitted, chosen, baseline
   }, [admitted, chosen]);
   const words = near != null && [formats.format[near], shortPercent(formats.accuracy[near]), formats.measured[near] ? 'measured' : 'predicted', text(formats[cost][near])];
   return html`<div class="plot" ref=${box} role="img" aria-label=${`Accuracy of formats against ${label}. The table below lists the best formats.`}></div>
-    <ul class="legend">${LEGEND.map(([mark, words]) => html`<li><i class=${mark}></i>${words}</li>`)}</ul>
+    <${Legend} />
     <p class="quiet hint">${words ? words.join(' · ') : 'Click a format to see images in it.'}</p>`;
 }
 
