@@ -199,7 +199,7 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
     let title = format!("Time to the first plot or table of {FORMATS} formats or trials, medians");
     let mut table = Table::new(title, ["s", "KB of the page's files", "KB of data", "requests"]);
     let mut drawn = Table::new(
-        "From the arrival of the data until it is first drawn, ms",
+        "First visit in a new browser: from the arrival of the data until the whole view is painted, ms",
         ["median", "budget"],
     );
     for (at, opened) in pages.iter().enumerate() {
@@ -207,6 +207,8 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
         for _ in 0..bench.quick_or(1, 5) {
             let browser = Browser::start(page.group.sandbox).await?;
             page.sign_in(&browser).await?;
+            // A browser is busy for a while after it has started.
+            tokio::time::sleep(Duration::from_secs(3)).await;
             let found = open(&browser, opened).await?;
             for (all, figure) in figures.iter_mut().zip(found) {
                 all.push(figure);
@@ -257,7 +259,18 @@ async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 5]> {
 
 /// Changes on the page itself. Each has a name, the view in which it happens, a script that triggers it, and a budget in ms.
 /// `rows` returns the text of the table, and the change is complete once `waits` returns false.
-const CHANGES: [(&str, &str, &str, f64); 6] = [
+const CHANGES: [(&str, &str, &str, f64); 7] = [
+    (
+        "6,048 formats: the view opened, counted from the arrival of the data",
+        "formats",
+        "location.hash = `#/build/formats?turn=${Math.random()}`;
+         const plot = document.querySelector('.u-over');
+         waits = () => {
+           from = performance.getEntriesByType('resource').findLast(file => file.name.includes('/ranked')).responseEnd;
+           return plot.isConnected || !document.querySelector('.u-over');
+         }",
+        100.0,
+    ),
     (
         "6,048 formats redrawn against bytes instead of time",
         "formats",
@@ -329,7 +342,7 @@ async fn changes(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
         browser.settled().await?;
         let script = format!(
             "const done = arguments[0];
-             const from = performance.now();
+             let from = performance.now();
              let waits = () => false;
              const rows = () => document.querySelector('tbody')?.textContent;
              const before = rows();
