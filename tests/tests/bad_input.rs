@@ -80,14 +80,14 @@ fn the_error_for_an_invalid_spec_names_the_field_its_value_and_what_is_allowed()
             table("weights = \"imagenet\""),
             &[
                 "training.start.weights = \"imagenet\"",
-                "holds none",
+                "added so far: none",
                 "imgcalc weights add",
             ],
         ),
         (
             "net",
             table("name = \"torchscript\"\nscript = \"swin\""),
-            &["net.script = \"swin\"", "holds none", "imgcalc nets add"],
+            &["net.script = \"swin\"", "added so far: none", "imgcalc nets add"],
         ),
         (
             "space.preset",

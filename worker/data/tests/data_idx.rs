@@ -161,7 +161,12 @@ fn damaged_files_are_refused_by_name_with_the_reason() {
     expect(&labels, &good_images, &good_labels, "magic number is 0x00000803");
     expect(&labels, &idx(&[19], &[0; 19]), &good_labels, "holds 19 labels");
     expect(&images, &idx(&[0, 28, 28], &[]), &good_images, "empty");
-    expect(&images, &idx(&[1, 0, 28], &[]), &good_images, "sides [0, 28]");
+    expect(
+        &images,
+        &idx(&[1, 0, 28], &[]),
+        &good_images,
+        "dimensions [0, 28]",
+    );
     expect(
         &images,
         &idx(&[u32::MAX, 4096, 4096], &[1; 100]),
