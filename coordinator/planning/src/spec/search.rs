@@ -227,7 +227,7 @@ mod tests {
                     "[search.hyper]",
                     "[search.hyper]\nformat = \"1x1-b8-k2-q20\"\ntime = \"3us\"",
                 ),
-                "names 1x1-b8-k2-q20 already",
+                "already names 1x1-b8-k2-q20",
             ),
             (
                 with("learning_rate = {", "rate = {"),
