@@ -26,6 +26,9 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(500);
 /// How many times to look for a worker before reporting that there is none.
 const WORKER_LOOKS: usize = 20;
+/// Number of further checks after a pool last could provide a worker. A paused pool tries again, and a new leader hears of
+/// the pools only with their next report.
+const POOL_LOOKS: usize = 120;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -158,6 +161,15 @@ async fn only_class(source: &mut Source) -> anyhow::Result<String> {
     let of_pools = overview.pools.iter().filter_map(|pool| pool.hardware.as_ref());
     let classes: BTreeSet<&String> = of_workers.chain(of_pools).collect();
     let mut classes = classes.into_iter();
+    let paused = overview
+        .pools
+        .iter()
+        .find_map(|pool| Some((&pool.name, pool.paused.as_ref()?)));
+    if let (0, Some((name, why))) = (classes.len(), paused) {
+        bail!(
+            "there is no worker, so the hardware class to profile on is unknown; pool {name} is paused: {why}"
+        );
+    }
     let first = classes.next().context(
         "there is no worker, so the hardware class to profile on is unknown; start one with \
          `imgcalc-worker --coordinators …`, or name the class with --hardware, or with `profile.hardware` in the spec \
@@ -176,7 +188,7 @@ async fn only_class(source: &mut Source) -> anyhow::Result<String> {
 /// Waits until the hardware class of a worker or a pool is known, and returns the overview. Workers may be starting,
 /// or the leader may be new. While a pool can still provide a worker, there is no timeout.
 async fn with_workers(source: &mut Source) -> anyhow::Result<Overview> {
-    let mut looks = 0;
+    let (mut looks, mut looks_max) = (0, WORKER_LOOKS);
     loop {
         let overview = source.overview().await?;
         let mut workers = overview.workers.iter();
@@ -184,8 +196,10 @@ async fn with_workers(source: &mut Source) -> anyhow::Result<Overview> {
         let is_known =
             workers.any(|worker| worker.hardware.is_some()) || pools.any(|pool| pool.hardware.is_some());
         let provides = |pool: &PoolView| pool.paused.is_none() || pool.seen.queued + pool.seen.starting > 0;
-        let starts = overview.pools.iter().any(provides);
-        if is_known || (looks >= WORKER_LOOKS && !starts) {
+        if overview.pools.iter().any(provides) || (looks == 0 && !overview.pools.is_empty()) {
+            looks_max = looks + POOL_LOOKS;
+        }
+        if is_known || looks >= looks_max {
             return Ok(overview);
         }
         if looks == WORKER_LOOKS {
