@@ -2,7 +2,7 @@
 //!
 //! There are two factors: the certificate, verified by TLS, names the caller's role, and each call
 //! carries a token. Peers need no token; their certificate allows only two methods. A method that is not in
-//! the table is refused, so nobody can call a new method until it is added.
+//! the table is refused, so a new method cannot be called until it is added.
 
 use super::metrics;
 use imgcalc_proto::security::{AcceptedTokens, Credentials, CredentialsError, Role, bearer};

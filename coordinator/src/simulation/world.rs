@@ -56,7 +56,7 @@ pub(super) enum Caller {
     Worker(usize, u64, bool),
     Person(usize),
     Operator,
-    /// Nobody is waiting for the answer.
+    /// No caller is waiting for the answer.
     Detached,
 }
 

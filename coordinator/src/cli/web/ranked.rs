@@ -1,4 +1,4 @@
-//! All formats as the page needs them: best first, one list per field, and without the digits that nobody reads.
+//! All formats as the page needs them: best first, one list per field, and rounded to save space.
 //!
 //! Rounding does not change the answer. The order comes from the exact values. Costs are rounded up and accuracies down,
 //! so a budget of up to [`DIGITS`] digits admits the same formats as on the command line.
