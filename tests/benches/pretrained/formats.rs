@@ -11,6 +11,8 @@ const QUANTS: [u32; 2] = [20, 50];
 /// Number of random splits into halves for a probe.
 const PROBES: u32 = 10;
 const EPOCHS: u32 = 3;
+/// Learning rate of SGD.
+const RATE: f64 = 0.04;
 
 /// A table for each net, with a row for each way of storing the photographs. `measure` gets a format or a kind of file,
 /// and whether it is a format.
@@ -101,12 +103,16 @@ pub fn tuned(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
         &head,
         start,
         |study, stored, is_format| {
-            let found = study.tuned(stored, EPOCHS, json!({}))?;
+            let found = study.tuned(stored, EPOCHS, json!({"sgd": RATE}))?;
             let mut cells = sizes(&found)?;
             cells.extend([number_in(&found, "us")?, number_in(&found, "net_us")?].map(short));
             cells.push(interval(&found["accuracy"])?);
             if is_format {
-                let found = study.tuned(stored, EPOCHS, json!({"representation": "coefficients"}))?;
+                let found = study.tuned(
+                    stored,
+                    EPOCHS,
+                    json!({"sgd": RATE, "representation": "coefficients"}),
+                )?;
                 cells.push(interval(&found["accuracy"])?);
             }
             Ok(cells)

@@ -74,9 +74,13 @@ def probe(features, labels, seed):
     return float(((x[held_out] @ weights).argmax(-1) == labels[held_out]).float().mean())
 
 
-def train(net, inputs, labels, epochs, rate=0.04, augment=False, teacher=None):
-    """SGD with a cosine schedule. `teacher` holds the `answers` of another net for the same photographs."""
-    optimiser = torch.optim.SGD(net.parameters(), lr=rate, momentum=0.9, weight_decay=1e-4, fused=True)
+def train(net, inputs, labels, epochs, sgd=None, augment=False, teacher=None):
+    """Trains with a cosine schedule: with AdamW as in the preset `fine-tuning`, or with SGD at the learning rate `sgd`.
+    `teacher` holds the `answers` of another net for the same photographs."""
+    if sgd:
+        optimiser = torch.optim.SGD(net.parameters(), lr=sgd, momentum=0.9, weight_decay=1e-4, fused=True)
+    else:
+        optimiser = torch.optim.AdamW(net.parameters(), lr=1e-3, weight_decay=0.01, fused=True)
     steps = len(labels) // BATCH
     schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimiser, epochs * steps)
     # Depthwise convolutions are slower in bfloat16, and so is everything on processors that have to emulate it.

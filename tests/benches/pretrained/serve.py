@@ -6,6 +6,7 @@ in a table use the same photographs, weights, schedules and seeds.
 
 import copy
 
+import entropy
 import imgcalc
 import nets
 import peer
@@ -54,12 +55,17 @@ def frozen(stored, probes, representation="picture"):
     inputs, found = load(stored, representation)
     logits, features = nets.answers(State.pretrained.net, inputs)
     found["same"] = float((logits.argmax(-1) == State.reference[0].argmax(-1)).float().mean())
-    found["similarity"] = float(torch.cosine_similarity(features, State.reference[1]).mean())
+    mean = State.reference[1].mean(0)
+    found["similarity"] = float(torch.cosine_similarity(features - mean, State.reference[1] - mean).mean())
     found["probe"] = [nets.probe(features, State.photographs.labels, seed) for seed in range(probes)]
     return found
 
 
-def tuned(stored, seeds, epochs, representation="picture", augment=False, parent=None, teacher=None, recalibrate=False, keep=None):
+def ideal(stored):
+    return {"bytes": entropy.with_contexts(State.photographs.arrays(stored)[0], imgcalc.Format(stored).side)}
+
+
+def tuned(stored, seeds, epochs, representation="picture", parent=None, teacher=None, recalibrate=False, keep=None, **training):
     """Costs per photograph, and the accuracy after training the whole net, for each seed.
 
     `keep` names the trained nets, so that later calls can start from them (`parent`) or learn from them (`teacher`).
@@ -75,7 +81,7 @@ def tuned(stored, seeds, epochs, representation="picture", augment=False, parent
             torch.optim.swa_utils.update_bn(inputs[:count].split(nets.BATCH), model)
         if epochs:
             answers = teacher and nets.answers(*State.kept[teacher, seed])
-            nets.train(model, inputs[:count], labels[:count], epochs, augment=augment, teacher=answers)
+            nets.train(model, inputs[:count], labels[:count], epochs, teacher=answers, **training)
         if keep:
             State.kept[keep, seed] = model, inputs[:count]
         accuracy, found["net_us"] = nets.tested(model, inputs[count:], labels[count:])
@@ -93,9 +99,10 @@ def from_scratch(stored, channels, width, epochs, map, seeds):
         torch.manual_seed(seed)
         small = scratch.small_resnet(channels, width, int(labels.max()) + 1).to(memory_format=torch.channels_last)
         model = torch.nn.Sequential(scratch.block_map(map, planes[:count], side), small)
-        nets.train(model, inputs[:count], labels[:count], epochs, rate=0.05)
+        nets.train(model, inputs[:count], labels[:count], epochs, sgd=0.05)
         accuracies.append(nets.tested(model, inputs[count:], labels[count:])[0])
     return {"accuracy": accuracies}
 
 
-peer.serve(start=start, photographs=photographs, net=net, reference=reference, frozen=frozen, tuned=tuned, from_scratch=from_scratch)
+actions = [start, photographs, net, reference, frozen, ideal, tuned, from_scratch]
+peer.serve(**{action.__name__: action for action in actions})

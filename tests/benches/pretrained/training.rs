@@ -1,7 +1,7 @@
 //! Experiments behind the defaults of a training.
 
 use crate::study::{RESNET, SIDE, Study, interval, sizes};
-use imgcalc_bench::{Bench, Table, number_in, short};
+use imgcalc_bench::{Bench, Table};
 use serde_json::json;
 
 const HELD_OUT: [&str; 2] = ["validation", "test"];
@@ -27,7 +27,7 @@ pub fn scratch(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
         "learned picture",
     ];
     let formats = rows.map(|row| row.1.to_string());
-    let selected = study.select(&formats, bench.quick_or(256, 3072), &HELD_OUT)?;
+    let selected = study.select(&formats, bench.quick_or(256, 2048), &HELD_OUT)?;
     let title = format!(
         "Accuracy in % of a small ResNet without pretraining, by its input; {selected}. *Whitened* is the inverse transform \
          of the standardised coefficients: it has the geometry of the picture and the conditioning of the coefficients. \
@@ -50,7 +50,7 @@ pub fn scratch(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
 
 pub fn links(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
     let formats = ["1x1-b16-k8-q50", "1x1-b16-k6-q50", "1x1-b16-k4-q75"].map(String::from);
-    let selected = study.select(&formats, bench.quick_or(128, 640), &HELD_OUT)?;
+    let selected = study.select(&formats, bench.quick_or(128, 512), &HELD_OUT)?;
     study.use_net(RESNET)?;
     let [parent, children @ ..] = &formats;
     let first = study.tuned(parent, EPOCHS, json!({"keep": "parent"}))?;
@@ -85,7 +85,7 @@ pub fn levers(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
     const LARGER: &str = "1x1-b16-k12-q50";
     let selected = study.select(
         &[FORMAT, LARGER].map(String::from),
-        bench.quick_or(128, 1024),
+        bench.quick_or(128, 768),
         &HELD_OUT,
     )?;
     study.use_net(RESNET)?;
@@ -103,6 +103,8 @@ pub fn levers(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
             EPOCHS,
             json!({}),
         ),
+        ("SGD instead of AdamW", FORMAT, EPOCHS, json!({"sgd": 0.04})),
+        ("twice the epochs", FORMAT, 2 * EPOCHS, json!({})),
         ("flips and shifts", FORMAT, EPOCHS, json!({"augment": true})),
         (
             "starting from JPEG's net",
@@ -116,18 +118,17 @@ pub fn levers(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
             EPOCHS,
             json!({"teacher": "jpeg"}),
         ),
-        ("the last three, twice the epochs", FORMAT, 2 * EPOCHS, all),
+        ("the last four together", FORMAT, 2 * EPOCHS, all),
         ("resolution: keep 12", LARGER, EPOCHS, json!({})),
     ];
     let title = format!(
         "{RESNET}, trained for {EPOCHS} epochs; {selected}. Each row below the second differs from it as its name says."
     );
-    let mut table = Table::new(title, ["net's input", "bytes", "time, µs", "accuracy, %"]);
+    let mut table = Table::new(title, ["net's input", "bytes", "accuracy, %"]);
     for (name, stored, epochs, options) in rows {
         bench.progress(name);
         let found = study.tuned(stored, epochs, options)?;
         let mut cells = sizes(&found)?;
-        cells.push(short(number_in(&found, "us")? + number_in(&found, "net_us")?));
         cells.push(interval(&found["accuracy"])?);
         table.row(name, cells);
     }

@@ -1,0 +1,120 @@
+//! A build of the example spec for photographs, through the command line.
+
+use crate::study::{RESNET, SIDE, Study};
+use anyhow::Context;
+use imgcalc_bench::{Bench, Table, root, short};
+use imgcalc_tests::builds::Builds;
+use serde::Deserialize;
+use serde_json::Value;
+
+const EXAMPLE: &str = "coordinator/examples/photos.toml";
+/// The largest loss of accuracy that counts as none.
+const LITTLE: f64 = 0.01;
+
+#[derive(Deserialize)]
+struct Answer {
+    build: String,
+    baselines: Vec<Baseline>,
+}
+
+#[derive(Deserialize)]
+struct Baseline {
+    files: String,
+    parts: Parts,
+    #[serde(flatten)]
+    figures: Figures,
+}
+
+#[derive(Deserialize)]
+struct Candidate {
+    format: String,
+    measured: bool,
+    #[serde(flatten)]
+    parts: Parts,
+    #[serde(flatten)]
+    figures: Figures,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+struct Parts {
+    read_us: f64,
+    decode_us: f64,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+struct Figures {
+    accuracy: f64,
+    time_us: f64,
+    bytes: f64,
+}
+
+pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
+    let folder = bench.folder.join("build");
+    let builds = Builds::prepare(&folder, &study.photos, SIDE)?;
+    let (model, base) = (
+        format!("timm/{RESNET}"),
+        format!("--base={}/base", folder.display()),
+    );
+    builds.json::<Value>(&[
+        "weights",
+        "add",
+        &model,
+        &base,
+        "--name=imagenet",
+        "--net=resnet18",
+        "--json",
+    ])?;
+    let example = std::fs::read_to_string(root().join(EXAMPLE))?;
+    let tables = &example[example.find("\n[").context("the example has no tables")?..];
+    let images = bench.quick_or(128, 1024);
+    let text = tables.replace("[training]\n", &format!("[training]\ntrain_images = {images}\n"));
+    let Answer { build, baselines } = builds.answer("photos", &text)?;
+    let mut formats: Vec<Candidate> = builds.json(&["explore", &build, "--all", "--json"])?;
+    formats.retain(|candidate| candidate.measured);
+    formats.sort_by(|a, b| b.figures.time_us.total_cmp(&a.figures.time_us));
+
+    let jpeg = baselines.first().context("the build has no baselines")?;
+    let best = |admits: &dyn Fn(Figures) -> bool, score: &dyn Fn(Figures) -> f64| {
+        let admitted = formats.iter().filter(|one| admits(one.figures));
+        let best = admitted.max_by(|a, b| score(a.figures).total_cmp(&score(b.figures)));
+        best.map_or("none", |best| best.format.as_str())
+    };
+    let Figures {
+        accuracy,
+        time_us,
+        bytes,
+    } = jpeg.figures;
+    let title = format!(
+        "`{EXAMPLE}` on the first {images} training photographs at {SIDE}×{SIDE}: its baselines, then the formats that it \
+         trained. The fastest format within one point of {} is {}. The most accurate one at a fifth of its time and bytes \
+         is {}.",
+        jpeg.files,
+        best(&|one| one.accuracy >= accuracy - LITTLE, &|one| -one.time_us),
+        best(
+            &|one| 5.0 * one.time_us <= time_us && 5.0 * one.bytes <= bytes,
+            &|one| one.accuracy
+        ),
+    );
+    let head = [
+        "accuracy, %",
+        "time, µs",
+        "read and decode, µs",
+        "bytes",
+        "JPEG's time ÷ this",
+        "JPEG's bytes ÷ this",
+    ];
+    let mut table = Table::new(title, head);
+    let files = baselines.iter().map(|one| (&one.files, one.parts, one.figures));
+    for (name, parts, one) in files.chain(formats.iter().map(|one| (&one.format, one.parts, one.figures))) {
+        let figures = [
+            100.0 * one.accuracy,
+            one.time_us,
+            parts.read_us + parts.decode_us,
+            one.bytes,
+            time_us / one.time_us,
+            bytes / one.bytes,
+        ];
+        table.row(name, figures.map(short));
+    }
+    Ok(vec![table])
+}
