@@ -91,11 +91,12 @@ $(BENCHES:%=bench-%): bench-%:
 
 bench-cluster: setup
 bench-codec bench-engine bench-log bench-plan: setup
-bench-ledger bench-papers bench-pretrained bench-search bench-serve bench-storage bench-web: build
-bench-ledger bench-search bench-serve: set-up-fashion-mnist
-bench-papers: $(if $(PHOTOS),,set-up-fashion-mnist)
+bench-ledger bench-papers bench-pretrained bench-serve bench-storage bench-web: build
+bench-ledger bench-serve: set-up-fashion-mnist
+bench-papers: set-up-fashion-mnist
 bench-ledger: set-up-etcd
-bench-search: set-up-optuna
+# The section `hyper` trains nothing, unless it records its grid.
+bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
 bench-serve: set-up-servers
 bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium

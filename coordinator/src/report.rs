@@ -6,6 +6,7 @@
 //!   [`search`], [`nets`], [`sensitivity`]: the results of a search over hyper-parameters or nets, and of a
 //!   sensitivity analysis.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
+//! - [`detections`]: a detector's precisions, and its boxes on a few images.
 //! - [`style`]: colours and layout.
 
 mod bars;
@@ -13,6 +14,7 @@ mod buckets;
 mod bytes_read;
 mod chain;
 mod curves;
+mod detections;
 mod embedding;
 mod nets;
 mod plot;
@@ -30,6 +32,7 @@ mod sample;
 #[cfg(test)]
 mod tests;
 
+pub use detections::{Examples, Scene};
 use imgcalc_planning::explore::{Answer, BytesRead, Recommendation};
 use imgcalc_shared::task::{Codec, Encoding, Files};
 use scatter::CostAxis;
@@ -59,6 +62,10 @@ pub struct ReportFacts {
     pub bytes: BytesRead,
     /// Describes where a training starts when it has no parent format, for example `scratch`.
     pub start: String,
+    /// Whether the tables show the top-5 accuracy.
+    pub has_top5: bool,
+    /// Images with a detector's boxes.
+    pub examples: Vec<Examples>,
 }
 
 /// Renders the report. The recommendations keep their order, and the plots name their formats.
@@ -69,6 +76,7 @@ pub fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportF
         head(answer, facts),
         tiles(answer, facts),
         tables::recommendations(answer, recommendations),
+        detections::figures(answer, &facts.examples),
         sensitivity::figures(answer),
         scatter::figure(answer, &front, recommendations, CostAxis::Time),
         scatter::figure(answer, &front, recommendations, CostAxis::Bytes),
@@ -81,8 +89,8 @@ pub fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportF
         strategies::figure(answer),
         bytes_read::tables(&facts.bytes),
         bars::figure(answer, &front),
-        tables::baselines(answer),
-        tables::front(&front),
+        tables::baselines(answer, facts.has_top5),
+        tables::front(&front, facts.has_top5),
         tables::missing(&answer.missing),
     ];
     format!(
@@ -105,6 +113,13 @@ fn head(answer: &Answer, facts: &ReportFacts) -> String {
             escape(start)
         ),
     };
+    let measure = match answer.detects() {
+        true => format!(
+            " The net is a detector, so accuracy on this page means {}.",
+            answer.measure()
+        ),
+        false => String::new(),
+    };
     let doubt = match answer.doubtful() {
         (0, _) => String::new(),
         (doubtful, all) => format!(
@@ -115,7 +130,7 @@ fn head(answer: &Answer, facts: &ReportFacts) -> String {
     };
     format!(
         "<header><h1>{}</h1>\n<p>Storage formats for dataset <b>{}</b>. Times are medians on <b>{}</b> in batches of {}; \
-         accuracies were measured on {} validation images.{start}{doubt}</p>\n<p class=\"quiet\">Build {} · {}</p></header>\n",
+         accuracies were measured on {} validation images.{measure}{start}{doubt}</p>\n<p class=\"quiet\">Build {} · {}</p></header>\n",
         escape(&facts.name),
         escape(&answer.dataset),
         escape(&answer.hardware),
@@ -156,8 +171,8 @@ fn tiles(answer: &Answer, facts: &ReportFacts) -> String {
     };
     [
         "<section class=\"tiles\">\n".to_string(),
-        tile(best, "best accuracy", best_format),
-        tile(jpeg, "accuracy on JPEG", jpeg_name),
+        tile(best, &format!("best {}", answer.measure()), best_format),
+        tile(jpeg, &format!("{} on JPEG", answer.measure()), jpeg_name),
         tile(
             count(facts.feasible),
             "formats considered",
@@ -189,6 +204,7 @@ fn files_name(files: Files) -> String {
         Codec::Jpeg(quality) => format!("JPEG q{quality}"),
         Codec::JpegScaled(quality) => format!("JPEG q{quality} scaled by the decoder"),
         Codec::JpegDct(quality) => format!("JPEG q{quality}, coefficients"),
+        Codec::JpegDctTop { quality, channels } => format!("JPEG q{quality}, {channels} channels"),
         Codec::Webp(quality) => format!("WebP q{quality}"),
         Codec::Tfrecord(quality) => format!("TFRecord, JPEG q{quality}"),
         Codec::Png => "PNG".into(),

@@ -122,7 +122,7 @@ fn invalid_options_are_refused_with_their_value() {
         ("--grey --colour", "cannot be used with"),
         ("--columns 1x1-b8-k8", "is not a format"),
         ("--columns 1x1-b8-k16-q1", "not between 1 and 15"),
-        ("--columns 1x1-b7-k2-q1", "not a power of two"),
+        ("--columns 1x1-b1-k1-q1", "not between 2 and 256"),
     ] {
         let output = tool(&import_words("in".as_ref(), "memory://", options));
         let printed = String::from_utf8_lossy(&output.stderr);

@@ -21,6 +21,7 @@ fn script() -> ScriptFacts {
         channels: 1,
         classes: 3,
         sides: vec![Sides { first: 2, last: 20 }],
+        pretrained: None,
     }
 }
 

@@ -3,7 +3,7 @@
 import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
-import { Action, bytes, Empty, filesName, interval, percent, Table, time, Trouble } from './parts.js';
+import { Action, bytes, Empty, energy, filesName, interval, percent, Table, time, Trouble } from './parts.js';
 import { BlankScatter, Scatter } from './plot.js';
 import { html, useCallback, useMemo, useState } from './vendor.js';
 
@@ -22,14 +22,26 @@ function admitted(formats, limits) {
 
 /** Axes for the primitives, costs and accuracy of formats such as `1x1-b32-k3-q50`. */
 function axes(formats) {
-  const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)-k(\d+)-q(\d+)$/));
-  const part = at => parts.map(all => Number(all[at]));
-  const [block, keep] = [part(2), part(3)];
+  const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)(?:-([a-z-]+))?-k([\d.]+)-q([\d.]+)(?:-g(\d+))?(?:-z(\d+))?$/));
+  const part = at => parts.map(all => Number(all[at] ?? 0));
+  const channels = at => parts.map(all => all[at].split('.').map(Number));
+  const [block, keeps, factors] = [part(2), channels(4), channels(5)];
+  const keep = keeps.map(all => Math.max(...all));
+  const chroma = ([luma, blue = luma, red = luma]) => (blue + red) / 2;
+  // The published space has none of these primitives.
+  const others = [
+    { name: 'shape', values: parts.map(all => all[3] ?? 'upper-left') },
+    { name: 'chroma kept', values: keeps.map((all, at) => chroma(all) / keep[at]), text: percent },
+    { name: 'chroma factor', values: factors.map(all => chroma(all) / all[0]), text: percent },
+    { name: 'growth', values: part(6) },
+    { name: 'dead zone', values: part(7) },
+  ].filter(({ values }) => values.some(value => value !== values[0]));
   return [
     { name: 'sampling', values: parts.map(all => all[1]) },
     { name: 'block size', values: block },
     { name: 'kept share', values: keep.map((keep, at) => keep / block[at]), text: percent },
-    { name: 'factor', values: part(4) },
+    { name: 'factor', values: factors.map(all => all[0]) },
+    ...others,
     { name: 'time', values: formats.time_us, text: time },
     { name: 'bytes', values: formats.bytes, text: bytes },
     { name: 'accuracy', values: formats.accuracy, text: percent },
@@ -49,6 +61,15 @@ function Sentence({ formats, at, reference }) {
     ${' '}<b>${compared(own.time, reference.time_us, 'faster', 'slower')}</b> and <b>${compared(own.bytes, reference.bytes, 'smaller', 'larger')}</b>
     ${' '}than ${filesName(reference.files)}${reference.accuracy == null ? '' : ` (accuracy ${percent(reference.accuracy)})`}.` : '.'}
   </p>`;
+}
+
+/** The accuracy and costs of every baseline. */
+function Baselines({ baselines }) {
+  const hasEnergy = baselines.some(one => one.energy_uj != null);
+  const row = one => [filesName(one.files), percent(one.accuracy), time(one.time_us) + (one.doubtful ? '?' : ''), bytes(one.bytes)]
+    .concat(hasEnergy ? [one.energy_uj == null ? '–' : energy(one.energy_uj)] : []);
+  const heads = ['files', '>accuracy', '>time', '>bytes'].concat(hasEnergy ? ['>energy'] : []);
+  return html`<${Table} caption="Baselines" shown heads=${heads} rows=${baselines.map(row)} />`;
 }
 
 /** One image shown three ways: the original, in a given format, and as JPEG. */
@@ -181,7 +202,9 @@ export function Explore({ id, build, reload, query }) {
     <section>
       <h2>What the best formats have in common</h2>
       <${Best} data=${best} pick=${pick} ranges=${ranges} setRanges=${select} />
+      ${data.baselines.length > 0 && html`<${Baselines} baselines=${data.baselines} />`}
       <p class="quiet">Times were measured on ${data.hardware}, in batches of ${data.batch}.
+        ${!hasLimit('energy') && ' Energy was not measured, because the workers could not read their energy counters.'}
         ${formats.doubtful.includes(true) && ' A question mark means that other work was running, so the time may be too long.'}
         ${' '}<a href=${`api/${place}/report`} target="_blank" rel="noopener">Full report</a></p>
     </section>`;

@@ -40,7 +40,7 @@ export const period = (from, until) => dates().formatRange(from, until);
 
 /** The display name for a kind of file in a spec: `JPEG 75` for `jpeg-75`. */
 export function filesName(files) {
-  return { 'jpeg-source': 'JPEG source files', 'jpeg-source-scaled': 'JPEG source files, scaled' }[files] ?? String(files).replace('jpeg-dct-', 'JPEG coefficients ').replace('jpeg-', 'JPEG ').replace('webp-', 'WebP ');
+  return { 'jpeg-source': 'JPEG source files', 'jpeg-source-scaled': 'JPEG source files, scaled' }[files] ?? String(files).replace('jpeg-dct-', 'JPEG coefficients ').replace(/-top(\d+)/, ', $1 channels').replace('jpeg-', 'JPEG ').replace('webp-', 'WebP ');
 }
 
 /** An interval as percentages, or an empty string. */

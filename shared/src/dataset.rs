@@ -4,6 +4,10 @@
 //! seeded permutation assigns the numbers during the import, so any prefix of a split is a representative
 //! sample of it. Row group g contains the images `g·row_group .. (g+1)·row_group`.
 
+mod annotations;
+
+pub use annotations::{Annotations, INSTANCES_MAX, Truth, open_instances, seal_instances};
+
 use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
 use crate::format::Size;
@@ -71,6 +75,9 @@ pub struct Manifest {
     pub images: Vec<ObjectRef>,
     /// The labels of all images in order, as 16-bit little-endian integers.
     pub labels: ObjectRef,
+    /// Boxes and masks, if the dataset is for detection. Its labels then serve only to divide it into splits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub annotations: Option<Annotations>,
     /// The original JPEG files of the first validation images, which the JPEG baseline reads and decodes.
     /// `None` if the source was not JPEG.
     pub jpeg_files: Option<ObjectRef>,
@@ -134,10 +141,10 @@ impl Splits {
 
 impl Manifest {
     /// Computes the digest from the contents: classes, size, channels, splits, row group size and the digests
-    /// of pixels and labels. The name, the keys, the skipped images and the notes are not part of it.
+    /// of pixels, labels and annotations. The name, the keys, the skipped images and the notes are not part of it.
     pub fn computed_digest(&self) -> Digest {
         let images: Vec<Digest> = self.images.iter().map(|object| object.digest).collect();
-        Digest::of_value(&(
+        let digest = Digest::of_value(&(
             WHAT,
             VERSION,
             &self.classes,
@@ -147,7 +154,9 @@ impl Manifest {
             self.row_group,
             images,
             self.labels.digest,
-        ))
+        ));
+        let annotations = self.annotations.as_ref();
+        annotations.map_or(digest, |more| Digest::of_value(&(digest, more.object.digest)))
     }
 
     /// Serialises the manifest with magic, version and checksum.
@@ -340,6 +349,7 @@ mod tests {
             row_group: 4,
             images: vec![object("a", 1), object("b", 1), object("c", 1)],
             labels: object("labels", 22),
+            annotations: None,
             jpeg_files: None,
             skipped: vec![],
             skipped_count: 0,

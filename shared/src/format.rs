@@ -1,7 +1,12 @@
 //! One storage format: sampling × block size × keep × quantisation factor, written `1x1-b32-k3-q50`.
+//!
+//! A format can also have a shape other than the triangle, a keep and a factor for each channel, factors that grow with
+//! frequency, and a dead zone: `1x1-b16-square-k8.4.4-q50.80.80-g200-z30`.
 
 mod features;
 mod parse;
+mod quantisation;
+mod shape;
 
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -10,12 +15,14 @@ use std::collections::BTreeMap;
 pub use features::{FEATURES, spread};
 pub use parse::BadFormat;
 pub(crate) use parse::serialize_as_text;
+pub use quantisation::{DEAD_ZONE_MAX, GROWTH_MAX, QUANT_MAX, Quantisation, Step};
+pub use shape::BlockShape;
+
+/// Minimum side of a block in pixels.
+pub const BLOCK_MIN: u16 = 2;
 
 /// Maximum side of a block in pixels. Up to this size, every rounded coefficient fits in an `i16` after the level shift.
 pub const BLOCK_MAX: u16 = 256;
-
-/// Maximum quantisation factor.
-pub const QUANT_MAX: u16 = 4096;
 
 /// Which rows and columns of the image are stored; the same for all three channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -40,14 +47,16 @@ pub struct Size {
     pub width: u32,
 }
 
-/// Sampling × block size. All formats of a family have the same coefficients, and those with the same
+/// Sampling × block size × shape. All formats of a family have the same coefficients, and those with the same
 /// quantisation factor share one set of columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Family {
     /// Which rows and columns of the image are stored.
     pub sampling: Sampling,
-    /// Side B of a block, in pixels of the sampled image: a power of two from 8 to [`BLOCK_MAX`].
+    /// Side B of a block, in pixels of the sampled image: from [`BLOCK_MIN`] to [`BLOCK_MAX`].
     pub block: u16,
+    /// Which coefficients of a block are kept first.
+    pub shape: BlockShape,
 }
 
 /// One storage format, valid by construction: create it with [`Format::new`] or parse it from text.
@@ -55,7 +64,7 @@ pub struct Family {
 pub struct Format {
     family: Family,
     keep: u16,
-    quant: u16,
+    quant: Quantisation,
 }
 
 impl Sampling {
@@ -88,36 +97,48 @@ impl Sampling {
 }
 
 impl Family {
-    /// The format of this family with the given keep and quantisation factor, or the reason why there is none.
-    pub fn format(self, keep: u16, quant: u16) -> Result<Format, BadFormat> {
-        Format::new(self.sampling, self.block, keep, quant)
+    /// The format of this family with the given keep and quantisation, or the reason why there is none.
+    pub fn format(self, keep: u16, quant: impl Into<Quantisation>) -> Result<Format, BadFormat> {
+        let block = self.block;
+        if !(BLOCK_MIN..=BLOCK_MAX).contains(&block) {
+            return Err(BadFormat::Block { block });
+        }
+        let keep_max = self.rings();
+        if keep == 0 || keep > keep_max {
+            return Err(BadFormat::Keep {
+                keep,
+                block,
+                keep_max,
+            });
+        }
+        Ok(Format {
+            family: self,
+            keep,
+            quant: quant.into().checked(keep)?,
+        })
+    }
+
+    /// Like [`Family::format`], with a keep for each of Y, Cb and Cr. They replace the limits of `quant`.
+    pub fn format_by_channel(self, keeps: [u16; 3], quant: Quantisation) -> Result<Format, BadFormat> {
+        let keep = keeps.into_iter().fold(0, u16::max);
+        self.format(
+            keep,
+            Quantisation {
+                limits: keeps,
+                ..quant
+            },
+        )
     }
 }
 
 impl Format {
-    /// Creates a format, or returns an error that names the first invalid argument.
+    /// Creates a format that keeps the upper-left triangle and has a single factor, or returns an error that names the
+    /// first invalid argument. [`Family::format`] creates all others.
     pub fn new(sampling: Sampling, block: u16, keep: u16, quant: u16) -> Result<Format, BadFormat> {
-        if !(8..=BLOCK_MAX).contains(&block) || !block.is_power_of_two() {
-            return Err(BadFormat::Block { block });
-        }
-        if keep == 0 || keep > 2 * block - 1 {
-            return Err(BadFormat::Keep {
-                keep,
-                block,
-                keep_max: 2 * block - 1,
-            });
-        }
-        if quant == 0 || quant > QUANT_MAX {
-            return Err(BadFormat::Quant { quant });
-        }
-        Ok(Format {
-            family: Family { sampling, block },
-            keep,
-            quant,
-        })
+        Family::new(sampling, block).format(keep, quant)
     }
 
-    /// The sampling and the block size.
+    /// The sampling, the block size and the shape.
     pub fn family(self) -> Family {
         self.family
     }
@@ -132,14 +153,34 @@ impl Format {
         self.family.block
     }
 
-    /// Coefficient (i, j) of a block is kept if i + j < keep.
+    /// Which coefficients of a block are kept first.
+    pub fn shape(self) -> BlockShape {
+        self.family.shape
+    }
+
+    /// Number of rings that are kept: in a triangle, the cells (i, j) with i + j < keep. If the channels have
+    /// different keeps, this is the largest.
     pub fn keep(self) -> u16 {
         self.keep
     }
 
-    /// The factor q by which every rounded coefficient is divided.
-    pub fn quant(self) -> u16 {
+    /// The keeps of Y, Cb and Cr.
+    pub fn keeps(self) -> [u16; 3] {
+        self.quant.keeps(self.keep)
+    }
+
+    /// How the rounded coefficients become the stored values.
+    pub fn quant(self) -> Quantisation {
         self.quant
+    }
+
+    /// The format whose values are the first `keep` rings of this one's; `None` unless `keep` is from 1 to this
+    /// format's keep.
+    pub fn prefix(self, keep: u16) -> Option<Format> {
+        self.family
+            .format(keep, self.quant)
+            .ok()
+            .filter(|_| keep <= self.keep)
     }
 
     /// Side of the square that a block occupies in the net's input: `min(keep, block)`.
@@ -147,9 +188,9 @@ impl Format {
         self.keep.min(self.family.block)
     }
 
-    /// Number of coefficients kept per block and channel.
+    /// Number of coefficients stored per block and channel, including the zeros beyond a channel's own keep.
     pub fn kept_in_block(self) -> u32 {
-        kept_in_block(self.family.block, self.keep)
+        self.family.kept(self.keep)
     }
 
     /// Number of values kept per channel of an image of this size. The blocks must tile the sampled image exactly.
@@ -163,8 +204,12 @@ impl Format {
     /// every smaller one, and coefficients with factor 1 can be divided by any factor later.
     pub fn serves(self, wanted: Format) -> bool {
         self.family == wanted.family
-            && self.keep >= wanted.keep
-            && (self.quant == wanted.quant || self.quant == 1)
+            && self
+                .keeps()
+                .into_iter()
+                .zip(wanted.keeps())
+                .all(|(own, wanted)| own >= wanted)
+            && self.quant.rest(wanted.quant).is_some()
     }
 
     /// Height and width of the net's input for an image of this size: `H/B·side × W/B·side`.
@@ -191,13 +236,14 @@ impl Format {
         let weight = |format: Format| {
             let area = u64::from(format.block()) * u64::from(format.block());
             let steps = u64::from(format.sampling().row_step() * format.sampling().column_step());
-            (u64::from(format.kept_in_block()), area * steps)
+            let [luma, blue, red] = format.keeps();
+            let kept = format.family.kept(luma) + format.family.kept(blue) + format.family.kept(red);
+            (u64::from(kept), area * steps)
         };
         let ((kept, area), (kept_other, area_other)) = (weight(self), weight(other));
         (kept_other * area)
             .cmp(&(kept * area_other))
-            .then(self.quant.cmp(&other.quant))
-            .then(self.cmp(&other))
+            .then_with(|| (self.quant, self).cmp(&(other.quant, other)))
     }
 }
 
@@ -210,54 +256,12 @@ pub fn by_family(formats: &[Format]) -> BTreeMap<Family, Vec<Format>> {
     families
 }
 
-/// Number of coefficients (i, j) of a B × B block with i + j < keep.
-pub fn kept_in_block(block: u16, keep: u16) -> u32 {
-    let (block, keep) = (u32::from(block), u32::from(keep));
-    if keep <= block {
-        keep * (keep + 1) / 2
-    } else {
-        let missing = 2 * block - 1 - keep.min(2 * block - 1);
-        block * block - missing * (missing + 1) / 2
-    }
-}
-
-/// Number of coefficients (i, j) of a B × B block with i + j = diagonal.
-pub fn diagonal_length(block: u16, diagonal: u16) -> u16 {
-    debug_assert!(diagonal < 2 * block - 1);
-    (diagonal + 1).min(2 * block - 1 - diagonal)
-}
-
-/// The coefficients (i, j) of an anti-diagonal in storage order: ascending i.
-pub fn diagonal_positions(block: u16, diagonal: u16) -> impl Iterator<Item = (u16, u16)> {
-    let first = diagonal.saturating_sub(block - 1);
-    (first..first + diagonal_length(block, diagonal)).map(move |i| (i, diagonal - i))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn format(text: &str) -> Format {
         text.parse().unwrap()
-    }
-
-    #[test]
-    fn the_number_of_kept_coefficients_matches_a_count_of_pairs() {
-        for block in [8u16, 16, 32] {
-            for keep in 1..2 * block {
-                let count = (0..block)
-                    .flat_map(|i| (0..block).map(move |j| i + j))
-                    .filter(|&d| d < keep)
-                    .count();
-                assert_eq!(
-                    kept_in_block(block, keep) as usize,
-                    count,
-                    "block {block} keep {keep}"
-                );
-                let positions: usize = (0..keep).map(|d| diagonal_positions(block, d).count()).sum();
-                assert_eq!(positions, count);
-            }
-        }
     }
 
     #[test]
@@ -310,6 +314,31 @@ mod tests {
             assert!(!stored.serves(format(other)), "{other}");
         }
         assert!(format("1x1-b8-k6-q1").serves(stored));
+        for (stored, wanted, serves) in [
+            ("k8.4.4-q50", "k6.3.3-q50", true),
+            ("k8.4.4-q50", "k4-q50", true),
+            ("k8.4.4-q50", "k5-q50", false),
+            ("k8.4.4-q1", "k8.4.0-q50.80.50-g200-z30", true),
+            ("k8-q50.80.80", "k0.8.0-q80", true),
+            ("k8-q50.80.80", "k8-q50", false),
+            ("k8-q50-g200", "k8-q50", false),
+            ("k8-q50", "k8-q50-z30", false),
+            ("k8-q1-g200", "k8-q50-g200", false),
+            ("square-k8-q1", "k4-q1", false),
+        ] {
+            let [stored, wanted] = [stored, wanted].map(|rest| format(&format!("1x1-b8-{rest}")));
+            assert_eq!(stored.serves(wanted), serves, "{stored} for {wanted}");
+        }
+        let by_channel = format("1x1-b8-k8.4.4-q50");
+        let prefixes = [4, 6, 9].map(|keep| by_channel.prefix(keep));
+        assert_eq!(
+            prefixes,
+            [
+                Some(format("1x1-b8-k4-q50")),
+                Some(format("1x1-b8-k6.4.4-q50")),
+                None
+            ]
+        );
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub mod location;
 pub mod format;
 pub mod space;
 
+pub mod detection;
+
 pub mod dataset;
 
 pub mod training;

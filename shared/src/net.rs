@@ -1,6 +1,7 @@
 //! The structure of nets as plain values: layers, their named variables, and everything that can be computed
 //! without running a net. The engine runs what this module describes; planning only reads it.
 
+mod detector;
 mod efficientnet;
 mod foreign;
 mod inverted;
@@ -17,6 +18,7 @@ mod small_resnet;
 mod stages;
 mod walk;
 
+pub use detector::Heads;
 pub use foreign::{
     WEIGHTS_BYTES_MAX, WEIGHTS_NAMES, WeightsFacts, open_weights, seal_weights, weights_file_key,
     weights_name_key,
@@ -54,7 +56,8 @@ pub struct NetFacts {
     /// Number of trainable parameters.
     pub parameters: u64,
     /// Floating-point operations of the forward pass for one image: two per multiply-add of a convolution or
-    /// linear layer. As is customary, normalisation, activations, pooling and sums are not counted.
+    /// linear layer. As is customary, normalisation, activations, pooling and sums are not counted. Nor are the
+    /// heads of a detector.
     pub flops: u64,
     /// Smallest height and width that the net accepts, in pixels or coefficients.
     pub side_min: u16,
@@ -103,7 +106,12 @@ pub fn check_shape(net: &Net, shape: InputShape) -> Result<(), NetError> {
 
 /// Variables of a net in the order of its layers. Returns an error if the net is empty or too large.
 pub fn variables(net: &Net, channels: u16, classes: u16) -> Result<Vec<Variable>, NetError> {
-    let variables = walk::variables(&layers(net, channels, classes)?);
+    let mut variables = walk::variables(&layers(net, channels, classes)?);
+    if let Some(heads) = Heads::of(net, classes)? {
+        variables.extend(walk::variables(
+            &[heads.proposer, heads.boxes, heads.masks].concat(),
+        ));
+    }
     let sides = |variable: &Variable| {
         let sides = variable.shape.iter().map(|&side| side as u128);
         sides.product::<u128>()
@@ -118,6 +126,7 @@ pub fn variables(net: &Net, channels: u16, classes: u16) -> Result<Vec<Variable>
 }
 
 /// Layers of a net, from input to output. If each frequency has its own channel, the net is first adapted to read blocks.
+/// The layers of a detector end with its feature map; [`Heads`] has the rest.
 pub fn layers(net: &Net, channels: u16, classes: u16) -> Result<Vec<Layer>, NetError> {
     if channels == 0 || classes == 0 {
         return Err(NetError("a net needs at least one channel and one class".into()));
@@ -138,6 +147,7 @@ pub fn layers(net: &Net, channels: u16, classes: u16) -> Result<Vec<Layer>, NetE
         Net::MobilenetV3Small {} => Ok(mobilenet_v3::small(channels, classes)),
         Net::EfficientnetB3 {} => Ok(efficientnet::b3(channels, classes)),
         Net::ShufflenetV2X1_0 {} => Ok(shufflenet_v2::x1_0(channels, classes)),
+        Net::FasterRcnn(net) | Net::MaskRcnn(net) => Ok(detector::features(net, channels as u16)?.0),
         Net::Torchscript { script } => Err(NetError(format!(
             "the layers of the script {script} are known only when it runs"
         ))),

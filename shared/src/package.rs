@@ -96,6 +96,9 @@ pub enum InputMap {
     Picture {
         /// Side of the square that a block fills. It is 1 if the stored values are pixels.
         side: u32,
+        /// What each value is multiplied by first: channels × rows × columns. `None` if all coefficients have the
+        /// same quantisation factor.
+        factors: Option<Vec<f32>>,
         /// Frequency × pixel.
         inverse: Vec<f32>,
         /// Input channel × stored channel.
@@ -103,6 +106,25 @@ pub enum InputMap {
         /// One per input channel.
         offsets: Vec<f32>,
     },
+}
+
+/// Maximum number of values in a row of blocks that is transformed by a single matrix. For longer rows, the extra
+/// multiplications cost more than the many small products of the separate transforms.
+const STRIP_VALUES_MAX: usize = 128;
+
+/// The inverse transform of a whole row of blocks as one square matrix, stored value × pixel, for planes of this width.
+/// `inverse` is the transform along one dimension of a block, with `side` × `side` numbers. `None` if transforming rows
+/// and columns separately is faster, or if there is nothing to transform.
+pub fn strip_inverse(inverse: &[f32], side: usize, width: usize) -> Option<Vec<f32>> {
+    let len = side * width;
+    let weight = |at: usize| {
+        let [(i, from), (y, to)] = [at / len, at % len].map(|place| (place / width, place % width));
+        match from / side == to / side {
+            true => inverse[i * side + y] * inverse[from % side * side + to % side],
+            false => 0.0,
+        }
+    };
+    (side > 1 && len <= STRIP_VALUES_MAX).then(|| (0..len * len).map(weight).collect())
 }
 
 /// Looks up the shape and values of a variable by name; `None` if there is no such variable.

@@ -1,7 +1,13 @@
 //! The design space: the formats that a build considers, and which of them are feasible for images of a given size.
 
-use crate::format::{Family, Format, Sampling, Size};
+use crate::format::{BlockShape, Family, Format, Quantisation, Sampling, Size};
 use serde::{Deserialize, Serialize};
+
+/// Maximum number of combinations in a space. Every feasible format is profiled and predicted.
+pub const FORMATS_MAX: u64 = 100_000;
+
+/// Percentages that treat Y, Cb and Cr alike.
+pub const ALIKE: [u16; 3] = [100; 3];
 
 /// A design space, defined as the Cartesian product of its fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,9 +21,54 @@ pub struct Space {
     pub keeps: Keeps,
     /// The quantisation factors to consider.
     pub quants: Vec<u16>,
+    /// The shapes to consider.
+    #[serde(default = "triangle", skip_serializing_if = "is_triangle")]
+    pub shapes: Vec<BlockShape>,
+    /// The keeps of Y, Cb and Cr to consider, as percentages of the keep, rounded up.
+    #[serde(default = "alike", skip_serializing_if = "is_alike")]
+    pub channel_keeps: Vec<[u16; 3]>,
+    /// The factors of Y, Cb and Cr to consider, as percentages of the quantisation factor, rounded up.
+    #[serde(default = "alike", skip_serializing_if = "is_alike")]
+    pub channel_quants: Vec<[u16; 3]>,
+    /// The growths to consider: see [`Quantisation::growth`].
+    #[serde(default = "zero", skip_serializing_if = "is_zero")]
+    pub growths: Vec<u16>,
+    /// The dead zones to consider: see [`Quantisation::dead_zone`].
+    #[serde(default = "zero", skip_serializing_if = "is_zero")]
+    pub dead_zones: Vec<u16>,
 }
 
-/// Rule that selects the keeps for a block of side B.
+fn triangle() -> Vec<BlockShape> {
+    vec![BlockShape::UpperLeft]
+}
+
+fn is_triangle(shapes: &[BlockShape]) -> bool {
+    shapes == [BlockShape::UpperLeft]
+}
+
+fn alike() -> Vec<[u16; 3]> {
+    vec![ALIKE]
+}
+
+fn is_alike(percentages: &[[u16; 3]]) -> bool {
+    percentages == [ALIKE]
+}
+
+fn zero() -> Vec<u16> {
+    vec![0]
+}
+
+fn is_zero(percentages: &[u16]) -> bool {
+    percentages == [0]
+}
+
+/// These percentages of a number, rounded up.
+pub fn percentages(number: u16, percentages: [u16; 3]) -> [u16; 3] {
+    let of = |percentage: u16| (u32::from(number) * u32::from(percentage)).div_ceil(100);
+    percentages.map(|percentage| u16::try_from(of(percentage)).unwrap_or(u16::MAX))
+}
+
+/// Rule that selects the keeps for a block of side B. Squares and rectangles have no keeps above B.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Keeps {
@@ -70,7 +121,7 @@ pub const PRESETS: [(&str, &str); 3] = [
     ),
     (
         "pictures",
-        "42 formats whose small pictures a pretrained net can read: every pixel sampled, coarse factors",
+        "42 formats whose small pictures a pretrained net can read: coarse factors, half the keep for colour",
     ),
 ];
 
@@ -86,6 +137,8 @@ impl Space {
                 blocks: vec![8, 16, 32],
                 keeps: Keeps::List(vec![4, 6, 8, 12, 16]),
                 quants: vec![50, 75, 100],
+                channel_keeps: vec![[100, 50, 50]],
+                ..Space::preset("sigmod24")?
             });
         }
         let keeps = match name {
@@ -98,22 +151,28 @@ impl Space {
             blocks: vec![8, 16, 32, 64, 128, 256],
             keeps,
             quants: vec![20, 50, 100],
+            shapes: triangle(),
+            channel_keeps: alike(),
+            channel_quants: alike(),
+            growths: zero(),
+            dead_zones: zero(),
         })
     }
 
     /// All formats in the space, in the order of its fields, without duplicates.
     ///
-    /// Combinations that are not valid formats (block size 12, factor 0) are left out. A spec that
+    /// Combinations that are not valid formats (block size 1, factor 0) are left out. A spec that
     /// contains one is rejected earlier.
     pub fn formats(&self) -> Vec<Format> {
+        let quants = self.quantisations();
         let mut formats = Vec::new();
-        for &sampling in &self.samplings {
-            for &block in &self.blocks {
-                for keep in self.keeps.of(block) {
-                    let made = self
-                        .quants
+        for family in self.families() {
+            for keep in self.keeps.of(family.block) {
+                for &shares in &self.channel_keeps {
+                    let keeps = percentages(keep, shares);
+                    let made = quants
                         .iter()
-                        .filter_map(|&quant| Format::new(sampling, block, keep, quant).ok());
+                        .filter_map(|&quant| family.format_by_channel(keeps, quant).ok());
                     formats.extend(made);
                 }
             }
@@ -121,6 +180,55 @@ impl Space {
         let mut seen = std::collections::HashSet::new();
         formats.retain(|format| seen.insert(*format));
         formats
+    }
+
+    /// Number of combinations of the fields, found without listing them. Some may be duplicates or not be formats.
+    pub fn combinations(&self) -> u64 {
+        let keeps: usize = self.blocks.iter().map(|&block| self.keeps.of(block).len()).sum();
+        let lengths = [
+            keeps,
+            self.samplings.len(),
+            self.shapes.len(),
+            self.quants.len(),
+            self.channel_keeps.len(),
+            self.channel_quants.len(),
+            self.growths.len(),
+            self.dead_zones.len(),
+        ];
+        lengths
+            .into_iter()
+            .fold(1, |all: u64, length| all.saturating_mul(length as u64))
+    }
+
+    fn families(&self) -> Vec<Family> {
+        let mut families = Vec::new();
+        for &sampling in &self.samplings {
+            for &block in &self.blocks {
+                families.extend(self.shapes.iter().map(|&shape| Family {
+                    sampling,
+                    block,
+                    shape,
+                }));
+            }
+        }
+        families
+    }
+
+    fn quantisations(&self) -> Vec<Quantisation> {
+        let mut quants = Vec::new();
+        for &quant in &self.quants {
+            for &shares in &self.channel_quants {
+                for &growth in &self.growths {
+                    quants.extend(self.dead_zones.iter().map(|&dead_zone| Quantisation {
+                        factors: percentages(quant, shares),
+                        growth,
+                        dead_zone,
+                        ..Quantisation::NONE
+                    }));
+                }
+            }
+        }
+        quants
     }
 
     /// Splits the space for images of this size: the feasible formats, densest first, and the infeasible ones
@@ -252,6 +360,30 @@ mod tests {
             assert_eq!(Keeps::Percent([0, 100]).of(block), Keeps::Triangle.of(block));
             assert_eq!(Keeps::Percent([0, 200]).of(block), Keeps::Whole.of(block));
         }
+    }
+
+    #[test]
+    fn a_custom_space_combines_all_its_fields_and_its_formats_have_distinct_features() {
+        let space = Space {
+            samplings: vec![Sampling::Full],
+            blocks: vec![14],
+            keeps: Keeps::List(vec![5, 20]),
+            quants: vec![25],
+            shapes: BlockShape::ALL.to_vec(),
+            channel_keeps: vec![ALIKE, [100, 50, 50], [0, 100, 0], [0, 0, 100]],
+            channel_quants: vec![ALIKE, [100, 150, 150]],
+            growths: vec![0, 200],
+            dead_zones: vec![0, 30],
+        };
+        let formats = space.formats();
+        // The three rectangles have no keep of 20.
+        assert_eq!((space.combinations(), formats.len()), (14 * 32, 11 * 32));
+        assert!(formats.contains(&"1x1-b14-wide-k5.3.3-q25.38.38-g200-z30".parse().unwrap()));
+        let points = formats.iter().map(|format| format.features().map(f64::to_bits));
+        assert_eq!(
+            points.collect::<std::collections::HashSet<_>>().len(),
+            formats.len()
+        );
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Training settings: the net, the shape of its input and the hyper-parameters.
 
 mod augment;
+mod detector;
 mod embedding;
 mod hyper;
 mod representation;
 mod stages;
 
 pub use augment::{Augment, CROP_SIZES_MAX, Grid};
+pub use detector::{Backbone, Detector};
 pub use embedding::Embedding;
 pub use hyper::{Hyper, Optimizer, Precision, Schedule};
 pub use representation::{Normalisation, Representation};
@@ -53,6 +55,10 @@ pub enum Net {
     /// ShuffleNet V2 with width 1.0 (Ma et al., "ShuffleNet V2: Practical Guidelines for Efficient CNN
     /// Architecture Design").
     ShufflenetV2X1_0 {},
+    /// Finds boxes (Ren et al., "Faster R-CNN: Towards Real-Time Object Detection with Region Proposal Networks").
+    FasterRcnn(Detector),
+    /// Finds boxes and masks (He et al., "Mask R-CNN").
+    MaskRcnn(Detector),
     /// Any net, as a TorchScript file that was uploaded to the base.
     Torchscript {
         /// In a spec, the name under which the file was uploaded; in a build, the digest of its bytes.
@@ -81,6 +87,8 @@ impl Net {
             Net::MobilenetV3Small {} => "mobilenet_v3_small",
             Net::EfficientnetB3 {} => "efficientnet_b3",
             Net::ShufflenetV2X1_0 {} => "shufflenet_v2_x1_0",
+            Net::FasterRcnn(_) => "faster_rcnn",
+            Net::MaskRcnn(_) => "mask_rcnn",
             Net::Torchscript { .. } => "torchscript",
         }
     }

@@ -39,6 +39,11 @@ impl Builds {
         Ok(builds)
     }
 
+    /// Name of the dataset in the base.
+    pub fn dataset(&self) -> &str {
+        &self.dataset
+    }
+
     /// Runs a build to completion and returns its id. `text` is the spec without name, base, dataset and workers.
     pub fn run(&self, name: &str, text: &str) -> anyhow::Result<String> {
         let Built { build } = self.answer(name, text)?;

@@ -21,6 +21,7 @@
 //! - [`browser`]: a real browser, driven by keys, clicks and scripts.
 //! - [`logs`]: finds unexpected warnings and errors in logs.
 //! - [`images`]: colour images in class folders.
+//! - [`scenes`]: images with boxes and masks.
 //! - [`disk`]: a disk that is too small.
 //! - [`serving`]: hosts, packages with arbitrary weights, and the example program of the C library.
 //! - [`builds`]: the builds of a benchmark.
@@ -34,6 +35,7 @@ pub mod processes;
 pub mod programs;
 
 pub mod images;
+pub mod scenes;
 pub mod slurm;
 pub mod spec;
 pub mod store;

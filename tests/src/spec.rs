@@ -35,7 +35,10 @@ formats_per_bucket = 2
 
 [profile]
 batch = 16
-baselines = ["jpeg-75"]
+
+[baselines]
+files = ["jpeg-75"]
+own_training = false
 
 [workers]
 threads = 1

@@ -94,11 +94,7 @@ fn the_error_for_an_invalid_spec_names_the_field_its_value_and_what_is_allowed()
             "sigmod".into(),
             &["space.preset = \"sigmod\"", "sigmod24, sigmod24-whole, pictures"],
         ),
-        (
-            "space.blocks",
-            list(&[12]),
-            &["space.blocks = 12", "8, 16, 32, 64, 128, 256"],
-        ),
+        ("space.blocks", list(&[1]), &["space.blocks = 1", "from 2 to 256"]),
         ("space.blocks", list(&[256]), &["space = ", "32x32", "256"]),
         ("space.samplings", Value::from(vec!["3x3"]), &["3x3", "2x2-r"]),
         ("space.quants", list(&[0]), &["space.quants = 0", "from 1 to"]),
@@ -110,14 +106,14 @@ fn the_error_for_an_invalid_spec_names_the_field_its_value_and_what_is_allowed()
             &["buckets.sampled = 5", "from 1 to 4"],
         ),
         (
-            "profile.baselines",
+            "baselines.files",
             Value::from(vec!["jpeg-101"]),
             &["jpeg-101", "webp-75/2"],
         ),
         (
-            "profile.baselines",
+            "baselines.files",
             Value::from(vec!["jpeg-source"]),
-            &["profile.baselines = \"jpeg-source\"", "not imported from JPEG"],
+            &["baselines.files = \"jpeg-source\"", "not imported from JPEG"],
         ),
         (
             "profile.hardware",

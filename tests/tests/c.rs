@@ -58,7 +58,7 @@ fn a_c_program_gives_exactly_the_integers_in_the_columns() {
     }
 
     for (image, format, shape, reason) in [
-        ("0.ppm", "1x1-b9-k8-q50", "8x8x3", "block size 9 is not"),
+        ("0.ppm", "1x1-b1-k8-q50", "8x8x3", "block size 1 is not"),
         ("0.ppm", "", "8x8x3", "is not a format"),
         ("0.ppm", "1x1-b8-k8-q50", "0x8x3", "cannot have 0x8 pixels"),
         (

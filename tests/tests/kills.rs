@@ -29,11 +29,13 @@ fn epochs(sandbox: &Sandbox, base: &str) -> Epochs {
 /// second build with the same input.
 fn undisturbed(sandbox: &Sandbox) -> Outcome {
     sandbox.import_fashion("base", IMAGES);
-    profile::made_up(sandbox, &Spec::long(), "profile");
-    let spec = sandbox.spec("calm.toml", &Spec::long());
+    // The other tests that kill processes train on coefficients.
+    let long = Spec::long().with("training.input", "picture");
+    profile::made_up(sandbox, &long, "profile");
+    let spec = sandbox.spec("calm.toml", &long);
     sandbox.built("calm", &spec, &["--profile", "profile"]);
     sandbox.import_fashion("base-again", IMAGES);
-    sandbox.spec("spec.toml", &Spec::long().with("base", "base-again"));
+    sandbox.spec("spec.toml", &long.with("base", "base-again"));
     Outcome::of(sandbox, "calm")
 }
 

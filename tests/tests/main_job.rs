@@ -62,7 +62,7 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     }
     sandbox.assert_nothing_runs("a finished build");
 
-    explores(&sandbox);
+    explores(&sandbox, number(&baselines[0], "accuracy"));
     reports(&sandbox);
     shows_status_and_logs(&sandbox);
 
@@ -72,7 +72,8 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
     assert_eq!(again.json(), answer);
 }
 
-fn explores(sandbox: &Sandbox) {
+/// `jpeg` is the accuracy of the baseline.
+fn explores(sandbox: &Sandbox, jpeg: f64) {
     let explore = |more: &[&str]| sandbox.ask("data", &[&["explore", "tiny", "--json"], more].concat());
     let all = list(&explore(&["--all"]).json());
     assert_eq!(all.len(), FORMATS);
@@ -140,6 +141,10 @@ fn explores(sandbox: &Sandbox) {
             .all(|candidate| number(candidate, "accuracy") >= best)
             && !accurate.is_empty()
     );
+    let near = explore(&["--min-accuracy", "jpeg - 25%"]);
+    let same = explore(&["--min-accuracy", &format!("{}", (jpeg - 0.25).max(0.0))]);
+    assert!(near.stderr.contains("the fastest is"), "{}", near.stderr);
+    assert_eq!(near.json(), same.json());
 
     for (budget, nearest) in [
         (&["--time", "1ns"], "the fastest format takes"),

@@ -2,9 +2,12 @@
 
 use image::ImageFormat;
 use imgcalc_tests::answers::{assert_candidate, list, number, text};
-use imgcalc_tests::images;
+use imgcalc_tests::dice::Dice;
+use imgcalc_tests::processes::{self, Role, within};
+use imgcalc_tests::programs::PATIENCE;
 use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::spec::Spec;
+use imgcalc_tests::{images, scenes, trainings, twice};
 use serde_json::json;
 
 const FORMATS: usize = 16;
@@ -89,7 +92,7 @@ fn photos_are_compared_with_their_own_jpeg_files() {
     let spec = spec
         .with("training.validation_images", 18)
         .with("training.test_images", 0)
-        .with("profile.baselines", vec!["webp-75/2", "jpeg-source"]);
+        .with("baselines.files", vec!["webp-75/2", "jpeg-source"]);
     let spec = sandbox.spec(
         "spec.toml",
         &spec.with("training.epochs", 6).with("training.batch_size", 8),
@@ -164,4 +167,71 @@ fn png_photos_are_compared_with_jpeg_files_made_from_them() {
     );
     let answer = sandbox.built("data", &spec, &["--json"]).json();
     assert_eq!(list(&answer["baselines"])[0]["files"], "jpeg-75", "{answer}");
+}
+
+#[test]
+fn a_build_of_a_detector_survives_a_kill_and_draws_its_boxes() {
+    let sandbox = Sandbox::new();
+    scenes::write(&sandbox.path("scenes"), 48, [24, 8]).unwrap();
+    let base = format!("--base={}", sandbox.url("base"));
+    let import = [
+        "data",
+        "import",
+        "scenes",
+        &base,
+        "--name=scenes",
+        "--size=32",
+        "--json",
+    ];
+    let summary = sandbox.imgcalc(&import).json();
+    assert_eq!(
+        summary["splits"],
+        json!({"train": 24, "validation": 8, "test": 0})
+    );
+    assert!(
+        number(&summary, "masks") > 32.0 && summary["masks"] == summary["boxes"],
+        "{summary}"
+    );
+    let inspected = sandbox.imgcalc(&["inspect", "scenes", &base, "--json"]).json();
+    assert_eq!(inspected["masks"], summary["masks"]);
+
+    let backbone = "name = 'small_resnet'\nwidth = 4\nblocks = [1, 1, 1]"
+        .parse::<toml::Table>()
+        .unwrap();
+    let spec = Spec::smallest().keeping(&[6, 4]).with("dataset", "scenes");
+    let spec = spec.without("net.width").without("net.blocks");
+    let spec = spec.with("net.name", "mask_rcnn").with("net.backbone", backbone);
+    let spec = spec
+        .with("training.epochs", 20)
+        .with("training.learning_rate", 0.01);
+    let mut build = sandbox.build(
+        "data",
+        &sandbox.spec("spec.toml", &spec),
+        &["--report", "report.html"],
+    );
+    let has_begun = || !trainings::checkpoints(&sandbox, "base").is_empty();
+    assert!(
+        within(PATIENCE, || has_begun() || build.is_over()) && !build.is_over(),
+        "{}",
+        build.stderr()
+    );
+    processes::kill(
+        sandbox
+            .a_process(Role::Worker, &mut Dice::new(0))
+            .expect("a worker"),
+    );
+    build.finish(PATIENCE).ok();
+
+    let chain = list(&twice::done(&sandbox, "data")["chain"]);
+    assert_eq!(chain.len(), 2);
+    for trained in chain.iter().chain(&list(
+        &sandbox.ask("data", &["explore", "--all", "--json"]).json(),
+    )) {
+        assert_eq!(number(&trained["map"], "masks_50"), number(trained, "accuracy"));
+    }
+    let report = std::fs::read_to_string(sandbox.path("report.html")).unwrap();
+    assert_eq!(report.matches("<image ").count(), 8);
+    assert!(report.contains("<rect class=\"truth\"") && report.contains("mask mAP@75"));
+    let refusal = sandbox.ask("data", &["deploy", "tiny"]).refused();
+    assert!(refusal.contains("only classifiers can be deployed"), "{refusal}");
 }

@@ -120,6 +120,17 @@ fn packages(names: &[&str]) -> String {
 }
 
 #[test]
+fn the_export_script_passes_its_tests() {
+    let sandbox = Sandbox::new();
+    let python = Command::new(root().join(".deps/pytorch-cpu/bin/python3"));
+    let mut unittest = sandbox.marked(python, &["-m", "unittest", "test_export_net.Export"]);
+    unittest
+        .current_dir(root().join("worker/export"))
+        .env("PYTHONPYCACHEPREFIX", root().join("target/python-cache"));
+    programs::start(&mut unittest).finish(PATIENCE).ok();
+}
+
+#[test]
 fn the_python_package_reads_what_the_programs_wrote() {
     let sandbox = Sandbox::new();
     write_pictures(&sandbox.path("images"), &sandbox.path("few"));

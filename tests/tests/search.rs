@@ -137,10 +137,7 @@ fn a_population_takes_over_weights_and_says_so() {
 
 #[test]
 fn kills_do_not_change_the_result_of_a_search() {
-    twice::assert_kills_change_nothing(
-        &searching("name = \"bohb\", eta = 3, halving = \"asha\"", 14),
-        search,
-    );
+    twice::assert_kills_change_nothing(&searching("name = \"bayes\", eta = 3", 14), search);
 }
 
 fn embedding() -> Spec {

@@ -18,7 +18,8 @@ spec = {
     "net": {"name": "small_resnet", "width": 2, "blocks": [1]},
     "training": {"preset": "small-images", "epochs": 1, "batch_size": 16},
     "buckets": {"count": 1, "sampled": 1, "formats_per_bucket": 1},
-    "profile": {"batch": 4, "baselines": ["jpeg-75"]},
+    "profile": {"batch": 4},
+    "baselines": {"files": ["jpeg-75"], "own_training": False},
 }
 with imgcalc.Client(workers=1, threads=1) as client:
     print(client.submit(spec).wait().best()["format"])

@@ -1,56 +1,85 @@
 #!/usr/bin/env python3
 """Writes a net to a TorchScript file for `imgcalc nets add`.
 
+    python3 export_net.py --timm convnext_tiny --pretrained --classes 10 --out convnext.pt
+    python3 export_net.py --torchvision regnet_y_400mf --weights DEFAULT --classes 10 --out regnet.pt
+    python3 export_net.py --timm resnet34 --checkpoint last.pth --classes 10 --out resnet.pt
+    python3 export_net.py --script scripted.pt --mean 0.5 --std 0.5 --classes 10 --out mine.pt
     python3 export_net.py --torchvision swin_t --classes 10 --channels 1 --out swin.pt
     python3 export_net.py --torchvision SwinTransformer --classes 10 --out small_swin.pt --kwargs '{"patch_size": [2, 2],
         "embed_dim": 48, "depths": [2, 2], "num_heads": [3, 6], "window_size": [4, 4]}'
     python3 export_net.py --module my_file.py:make_net --classes 10 --channels 3 --out mine.pt
 
-From Python, call `export(module, path)`. This needs only torch; --torchvision also needs torchvision. The function given with
---module is called as `make_net(channels=…, classes=…, **kwargs)`. It must return a torch.nn.Module that maps images × channels ×
-rows × columns to images × classes. The module's current values are the initial weights; --seed seeds random initialisation.
+From Python, call `export(module, path)`. This needs only torch and net_sources.py; --torchvision and --timm also need those
+packages. The function given with --module is called as `make_net(channels=…, classes=…, **kwargs)`. It must return a
+torch.nn.Module that maps images × channels × rows × columns to images × classes. The module's current values are the initial
+weights; --seed seeds random initialisation.
+
+A net from --pretrained, --weights, --checkpoint or --script is pretrained, and so is any net for which --mean or --std is given.
+Its file records the normalisation that the weights expect, and builds then fine-tune it on pictures. If the weights are for another
+number of classes, the output layer starts from random values.
 
 How a module is changed, and why:
 
 - Every buffer becomes a parameter without a gradient. Workers cannot access the buffers of a TorchScript file, so
   running statistics would be lost between two trainings. Workers neither train nor save integer arrays.
 - Modules are scripted, never traced: in a traced module, dropout and normalisation cannot switch between training and evaluation.
+- The momentum of batch normalisation is raised to 0.1. With 0.01, a third of the old running statistics would remain after 100
+  steps, and short trainings would be evaluated with statistics that do not fit their weights.
 - A method `imgcalc_export` marks the file as written by this script.
 - Local file names are removed, so that equal nets give equal files.
 
 The script refuses floats that are not 32-bit, parameters with two names, batch normalisation whose momentum is None (the average
-needs a counter, which is not a weight), modules that are already scripted or traced, and modules with nothing to train.
+needs a counter, which is not a weight), traced modules with dropout or batch normalisation, and modules with nothing to train.
 """
 
 import argparse
 import copy
-import importlib.util
 import io
 import itertools
 import json
 import os
 import pathlib
+import re
 import sys
 import zipfile
 
 import torch
 
+from net_sources import IMAGENET, RESERVED, Normalisation, Refused
+from net_sources import from_file, from_script, from_timm, from_torchvision, load_checkpoint
+
 VERSION = 1
-# Prefixes of names that imgcalc itself uses.
-RESERVED = ("input.", "momentum.")
+# PyTorch's default for batch normalisation.
+MOMENTUM_MIN = 0.1
 
 
-class Refused(Exception):
-    """Why a module cannot be exported."""
-
-
-def export(module, path):
-    """Writes `module` to the file `path`. The module itself is not changed."""
+def export(module, path, normalisation=None):
+    """Writes `module` to the file `path`. The module itself is not changed. For a pretrained module, pass the `Normalisation` that
+    its weights expect."""
     if isinstance(module, torch.jit.ScriptModule):
-        raise Refused("the module is already scripted or traced: pass the Python module itself")
-    module = copy.deepcopy(module).cpu().train()
+        module = script = rewritten(module)
+    else:
+        module = copy.deepcopy(module).cpu().train()
+        script = scripted(module)
+    # Modules with the same structure share their methods, so an earlier export may already have defined this one.
+    if not script._c._has_method("imgcalc_export"):
+        script.define(f"def imgcalc_export(self) -> int:\n    return {VERSION}\n")
+    bytes_ = without_paths(saved(with_normalisation(script, normalisation) if normalisation else script))
+    check_reloaded(bytes_, module)
+    # The file appears only once it is complete.
+    path = pathlib.Path(path)
+    unfinished = path.with_name(path.name + ".unfinished")
+    unfinished.write_bytes(bytes_)
+    os.replace(unfinished, path)
+
+
+def scripted(module):
+    """Prepares a Python module for training, in place, and returns it as a script."""
     check(module)
     for part in module.modules():
+        if isinstance(part, torch.nn.modules.batchnorm._NormBase) and part.momentum:
+            part.momentum = max(part.momentum, MOMENTUM_MIN)
         for name, buffer in list(part._buffers.items()):
             if buffer is not None:
                 del part._buffers[name]
@@ -63,18 +92,59 @@ def export(module, path):
     for name, part in script.named_modules():
         if isinstance(part, torch.jit.TracedModule):
             raise Refused(f"the submodule `{name}` is traced: script it instead")
-    # Modules with the same structure share their methods, so an earlier export may already have defined this one.
-    if not script._c._has_method("imgcalc_export"):
-        script.define(f"def imgcalc_export(self) -> int:\n    return {VERSION}\n")
-    saved = io.BytesIO()
-    torch.jit.save(script, saved)
-    bytes_ = without_paths(saved.getvalue())
-    check_reloaded(bytes_, module)
-    # The file appears only once it is complete.
-    path = pathlib.Path(path)
-    unfinished = path.with_name(path.name + ".unfinished")
-    unfinished.write_bytes(bytes_)
-    os.replace(unfinished, path)
+    return script
+
+
+def rewritten(script):
+    """A copy of a script with the changes that `scripted` makes to a Python module. They are made in its source code."""
+    for name, part in script.named_modules():
+        graph = str(part.inlined_graph) if part._c._has_method("forward") else ""
+        if re.search(r"aten::\w*(batch_norm|dropout)", graph) and 'name="training"' not in graph:
+            raise Refused(
+                f"`{name or 'the module'}` is traced or frozen, so it cannot switch between training and evaluation: name its "
+                "architecture with --timm, --torchvision or --module, and pass the file as --checkpoint"
+            )
+
+    def momentum(match):
+        if match[1].startswith("exponential_average_factor"):
+            raise Refused("the momentum of a batch normalisation is None: script the net again with a number, for example 0.1")
+        is_low = re.fullmatch(r"[\d.e-]+", match[1]) and 0 < float(match[1]) < MOMENTUM_MIN
+        return f"bn_training, {MOMENTUM_MIN}," if is_low else match[0]
+
+    changed = io.BytesIO()
+    with zipfile.ZipFile(io.BytesIO(saved(script))) as old, zipfile.ZipFile(changed, "w") as new:
+        for name in old.namelist():
+            content = old.read(name)
+            if "/code/" in name and name.endswith(".py"):
+                lists = r"__parameters__ = \[(.*)\]\n( *)__buffers__ = \[(.*)\]"
+                code = re.sub(lists, r"__parameters__ = [\1\3]\n\2__buffers__ = []", content.decode())
+                content = re.sub(r"bn_training, ([^,]+),", momentum, code)
+            # Debugging information refers to positions in the old code.
+            if not name.endswith(".debug_pkl"):
+                new.writestr(name, content)
+    script = torch.jit.load(io.BytesIO(changed.getvalue()), map_location="cpu").train()
+    check_values(script)
+    return script
+
+
+def with_normalisation(script, normalisation):
+    """A copy of the script with a method that returns the means and then the standard deviations."""
+    mean, std = ([float(number) for number in colours] * (3 if len(colours) == 1 else 1) for colours in normalisation)
+    if (len(mean), len(std)) != (3, 3) or not all(0 <= number <= 1 for number in mean + std) or 0 in std:
+        raise Refused(f"{normalisation} does not suit pixels from 0 to 1: give one value each for red, green and blue, or one for all")
+    # A loaded script shares its methods with no other module.
+    script = torch.jit.load(io.BytesIO(saved(script)))
+    if not script._c._has_method("imgcalc_normalisation"):
+        script.define(f"def imgcalc_normalisation(self) -> List[float]:\n    return {mean + std}\n")
+    if script.imgcalc_normalisation() != mean + std:
+        raise Refused("the script already records another normalisation: export the original net instead")
+    return script
+
+
+def saved(script):
+    file = io.BytesIO()
+    torch.jit.save(script, file)
+    return file.getvalue()
 
 
 def check(module):
@@ -85,6 +155,11 @@ def check(module):
                 raise Refused(f"the momentum of `{name}` is None: set it to a number, for example 0.1")
         if isinstance(part, torch.jit.ScriptModule):
             raise Refused(f"the submodule `{name}` is already scripted or traced: pass the Python module itself")
+    check_values(module)
+
+
+def check_values(module):
+    """Refuses parameters and buffers that workers cannot train or store."""
     named = list(module.named_parameters(remove_duplicate=False)) + list(
         module.named_buffers(remove_duplicate=False)
     )
@@ -137,58 +212,29 @@ def check_reloaded(bytes_, module):
         assert found[name].requires_grad == value.requires_grad, name
 
 
-def from_torchvision(name, channels, classes, kwargs):
-    """Creates a net with a function or class from torchvision.models, for this many channels."""
-    import torchvision
-
-    make = getattr(torchvision.models, name, None)
-    if not callable(make):
-        raise Refused(f"torchvision.models has no {name}")
-    module = make(num_classes=classes, **kwargs)
-    found = ((n, part) for n, part in module.named_modules() if isinstance(part, torch.nn.Conv2d))
-    name, first = next(found, (None, None))
-    if first is None or first.groups != 1:
-        raise Refused("the net does not start with a convolution: use --module instead")
-    if first.in_channels != channels:
-        other = torch.nn.Conv2d(
-            channels,
-            first.out_channels,
-            first.kernel_size,
-            first.stride,
-            first.padding,
-            first.dilation,
-            bias=first.bias is not None,
-            padding_mode=first.padding_mode,
-        )
-        with torch.no_grad():
-            # An image whose channels are identical gives the same result as before.
-            other.weight.copy_(first.weight.sum(1, keepdim=True).expand_as(other.weight) / channels)
-            if first.bias is not None:
-                other.bias.copy_(first.bias)
-        parent, _, leaf = name.rpartition(".")
-        setattr(module.get_submodule(parent), leaf, other)
-    return module
+def numbers(text):
+    return [float(number) for number in text.split(",")]
 
 
-def from_file(where, channels, classes, kwargs):
-    """Creates a net with a function from a Python file; `where` is FILE:FUNCTION."""
-    file, _, function = where.rpartition(":")
-    spec = importlib.util.spec_from_file_location("net_to_export", file) if file else None
-    if spec is None:
-        raise Refused(f"{where!r} is not of the form FILE.py:FUNCTION")
-    if not os.path.isfile(file):
-        raise Refused(f"the file {file} does not exist")
-    source = importlib.util.module_from_spec(spec)
-    # TorchScript looks up functions in the module that defines them.
-    sys.modules[spec.name] = source
-    spec.loader.exec_module(source)
-    make = getattr(source, function, None)
-    if not callable(make):
-        raise Refused(f"{file} has no function {function}")
-    module = make(channels=channels, classes=classes, **kwargs)
-    if not isinstance(module, torch.nn.Module):
-        raise Refused(f"{function} returned a {type(module).__name__}, not a torch.nn.Module")
-    return module
+def create(arguments):
+    """The net that the arguments describe, and the normalisation that it expects if it is pretrained."""
+    shape = (arguments.channels, arguments.classes)
+    weights = arguments.weights or ("DEFAULT" if arguments.pretrained else None)
+    if arguments.weights and not arguments.torchvision or arguments.pretrained and (arguments.module or arguments.script):
+        raise Refused("--weights needs --torchvision, and --pretrained needs --torchvision or --timm; for a file, use --checkpoint")
+    if arguments.timm:
+        module, expected = from_timm(arguments.timm, *shape, arguments.kwargs, arguments.pretrained)
+    elif arguments.torchvision:
+        module, expected = from_torchvision(arguments.torchvision, *shape, arguments.kwargs, weights)
+    elif arguments.script:
+        module, expected = from_script(arguments.script, arguments.classes)
+    else:
+        module, expected = from_file(arguments.module, *shape, arguments.kwargs), IMAGENET
+    if arguments.checkpoint:
+        load_checkpoint(module, arguments.checkpoint, *shape)
+    if not (weights or arguments.checkpoint or arguments.script or arguments.mean or arguments.std):
+        return module, None
+    return module, Normalisation(arguments.mean or expected.mean, arguments.std or expected.std)
 
 
 def main():
@@ -197,7 +243,16 @@ def main():
     )
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--torchvision", metavar="NAME", help="a function or class from torchvision.models")
+    source.add_argument("--timm", metavar="NAME", help="a net from timm, for example resnet18.a1_in1k")
+    source.add_argument("--script", metavar="FILE.pt", help="an existing TorchScript file")
     source.add_argument("--module", metavar="FILE.py:FUNCTION", help="a function that returns a torch.nn.Module")
+    weights = parser.add_mutually_exclusive_group()
+    weights.add_argument("--pretrained", action="store_true", help="download the default weights of timm or torchvision")
+    weights.add_argument("--weights", metavar="NAME", help="download torchvision's weights of this name, for example DEFAULT")
+    weights.add_argument("--checkpoint", metavar="FILE", help="weights from a torch.save, safetensors, TorchScript or torch.export file")
+    default = "default: what timm or torchvision list for the net, or else the usual values for ImageNet"
+    parser.add_argument("--mean", type=numbers, metavar="R,G,B", help=f"subtracted from pixels from 0 to 1; {default}")
+    parser.add_argument("--std", type=numbers, metavar="R,G,B", help=f"by which the pixels are then divided; {default}")
     parser.add_argument("--classes", type=int, required=True, help="number of classes")
     parser.add_argument("--channels", type=int, default=3, help="1 for grey, 3 for colour (the default)")
     parser.add_argument("--kwargs", type=json.loads, default={}, help="additional arguments for the function, as JSON")
@@ -206,15 +261,15 @@ def main():
     arguments = parser.parse_args()
     torch.manual_seed(arguments.seed)
     try:
-        make, name = (from_file, arguments.module)
-        if arguments.torchvision:
-            make, name = (from_torchvision, arguments.torchvision)
-        module = make(name, arguments.channels, arguments.classes, arguments.kwargs)
-        export(module, arguments.out)
+        module, normalisation = create(arguments)
+        export(module, arguments.out, normalisation)
+    except ModuleNotFoundError as missing:
+        sys.exit(f"error: {missing}; install it with pip")
     except Refused as refused:
         sys.exit(f"error: {refused}")
     count = sum(p.numel() for p in module.parameters() if p.requires_grad)
-    print(f"{arguments.out}: {count} parameters, {os.path.getsize(arguments.out)} bytes", file=sys.stderr)
+    start = "pretrained with mean {} and standard deviation {}".format(*map(list, normalisation)) if normalisation else "not pretrained"
+    print(f"{arguments.out}: {count} parameters, {os.path.getsize(arguments.out)} bytes, {start}", file=sys.stderr)
 
 
 if __name__ == "__main__":

@@ -1,12 +1,17 @@
-"""Tests for export_net.py: `python3 -m unittest test_export_net`. They need torch; without torchvision, one test is skipped."""
+"""Tests for export_net.py: `python3 -m unittest test_export_net`. They need torch.
 
-import importlib.util
+`make test` runs only `Export`. `Libraries` also needs torchvision and timm, which `make set-up-pytorch set-up-pretrained`
+installs in .deps (4.7 GB).
+"""
+
+import argparse
 import io
 import pathlib
 import subprocess
 import sys
 import tempfile
 import unittest
+import unittest.mock
 import zipfile
 
 import torch
@@ -28,10 +33,10 @@ def normed():
     return torch.nn.Sequential(torch.nn.Conv2d(1, 2, 3), torch.nn.BatchNorm2d(2), torch.nn.Dropout(0.5))
 
 
-def exported(module):
+def exported(module, normalisation=None):
     with tempfile.TemporaryDirectory() as folder:
         path = pathlib.Path(folder) / "net.pt"
-        export_net.export(module, path)
+        export_net.export(module, path, normalisation)
         return path.read_bytes()
 
 
@@ -39,6 +44,25 @@ def command(*words):
     return subprocess.run(
         [sys.executable, HERE / "export_net.py", *map(str, words)], capture_output=True, text=True, check=False
     )
+
+
+def loaded(*words):
+    """Runs the command in this process, and loads the file that it writes."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = pathlib.Path(folder) / "net.pt"
+        with unittest.mock.patch.object(sys, "argv", ["export_net.py", *map(str, [*words, "--out", path])]):
+            export_net.main()
+        return torch.jit.load(path).eval()
+
+
+def trained(channels=3, classes=5, momentum=0.1):
+    """The net of `MODULE`, with running statistics that differ from the initial ones."""
+    source = {}
+    exec(MODULE, source)
+    net = source["make_net"](channels, classes)
+    net[1].momentum = momentum
+    net(torch.rand(4, channels, 8, 8))
+    return net.eval()
 
 
 def shared():
@@ -95,8 +119,8 @@ class Export(unittest.TestCase):
         for module, reason in [
             (torch.nn.Linear(4, 4).half(), "convert the module with .float()"),
             (torch.nn.Flatten(), "no parameter"),
-            (torch.jit.script(linear), "already"),
-            (torch.jit.trace(linear, images), "already"),
+            (torch.jit.trace(normed().eval(), torch.zeros(2, 1, 6, 6)), "traced or frozen"),
+            (torch.jit.script(torch.nn.BatchNorm2d(1, momentum=None)), "momentum"),
             (torch.nn.Sequential(torch.jit.trace(linear, images)), "already"),
             (torch.nn.BatchNorm2d(1, momentum=None), "momentum"),
             (torch.nn.LazyLinear(3), "no shape yet"),
@@ -107,20 +131,87 @@ class Export(unittest.TestCase):
                 exported(module)
             self.assertIn(reason, str(refused.exception))
 
+    def test_running_statistics_follow_a_short_training(self):
+        images = torch.rand(4, 3, 8, 8) + 5
+        module = trained(momentum=0.01)
+        for given in (module, torch.jit.script(module)):
+            script = torch.jit.load(io.BytesIO(exported(given))).train()
+            for _ in range(50):
+                script(images)
+            found = dict(script.named_parameters())["1.running_mean"]
+            torch.testing.assert_close(found, module[0](images).mean((0, 2, 3)), rtol=0.01, atol=0.01)
+
+    def test_only_a_pretrained_net_records_a_normalisation(self):
+        for mean in (0.5, 0.25, None):
+            normalisation = mean and export_net.Normalisation([mean], [0.1, 0.2, 0.3])
+            script = torch.jit.load(io.BytesIO(exported(normed(), normalisation)))
+            found = script.imgcalc_normalisation() if hasattr(script, "imgcalc_normalisation") else None
+            self.assertEqual(found, mean and [mean] * 3 + [0.1, 0.2, 0.3])
+        with self.assertRaisesRegex(export_net.Refused, "pixels from 0 to 1"):
+            exported(normed(), export_net.Normalisation([128], [64]))
+
+    def test_every_kind_of_file_gives_the_net_that_it_holds(self):
+        net, images = trained(), torch.rand(2, 1, 8, 8).repeat(1, 3, 1, 1)
+        with tempfile.TemporaryDirectory() as folder:
+            folder = pathlib.Path(folder)
+            (folder / "mine.py").write_text(MODULE)
+            wrapped = {f"module.{name}": value for name, value in net.state_dict().items()}
+            torch.save({"model": wrapped, "epoch": 3, "args": argparse.Namespace()}, folder / "last.pth")
+            torch.jit.trace(net, images).save(folder / "traced.pt")
+            torch.jit.script(net).save(folder / "scripted.pt")
+            torch.export.save(torch.export.export(net, (images,)), folder / "exported.pt2")
+            mine = ["--module", f"{folder}/mine.py:make_net", "--checkpoint"]
+            sources = [[*mine, folder / name] for name in ("last.pth", "traced.pt", "exported.pt2")]
+            for source in [*sources, ["--script", folder / "scripted.pt"]]:
+                same, other = (loaded(*source, "--std", 0.5, "--classes", classes) for classes in (5, 2))
+                torch.testing.assert_close(same(images), net(images))
+                self.assertEqual(same.imgcalc_normalisation(), [0.485, 0.456, 0.406, 0.5, 0.5, 0.5])
+                self.assertEqual(other(images).shape, (2, 2))
+                self.assertTrue(torch.equal(other.state_dict()["1.running_var"], net[1].running_var))
+            grey = loaded(*sources[0], "--classes", 5, "--channels", 1)
+            torch.testing.assert_close(grey(images[:, :1]), net(images))
+            with self.assertRaisesRegex(SystemExit, "belongs to another net"):
+                loaded(*sources[0], "--classes", 5, "--kwargs", '{"width": 6}')
+            torch.save(net, folder / "last.pth")
+            with self.assertRaisesRegex(SystemExit, "without running code"):
+                loaded(*sources[0], "--classes", 5)
+
     def test_what_the_command_cannot_find_is_named(self):
         done = command("--module", "no.py:make", "--classes", 3, "--out", "never.pt")
         self.assertEqual((done.returncode, done.stderr), (1, "error: the file no.py does not exist\n"))
 
-    @unittest.skipUnless(importlib.util.find_spec("torchvision"), "needs torchvision")
+
+class Libraries(unittest.TestCase):
+    def test_weights_of_torchvision_get_a_new_output_layer(self):
+        import torchvision
+
+        state = torchvision.models.shufflenet_v2_x0_5().state_dict()
+        with unittest.mock.patch("torchvision.models._api.load_state_dict_from_url", return_value=state):
+            script = loaded("--torchvision", "shufflenet_v2_x0_5", "--weights", "DEFAULT", "--classes", 7)
+        self.assertTrue(torch.equal(script.state_dict()["conv5.0.weight"], state["conv5.0.weight"]))
+        self.assertEqual(script(torch.rand(2, 3, 32, 32)).shape, (2, 7))
+        self.assertEqual(script.imgcalc_normalisation()[3:], [0.229, 0.224, 0.225])
+
+    def test_a_checkpoint_of_a_net_from_timm_gets_the_normalisation_that_timm_lists(self):
+        import safetensors.torch
+        import timm
+
+        net, images = timm.create_model("tf_efficientnet_lite0").eval(), torch.rand(2, 3, 32, 32)
+        with tempfile.NamedTemporaryFile(suffix=".safetensors") as file:
+            safetensors.torch.save_file(net.state_dict(), file.name)
+            script = loaded("--timm", "tf_efficientnet_lite0", "--checkpoint", file.name, "--classes", 1000)
+        torch.testing.assert_close(script(images), net(images), atol=0, rtol=1e-3)
+        self.assertEqual(script.imgcalc_normalisation(), [0.5] * 6)
+
     def test_a_net_for_grey_images_equals_one_for_three_equal_channels(self):
         torch.manual_seed(0)
-        colour = export_net.from_torchvision("resnet18", 3, 5, {}).eval()
+        colour = export_net.from_torchvision("resnet18", 3, 5, {})[0].eval()
         torch.manual_seed(0)
-        grey = export_net.from_torchvision("resnet18", 1, 5, {}).eval()
+        grey = export_net.from_torchvision("resnet18", 1, 5, {})[0].eval()
         image = torch.arange(32 * 32.0).sin().reshape(1, 1, 32, 32)
         equal = torch.allclose(colour(image.expand(1, 3, 32, 32)), grey(image), atol=1e-4)
         self.assertTrue(equal)
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(buffer=True)

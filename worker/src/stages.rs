@@ -86,6 +86,7 @@ impl Context {
         dataset: &Digest,
         images: Splits,
         input: Input,
+        window_mib: Option<u32>,
     ) -> Result<(Feeds, Arc<train::Shared>), Failure> {
         let known = self.dataset.take();
         let known = match known.filter(|(manifest, _)| manifest.digest == *dataset) {
@@ -97,8 +98,19 @@ impl Context {
             }
         };
         let known = &*self.dataset.insert(known);
-        self.images
-            .feeds(&self.base, known, images, input, self.window_bytes)
+        let window_bytes = window_mib.map_or(self.window_bytes, |mib| u64::from(mib) << 20);
+        let (mut feeds, shared) = self
+            .images
+            .feeds(&self.base, known, images, input, window_bytes)?;
+        if let Some(instances) = dataset::load_instances(&self.base, &known.0)? {
+            let splits = [&mut feeds.train, &mut feeds.validation]
+                .into_iter()
+                .chain(&mut feeds.test);
+            for (feed, range) in splits.zip(known.0.subset(images)) {
+                feed.annotate(&instances[range.start as usize..range.end as usize]);
+            }
+        }
+        Ok((feeds, shared))
     }
 }
 

@@ -115,7 +115,14 @@ fn a_script_is_tried_and_stored() {
     add_script(&url, "flat");
     let flat = script(&base, "flat");
     assert_eq!(flat.sides, [Sides { first: 8, last: 8 }]);
-    assert_eq!(flat.parameters, 64 * 3 + 3);
+    assert_eq!((flat.parameters, flat.pretrained), (64 * 3 + 3, None));
+
+    add_script(&url, "pretrained");
+    let expected = Normalisation {
+        mean: [0.5, 0.4, 0.3],
+        std: [0.25; 3],
+    };
+    assert_eq!(script(&base, "pretrained").pretrained, Some(expected));
 }
 
 #[test]
@@ -191,8 +198,8 @@ fn a_script_is_measured_and_trained_through_formats_of_two_sizes() {
     assert!(failure.message.contains("nets add"), "{failure}");
 }
 
-/// Serves these files under `/test/tiny/resolve/main/`, once each.
-fn mirror(files: Vec<(&'static str, Vec<u8>)>) -> String {
+/// Serves these files in this folder, once each.
+fn mirror(folder: &'static str, files: Vec<(&'static str, Vec<u8>)>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
@@ -201,7 +208,7 @@ fn mirror(files: Vec<(&'static str, Vec<u8>)>) -> String {
             let mut request = String::new();
             let mut lines = BufReader::new(stream.try_clone().unwrap());
             while lines.read_line(&mut request).unwrap() > 2 {}
-            let expected = format!("GET /test/tiny/resolve/main/{name} ");
+            let expected = format!("GET /{folder}/{name} ");
             assert!(request.starts_with(&expected), "{request}");
             let head = format!(
                 "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
@@ -227,10 +234,10 @@ fn weights_from_the_hub_come_with_their_normalisation() {
     let arrays = arrays.filter(|(name, _)| !name.starts_with("input."));
     let weights = safetensors::serialize(arrays, None).unwrap();
     let config = br#"{"pretrained_cfg": {"mean": [0.5, 0.5, 0.4], "std": [0.25, 0.25, 0.5]}}"#;
-    let hub = mirror(vec![
-        ("model.safetensors", weights),
-        ("config.json", config.into()),
-    ]);
+    let hub = mirror(
+        "test/tiny/resolve/main",
+        vec![("model.safetensors", weights), ("config.json", config.into())],
+    );
     let (net, url) = (serde_json::to_string(&net).unwrap(), world.url());
     let output = program()
         .env("HF_ENDPOINT", hub)
@@ -254,6 +261,39 @@ fn weights_from_the_hub_come_with_their_normalisation() {
         std: [0.2; 3],
     };
     assert_eq!(facts.representation, Representation::Picture(expected));
+}
+
+#[test]
+fn pytorch_checkpoints_are_read_from_a_file_or_from_torchvision_by_name() {
+    let world = World::new();
+    let url = world.url();
+    let file = fixture("flat").with_file_name("../pytorch/parallel.pth");
+    let add = |file, net| ["add-weights", file, "--base", &url, "--name", "w", "--net", net];
+    let net = r#"{"name": "small_resnet", "width": 4, "blocks": [1, 1]}"#;
+    let facts: WeightsFacts = serde_json::from_value(json(&add(file.to_str().unwrap(), net))).unwrap();
+    assert_eq!((facts.channels, facts.classes), (1, 3));
+    assert_eq!(
+        facts.representation,
+        Representation::Picture(Normalisation::default())
+    );
+    let mut context = context(&world.base);
+    let [from_file, from_scratch] = [Start::File(facts.digest), Start::Scratch].map(|start| {
+        let task = training(&world, &facts.net, "1x1-b8-k2-q20", start);
+        trained(&mut context, &task, None).weights.digest
+    });
+    assert_ne!(from_file, from_scratch);
+
+    // The server has the weights of another net, which shows that they are downloaded and converted.
+    let served = vec![("resnet50-11ad3fa6.pth", std::fs::read(&file).unwrap())];
+    let output = program()
+        .env("IMGCALC_PYTORCH_ENDPOINT", mirror("models", served))
+        .args(add("torchvision:DEFAULT", "resnet50"))
+        .output()
+        .unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("missing variables"), "{error}");
+    assert!(refused(&add("torchvision:V9", "resnet18")).contains("use DEFAULT or IMAGENET1K_V1"));
+    assert!(refused(&add("torchvision:DEFAULT", net)).contains("export_net.py --torchvision"));
 }
 
 #[test]

@@ -84,6 +84,8 @@ fn files_of_baselines_are_measured() {
         "jpeg-dct-75",
         "jpeg-source-scaled",
         "npz",
+        "jpeg-dct-75-top24",
+        "jpeg-0",
     ] {
         let task = Task::ProfileFiles(FilesTask {
             dataset: manifest.digest,
@@ -103,7 +105,8 @@ fn files_of_baselines_are_measured() {
         }
     }
     assert!(sizes[3] < sizes[1] && sizes[4] < sizes[2], "{sizes:?}");
-    assert_eq!(sizes[5], sizes[1]);
+    assert_eq!([sizes[5], sizes[8]], [sizes[1]; 2]);
+    assert!(sizes[9] < sizes[1], "{sizes:?}");
     assert_eq!(base.list("scratch").unwrap(), []);
 }
 

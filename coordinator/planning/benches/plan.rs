@@ -10,7 +10,7 @@ use imgcalc_planning::build::Build;
 use imgcalc_planning::plan::{self, Planned, Readiness, Stage, plan};
 use imgcalc_planning::search::{Algorithm, Budget, Ended, Epochs, Halving, Parameters, Report, Search};
 use imgcalc_planning::spec::{DatasetFacts, Spec, Surroundings};
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::{Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::made_up::outcome;
@@ -93,6 +93,7 @@ fn build(sampled: u16, per_bucket: u16, more: &str) -> anyhow::Result<Build> {
             test: 0,
         },
         has_jpeg_files: false,
+        truth: Truth::Classes,
     };
     let surroundings = Surroundings {
         base: "file:///b".into(),
@@ -123,6 +124,7 @@ fn searches(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
                 halving: Halving::Asha,
             },
         ),
+        ("Bayesian optimisation", Algorithm::Bayes { eta: 3 }),
         ("ASHA", Algorithm::Asha { eta: 3 }),
         ("random", Algorithm::Random {}),
     ] {

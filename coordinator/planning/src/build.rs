@@ -70,8 +70,12 @@ pub struct Build {
     pub batch: u32,
     /// Hardware class on which all times are measured.
     pub hardware: String,
-    /// The files to compare formats with, the largest images first.
+    /// The files to compare formats with: the reference, then the others with the largest images first.
     pub baselines: Vec<Files>,
+    /// Whether the net is trained separately on lossy files of full size. Otherwise one training on the dataset's pixels
+    /// stands for them all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub baselines_own_training: bool,
     /// Number of CPU threads per training.
     pub threads: u16,
     /// Time budgets for the answer. If empty, they default to those that 1/16, 1/8, 1/4, 1/2 and all of the formats meet.
@@ -138,6 +142,11 @@ impl Build {
                 Some("a refinement needs at least one format".into())
             }
             Amendment::Refine { .. } => None,
+            Amendment::Deploy { .. } if self.net.detector().is_some() => Some(format!(
+                "build {0} trains a detector, but only classifiers can be deployed; `imgcalc status {0} --json` names its \
+                 weights",
+                self.id()
+            )),
             Amendment::Deploy { format, .. } => {
                 let (feasible, _) = self.space.split(self.size);
                 let is_missing = !feasible.contains(format);
@@ -265,15 +274,29 @@ impl Build {
             return self.pixel_shape();
         };
         match encoding.coefficients() {
-            Some(format) => Representation::Channels.shape(self.pixel_shape(), format.side()),
+            Some(format) => {
+                let all = Representation::Channels.shape(self.pixel_shape(), format.side());
+                InputShape {
+                    channels: encoding.selected().unwrap_or(all.channels),
+                    ..all
+                }
+            }
             None => self.shape_of(encoding.scaled(self.size).unwrap_or(self.size)),
         }
     }
 
-    /// What the net is trained on for the baselines: always the dataset's pixels, then any other inputs that the files need.
+    /// What the net is trained on for these files.
+    pub fn baseline_input(&self, files: Files) -> Input {
+        match self.baselines_own_training || self.files_shape(files) != self.pixel_shape() {
+            true => files.input(),
+            false => Input::Pixels,
+        }
+    }
+
+    /// What the net is trained on for the baselines, without duplicates.
     pub fn baseline_inputs(&self) -> Vec<Input> {
-        let mut inputs = vec![Input::Pixels];
-        for input in self.baselines.iter().map(|files| files.input()) {
+        let mut inputs = Vec::new();
+        for input in self.baselines.iter().map(|&files| self.baseline_input(files)) {
             if !inputs.contains(&input) {
                 inputs.push(input);
             }

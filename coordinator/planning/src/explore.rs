@@ -2,6 +2,7 @@
 
 mod assemble;
 mod bytes;
+mod detection;
 mod nets;
 mod recommendation;
 mod refinement;
@@ -11,6 +12,7 @@ mod trials;
 use crate::build::BuildId;
 use crate::embedding::EmbeddingFacts;
 use crate::sensitivity::SensitivityFacts;
+use imgcalc_shared::detection::MeanPrecision;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::task::{EpochPoint, Files};
@@ -39,7 +41,7 @@ pub struct Answer {
     pub validation_images: u32,
     /// Every feasible format with a known profile, densest first.
     pub candidates: Vec<Candidate>,
-    /// Sorted by image size, largest first.
+    /// The reference, then the others with the largest images first.
     pub baselines: Vec<Baseline>,
     /// The buckets, fastest first.
     pub buckets: Vec<BucketFacts>,
@@ -93,6 +95,10 @@ pub struct Candidate {
     pub accuracy_high: Option<f64>,
     /// Whether `accuracy` was measured by a training.
     pub measured: bool,
+    /// Top-5 accuracy, 0 to 1, if the format was trained and there are more than five classes. It is never predicted.
+    pub top5_accuracy: Option<f64>,
+    /// Mean average precisions, if a detector was trained on the format.
+    pub map: Option<MeanPrecision>,
     /// The performance model's prediction, which is given even for trained formats.
     pub accuracy_predicted: Option<f64>,
 }
@@ -115,9 +121,12 @@ pub struct Baseline {
     /// Energy per image in µJ when processed in batches. Absent if the worker could not measure it.
     pub energy_uj: Option<f64>,
     pub bytes: f64,
-    /// Accuracy of the net, 0 to 1. For files of the dataset's size, the net is trained on the dataset's
-    /// own pixels, without further compression, unless the net reads the files' coefficients.
+    /// Accuracy of the net, 0 to 1. [`crate::build::Build::baseline_input`] says what it is trained on.
     pub accuracy: Option<f64>,
+    /// Top-5 accuracy, 0 to 1, if there are more than five classes.
+    pub top5_accuracy: Option<f64>,
+    /// Mean average precisions, if the net is a detector.
+    pub map: Option<MeanPrecision>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -153,6 +162,10 @@ pub struct ChainLink {
     pub bucket: usize,
     /// Validation accuracy, 0 to 1.
     pub accuracy: f64,
+    /// Top-5 validation accuracy, 0 to 1, if there are more than five classes.
+    pub top5_accuracy: Option<f64>,
+    /// Mean average precisions on the validation images, if the net is a detector.
+    pub map: Option<MeanPrecision>,
     /// Test accuracy, 0 to 1; `None` if the build uses no test images.
     pub test_accuracy: Option<f64>,
     /// Key of the weights in the base.
@@ -302,6 +315,8 @@ mod tests {
             accuracy_low: None,
             accuracy_high: None,
             measured: true,
+            top5_accuracy: None,
+            map: None,
             accuracy_predicted: None,
         }
     }

@@ -143,7 +143,7 @@ mod tests {
 
     /// A smooth accuracy function that peaks at a medium bandwidth.
     fn truth(format: Format) -> f64 {
-        let [rows, columns, _, quant, _] = format.features();
+        let [rows, columns, _, quant, ..] = format.features();
         0.86 - 0.02 * (rows + 1.5).powi(2).min(9.0)
             - 0.01 * (columns + 1.0).powi(2).min(9.0)
             - 0.01 * (quant - 4.0)

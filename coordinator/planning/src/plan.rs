@@ -266,6 +266,10 @@ fn unknown_start(build: &Build, results: &dyn Results) -> Option<String> {
 fn nothing_learned(what: &str, trained: Option<&Trained>) -> String {
     match trained {
         None => format!("every {what} failed; `imgcalc logs` shows why"),
+        Some(trained) if trained.detected.is_some() => format!(
+            "no {what} was better than guessing: none reached an mAP clearly above {:.1} %",
+            100.0 * trained.guessing
+        ),
         Some(trained) => format!(
             "no {what} was better than guessing, which is right for {:.1} % of the validation images",
             100.0 * trained.guessing
@@ -309,7 +313,10 @@ fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u
     if let Input::Encoded(encoding) = input
         && encoding.coefficients().is_some()
     {
-        task.hyper.representation = Representation::Channels;
+        task.hyper.representation = match encoding.selected() {
+            Some(selected) => Representation::Gated { selected },
+            None => Representation::Channels,
+        };
     }
     Task::Train(task)
 }

@@ -21,9 +21,10 @@
 //! | hyperband | at random | brackets of successive halving | if the budget limits trainings, apart from the order |
 //! | asha | at random | asynchronous successive halving | with one slot; otherwise a different, equally valid run |
 //! | bohb | by a model, a third at random | brackets, or asynchronous | like asha |
+//! | bayes | by a Gaussian process | asynchronous successive halving | like asha |
 //! | pbt | at random, then copied and changed | in equal steps | like asha |
 //!
-//! With several slots, the last three algorithms use all results available at the time of a decision. If a
+//! With several slots, the last four algorithms use all results available at the time of a decision. If a
 //! slot had to wait for more budget, the next decision uses more results than it would have otherwise. In
 //! Hyperband, trials then run in a different order, so an epoch limit can cut off a different trial.
 //!
@@ -31,6 +32,7 @@
 //! shared weights, or by a [`Predictor`] fitted to the nets trained so far. [`NetSearch::draw_candidates`]
 //! draws the candidates, and [`NetSearch::choose`] chooses which of them to train.
 
+mod bayes;
 mod check;
 mod decision;
 mod domain;
@@ -135,13 +137,13 @@ impl Search {
     /// The next decision; `None` if there is none, or if no slot or no budget is left for it.
     /// [`Search::check`] must accept the search.
     fn next_allowed(&self, history: &History, free_slots: usize) -> Option<Decided> {
-        let next = self.next(history)?;
+        let next = self.next(history, free_slots > 0)?;
         let needs_slot = next.decision.until().is_some();
         let is_allowed = !needs_slot || (free_slots > 0 && self.budget.allows(history, &next.decision));
         is_allowed.then_some(next)
     }
 
-    fn next(&self, history: &History) -> Option<Decided> {
+    fn next(&self, history: &History, has_slot: bool) -> Option<Decided> {
         let continued = match (self.algorithm, self.algorithm.halving()) {
             (_, Some((eta, Halving::Asha))) => {
                 halving::next_asynchronous(&levels(self.epochs, eta), eta, history)
@@ -160,9 +162,16 @@ impl Search {
             }
             (Algorithm::Random {} | Algorithm::Grid { .. }, None) => None,
             // These always have a way of halving.
-            (Algorithm::Asha { .. } | Algorithm::Hyperband { .. } | Algorithm::Bohb { .. }, None) => None,
+            (
+                Algorithm::Asha { .. }
+                | Algorithm::Hyperband { .. }
+                | Algorithm::Bohb { .. }
+                | Algorithm::Bayes { .. },
+                None,
+            ) => None,
         };
-        continued.or_else(|| self.start(history))
+        // Without a slot, a model would be fitted for nothing.
+        continued.or_else(|| has_slot.then(|| self.start(history)).flatten())
     }
 
     fn start(&self, history: &History) -> Option<Decided> {
@@ -180,6 +189,7 @@ impl Search {
             Algorithm::Bohb { eta, .. } => {
                 points::modelled(parameters, &levels(self.epochs, eta), seed, history, trial)?
             }
+            Algorithm::Bayes { eta } => bayes::choose(self, eta, history)?,
             // A population always has the requested size, even if the space has fewer points.
             Algorithm::Pbt { .. } => {
                 let point = drawn().unwrap_or_else(|| points::draw(parameters, seed, trial, 0));

@@ -1,7 +1,8 @@
 //! Sensitivity analysis: which primitives of the format matter for a dataset, and which design space to use next.
 //!
 //! ```text
-//! primitive           sampling, block size, kept share (keep ÷ block size), quantisation factor
+//! primitive           sampling, block size, kept share (keep ÷ block size), quantisation factor, shape,
+//!                     channels (the share of the keep that each has), growth, dead zone
 //! level               a value of a primitive; the grid is the product of all levels considered
 //! design              the formats that are trained, all for the same number of epochs
 //! effect              how much a primitive alone changes accuracy, time or bytes

@@ -5,6 +5,7 @@ mod embedding;
 mod resolve;
 mod search;
 mod sensitivity;
+mod space;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod testing;
 mod training;
@@ -12,7 +13,7 @@ mod training;
 use crate::bucket::Choice;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
-use imgcalc_shared::format::Sampling;
+use imgcalc_shared::format::{BlockShape, Sampling};
 use imgcalc_shared::space::Keeps;
 use imgcalc_shared::task::Files;
 use imgcalc_shared::training::Net;
@@ -61,6 +62,9 @@ pub struct Spec {
     /// How times and sizes are measured.
     #[serde(default)]
     pub profile: ProfileSpec,
+    /// The files to compare formats with.
+    #[serde(default)]
+    pub baselines: BaselinesSpec,
     /// The budgets for which the answer should recommend a format.
     #[serde(default)]
     pub answer: AnswerSpec,
@@ -85,6 +89,16 @@ pub struct SpaceSpec {
     pub keeps: Option<Keeps>,
     /// Quantisation factors that replace those of the preset.
     pub quants: Option<Vec<u16>>,
+    /// Shapes that replace those of the preset.
+    pub shapes: Option<Vec<BlockShape>>,
+    /// Keeps of Y, Cb and Cr, as percentages of the keep, that replace those of the preset.
+    pub channel_keeps: Option<Vec<[u16; 3]>>,
+    /// Factors of Y, Cb and Cr, as percentages of the quantisation factor, that replace those of the preset.
+    pub channel_quants: Option<Vec<[u16; 3]>>,
+    /// Growths of the factors with frequency, in percent, that replace those of the preset.
+    pub growths: Option<Vec<u16>>,
+    /// Dead zones, in percent, that replace those of the preset.
+    pub dead_zones: Option<Vec<u16>>,
 }
 
 /// `[buckets]`.
@@ -120,9 +134,22 @@ pub struct ProfileSpec {
     pub batch: Option<u32>,
     /// Hardware class on which times are measured. Default: that of the workers.
     pub hardware: Option<String>,
+}
+
+/// `[baselines]`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BaselinesSpec {
     /// The files to compare formats with. Default: the original JPEG files if the dataset has them,
     /// otherwise full-size JPEG files; plus JPEG and WebP files at half and a quarter of the height and width.
-    pub baselines: Option<Vec<Files>>,
+    pub files: Option<Vec<Files>>,
+    /// Qualities of further JPEG files, 0 to 100.
+    pub jpeg_qualities: Vec<u8>,
+    /// For each of these qualities, the factors by which height and width are divided. Default: only 1.
+    pub jpeg_divisors: Option<Vec<u8>>,
+    /// Whether the net is trained separately on lossy files of full size, instead of once on the dataset's pixels.
+    /// Default: yes if the spec names files or qualities.
+    pub own_training: Option<bool>,
 }
 
 /// `[answer]`.
@@ -201,8 +228,11 @@ impl Default for WorkersSpec {
 impl Spec {
     /// Reads and checks a spec.
     pub fn parse(text: &str) -> Result<Spec, SpecError> {
-        let spec: Spec =
-            toml::from_str(text).map_err(|error| SpecError::Syntax(error.to_string().trim().to_string()))?;
+        let syntax = |error: toml::de::Error| SpecError::Syntax(error.to_string().trim().to_string());
+        // Errors from the text show the line, but only reading a value notices a list that is longer than its field allows.
+        toml::from_str::<Spec>(text).map_err(syntax)?;
+        let value = toml::from_str::<toml::Value>(text).map_err(syntax)?;
+        let spec: Spec = value.try_into().map_err(syntax)?;
         check::check(&spec)?;
         Ok(spec)
     }
@@ -212,6 +242,18 @@ impl Spec {
 mod tests {
     use super::*;
     use imgcalc_shared::training::ResnetStage;
+
+    #[test]
+    fn a_list_of_fixed_length_is_not_cut_short() {
+        for field in [
+            "keeps = { percent = [25, 50, 75] }",
+            "channel_keeps = [[100, 50, 50, 50]]",
+        ] {
+            let text = format!("name = \"a\"\nbase = \"b\"\ndataset = \"c\"\n[space]\n{field}");
+            let error = Spec::parse(&text).unwrap_err().to_string();
+            assert!(error.contains("invalid length"), "{error}");
+        }
+    }
 
     #[test]
     fn a_net_is_written_as_in_a_spec() {

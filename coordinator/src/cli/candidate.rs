@@ -1,8 +1,14 @@
 //! A format with its cost and accuracy, as several subcommands show it.
 
 use super::units::percent;
+use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::Candidate;
 use serde_json::{Value, json};
+
+/// Whether tables show the top-5 accuracy. With few classes it is close to 100 % for every format.
+pub(super) fn shows_top5(build: &Build) -> bool {
+    build.classes >= 100 && build.net.detector().is_none()
+}
 
 /// A candidate as JSON. The field names are part of the public interface.
 pub(super) fn value(candidate: &Candidate) -> Value {
@@ -23,7 +29,9 @@ pub(super) fn value(candidate: &Candidate) -> Value {
         "accuracy": candidate.accuracy,
         "accuracy_low": candidate.accuracy_low,
         "accuracy_high": candidate.accuracy_high,
+        "map": candidate.map,
         "accuracy_predicted": candidate.accuracy_predicted,
+        "top5_accuracy": candidate.top5_accuracy,
         "measured": candidate.measured,
         "bucket": candidate.bucket,
     })

@@ -99,6 +99,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let manifest =
         block_in_place(|| dataset::load_manifest(&Base::open_existing(base)?, &before.build.dataset))?;
     let test = manifest.splits.test;
+    if let Some(why) = before.build.unfit(&Amendment::Deploy { format, test }) {
+        anyhow::bail!("{why}");
+    }
     ensure!(
         arguments.lose > 0.0,
         "--lose 0%: no test can prove that nothing is lost; allow a small loss, such as 1%"
@@ -112,6 +115,10 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         percent(Some(arguments.lose)),
         manifest.name
     );
+    let is_prefix = |small: &Format| *small != format && format.prefix(small.keep()) == Some(*small);
+    if arguments.incremental && !before.plan().feasible.iter().any(is_prefix) {
+        note!("--incremental has no effect: no smaller format in the design space is a prefix of {format}");
+    }
     if test == 0 {
         note!(
             "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
@@ -167,7 +174,7 @@ fn smaller(answer: &Answer, format: Format) -> Option<&Candidate> {
         sent(small, large, 1.0 - (SENT_PER_MISTAKE * lost).min(1.0))
     };
     let begins = |small: &&Candidate| {
-        (small.format.family(), small.format.quant()) == (format.family(), format.quant())
+        format.prefix(small.format.keep()) == Some(small.format)
             && small.bytes <= SENT_SHARE_MAX * large.bytes
     };
     let small = answer.candidates.iter().filter(begins);

@@ -1,13 +1,16 @@
 //! `imgcalc explore`: lists the formats that meet the given budgets.
 
+mod min_accuracy;
+
 use super::candidate;
 use super::output::{self, ListOutput, note};
 use super::target::Target;
 use super::units::{self, percent};
 use anyhow::{Context, bail};
 use comfy_table::Table;
-use imgcalc_planning::explore::{Answer, BucketFacts, Candidate, Query};
+use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
 use imgcalc_planning::time_budget::TimeBudget;
+use min_accuracy::MinAccuracy;
 use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
@@ -22,6 +25,9 @@ pub(super) struct Args {
     /// List buckets instead of formats: which ones were sampled or refined, and the best accuracy of each.
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy", "all", "limit"])]
     buckets: bool,
+    /// List the baselines instead of formats, with the parts of their inference time.
+    #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy", "all", "limit", "buckets"])]
+    baselines: bool,
     /// Print at most this many formats.
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
@@ -43,9 +49,10 @@ pub(super) struct LimitArgs {
     /// the processors and the GPU.
     #[arg(long, value_parser = units::parse_energy)]
     pub(super) energy: Option<f64>,
-    /// Minimum accuracy, for example 0.85 or 85%.
-    #[arg(long, value_parser = units::parse_share)]
-    pub(super) min_accuracy: Option<f64>,
+    /// Minimum accuracy, for example 0.85 or 85%, or "jpeg - 1%" for one percentage point below that of full-size JPEG
+    /// files.
+    #[arg(long)]
+    pub(super) min_accuracy: Option<MinAccuracy>,
 }
 
 impl LimitArgs {
@@ -54,7 +61,7 @@ impl LimitArgs {
             time_us: self.time.map(|time| time_us(answer, time)).transpose()?,
             bytes: self.space,
             energy_uj: self.energy,
-            min_accuracy: self.min_accuracy,
+            min_accuracy: self.min_accuracy.map(|least| least.share(answer)).transpose()?,
         })
     }
 }
@@ -75,6 +82,13 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         return arguments.output.print(&answer.buckets, |facts| buckets(facts));
     }
 
+    let has_top5 = candidate::shows_top5(&view.build);
+    if arguments.baselines {
+        return arguments
+            .output
+            .print(&answer.baselines, |all| baselines(all, has_top5));
+    }
+
     let query = arguments.limits.query(&answer)?;
     let mut found = match (arguments.all, query == Query::default()) {
         (true, _) => answer.within(query),
@@ -84,9 +98,14 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if found.is_empty() {
         bail!("{}", why_none_fits(&answer, query));
     }
+    let cheapest = query
+        .min_accuracy
+        .and_then(|least| min_accuracy::cheapest(&found, least));
     found.truncate(arguments.limit.unwrap_or(usize::MAX));
     let values: Vec<Value> = found.iter().map(|found| candidate::value(found)).collect();
-    arguments.output.print(&values, |_| table(&found))?;
+    arguments
+        .output
+        .print(&values, |_| table(&found, answer.measure(), has_top5))?;
     note!(
         "{} of {} formats of build {id}; time per image in batches of {} on {}",
         found.len(),
@@ -99,6 +118,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         query.time_us,
     ) {
         note!("{time} is {} here", units::time(us));
+    }
+    if let Some(cheapest) = cheapest {
+        note!("{cheapest}");
     }
     if let Some(doubt) = doubt(&answer) {
         note!("{doubt}");
@@ -160,7 +182,32 @@ fn buckets(facts: &[BucketFacts]) -> Table {
     output::table(headings, facts.iter().enumerate().map(row))
 }
 
-fn table(found: &[&Candidate]) -> Table {
+fn baselines(all: &[Baseline], has_top5: bool) -> Table {
+    let row = |baseline: &Baseline| {
+        let parts = baseline.parts;
+        let cells = [
+            baseline.files.to_string(),
+            percent(baseline.accuracy),
+            units::measured(baseline.time_us, baseline.doubtful),
+            units::time(baseline.time_us_p95),
+            units::time(parts.read_us),
+            units::time(parts.decode_us),
+            units::time(parts.transfer_us),
+            units::time(parts.execute_us),
+            units::bytes(baseline.bytes),
+            baseline.energy_uj.map_or("not measured".into(), units::energy),
+        ];
+        cells
+            .into_iter()
+            .chain(has_top5.then(|| percent(baseline.top5_accuracy)))
+    };
+    let headings =
+        "files | >accuracy | >time | >p95 | >read | >decode | >transfer | >execute | >bytes | >energy";
+    let top5 = if has_top5 { " | >top-5" } else { "" };
+    output::table(&format!("{headings}{top5}"), all.iter().map(row))
+}
+
+fn table(found: &[&Candidate], measure: &str, has_top5: bool) -> Table {
     let has_energy = found.iter().any(|candidate| candidate.energy_uj.is_some());
     let row = |candidate: &&Candidate| {
         let [accuracy, interval, known_by] = candidate::accuracy(candidate);
@@ -177,12 +224,15 @@ fn table(found: &[&Candidate]) -> Table {
             units::bytes(candidate.bytes),
             units::bytes(candidate.image_bytes),
         ];
-        cells.into_iter().chain(has_energy.then_some(energy))
+        let top5 = has_top5.then(|| percent(candidate.top5_accuracy));
+        cells.into_iter().chain(has_energy.then_some(energy)).chain(top5)
     };
-    let headings =
-        "format | >accuracy | >95 % | basis | >bucket | >time | >p95 | >one image | >bytes | >own file";
+    let headings = format!(
+        "format | >{measure} | >95 % | basis | >bucket | >time | >p95 | >one image | >bytes | >own file"
+    );
     let energy = if has_energy { " | >energy" } else { "" };
-    output::table(&format!("{headings}{energy}"), found.iter().map(row))
+    let top5 = if has_top5 { " | >top-5" } else { "" };
+    output::table(&format!("{headings}{energy}{top5}"), found.iter().map(row))
 }
 
 /// Says why no format meets the budgets, and what the closest possible values are.

@@ -180,6 +180,10 @@ pub(super) fn words(net: &Net) -> String {
         }
         Net::ResnetLike { stem, stages } => staged(net, *stem, stages),
         Net::MobileLike { stem, stages } => staged(net, *stem, stages),
+        Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => {
+            let backbone = words(&detector.backbone.net());
+            format!("{} on {backbone}, {} proposals", net.name(), detector.proposals)
+        }
         net => net.name().into(),
     }
 }
@@ -215,9 +219,10 @@ fn scripts<'a>(scripts: impl IntoIterator<Item = &'a Named<ScriptFacts>>) -> Tab
             facts.channels.to_string(),
             facts.classes.to_string(),
             facts.sides_text(),
+            facts.pretrained.map_or("no", |_| "yes").into(),
             facts.digest.short(),
         ]
     };
-    let headings = "script | >parameters | >channels | >classes | >sides | digest";
+    let headings = "script | >parameters | >channels | >classes | >sides | pretrained | digest";
     output::table(headings, scripts.into_iter().map(row))
 }

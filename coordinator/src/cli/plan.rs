@@ -93,7 +93,7 @@ pub(super) fn dry_run(
     earlier: Option<Earlier>,
 ) -> anyhow::Result<DryRun> {
     let dataset = match size {
-        Some(size) => imagined(size, &file.spec.training),
+        Some(size) => imagined(size, &file.spec),
         None => spec_file::dataset(file).context(
             "the dataset cannot be opened (to plan without it, pass a size such as --size 256x256)",
         )?,
@@ -121,11 +121,17 @@ pub(super) fn dry_run(
     let trainings = whole.progress(Stage::Chain).1;
     let compared = whole.progress(Stage::Compared).1;
     let baselines = whole.progress(Stage::Baseline).1;
+    let of_baselines = whole
+        .tasks
+        .iter()
+        .filter(|planned| planned.stage == Stage::Baseline);
+    let baselines_cost = of_baselines.fold(0.0, |sum, planned| sum + planned.task.cost(build.size));
     let nets = whole.findings.nets.as_ref();
     let trials = whole.findings.hyper.as_ref().map(|found| &found.facts);
     let embedding = whole.findings.embedding.as_ref();
     let critical = whole.critical_path(&build);
-    let training = &file.spec.training;
+    let spec = file.spec.for_script(surroundings.script.as_ref());
+    let training = &spec.training;
     let budgets = budgets(&build, earlier);
     let hours = earlier.and_then(|earlier| hours(&build, &whole, earlier));
     let value = json!({
@@ -146,6 +152,7 @@ pub(super) fn dry_run(
         "trainings": trainings,
         "trainings_compared": compared,
         "trainings_baselines": baselines,
+        "cost_epochs_baselines": baselines_cost,
         "segments": build.segments,
         "nets_candidates": nets.map_or(0, |facts| facts.candidates.len()),
         "nets_trainings": nets.map_or(0, |facts| facts.chosen().len()),
@@ -185,7 +192,10 @@ pub(super) fn dry_run(
                 "images",
                 format!("{height}x{width}, {channels} channel(s), {classes} classes"),
             ),
-            ("formats", format!("{space} in the space")),
+            (
+                "formats",
+                format!("{space} in the space (preset {})", spec.space_preset()),
+            ),
             ("feasible", feasible.len().to_string()),
             (
                 "infeasible",
@@ -200,7 +210,10 @@ pub(super) fn dry_run(
         ];
         facts.extend(words::augment(&build.scratch.augment).map(|words| ("augment", words)));
         facts.push(("strategy", words::strategy(&build, &training.start)));
-        facts.push(("input", words::input(&build, training)));
+        let is_pretrained = surroundings
+            .script
+            .is_some_and(|script| script.pretrained.is_some());
+        facts.push(("input", words::input(&build, training, is_pretrained)));
         let part = match build.sensitivity {
             Some(_) => "in the design",
             None => "in the chain",
@@ -235,7 +248,9 @@ pub(super) fn dry_run(
         facts.extend([
             (
                 "cost",
-                format!("about {cost:.0} epochs on pixels, brute force {brute_force:.0} ({ratio:.0}×)"),
+                format!(
+                    "about {cost:.0} epochs on pixels, brute force {brute_force:.0} ({ratio:.0}×); the baselines add {baselines_cost:.0}"
+                ),
             ),
             (
                 "hours",
@@ -301,7 +316,8 @@ fn budgets(build: &Build, earlier: Option<Earlier>) -> Vec<(&'static str, TimeBu
 }
 
 /// A made-up dataset of this size with enough images in each split for the spec.
-fn imagined(size: Size, training: &imgcalc_planning::spec::TrainingSpec) -> DatasetFacts {
+fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
+    let training = &spec.training;
     let splits = Splits {
         train: training.train_images.unwrap_or(1).max(1024),
         validation: training.validation_images.unwrap_or(1).max(1024),
@@ -314,6 +330,7 @@ fn imagined(size: Size, training: &imgcalc_planning::spec::TrainingSpec) -> Data
         classes: 10,
         splits,
         has_jpeg_files: false,
+        truth: spec.net.truth(),
     }
 }
 

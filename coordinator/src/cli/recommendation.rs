@@ -118,8 +118,10 @@ fn text(view: &BuildView, answer: &Answer) -> String {
     let recommendations = recommendations.iter().map(|one| row(one, reference));
     let baselines = answer.baselines.iter();
     let baselines = baselines.map(|baseline| baseline_row(baseline, reference));
-    let headings = "within | format | >accuracy | >95 % | basis | >time | >bytes | >vs JPEG time | >space";
-    let table = output::table(headings, recommendations.chain(baselines));
+    let measure = answer.measure();
+    let headings =
+        format!("within | format | >{measure} | >95 % | basis | >time | >bytes | >vs JPEG time | >space");
+    let table = output::table(&headings, recommendations.chain(baselines));
     let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
     let nets = answer.nets.as_ref();
     let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));

@@ -1,5 +1,7 @@
 //! `imgcalc report`: writes the answer of a build to one HTML file.
 
+mod examples;
+
 use super::output;
 use super::progress;
 use super::target::Target;
@@ -70,6 +72,8 @@ pub(super) fn html(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
         column_bytes: progress::bytes_read(view),
         bytes: progress::bytes_beside(view, plan),
         start: progress::start_words(view.build.start),
+        has_top5: super::candidate::shows_top5(&view.build),
+        examples: examples::of(&view.build, &plan.findings, answer, &recommendations),
     };
     report::html(answer, &recommendations, &facts)
 }

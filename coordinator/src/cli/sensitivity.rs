@@ -95,7 +95,7 @@ mod tests {
         ] {
             assert!(factorial.contains(part), "no {part:?} in\n{factorial}");
         }
-        assert!(factorial.ends_with("[space]\nsamplings = [\"1x1\", \"2x2-r\", \"2x2-c\", \"4x4\"]\nblocks = [8]\nkeeps = \"triangle\"\nquants = [20, 50, 100]"));
+        assert!(factorial.ends_with("[space]\npreset = \"sigmod24\"\nsamplings = [\"1x1\", \"2x2-r\", \"2x2-c\", \"4x4\"]\nblocks = [8]\nkeeps = \"triangle\"\nquants = [20, 50, 100]"));
         let once = shown(Design::OneAtATime, 9);
         assert!(
             once.contains("no training was repeated") && !once.contains("[space]"),

@@ -13,6 +13,7 @@ use crate::ledger::{BuildPhase, Ending};
 use crate::view::BuildView;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
 use imgcalc_planning::plan::{Plan, Stage};
+use imgcalc_shared::detection::MeanPrecision;
 use imgcalc_shared::task::Failure;
 use serde_json::{Value, json};
 
@@ -95,7 +96,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             .map(|missing| ("missing", missing.to_string()));
         output::sections([
             output::facts(facts),
-            chain(&view, &plan),
+            chain(&view, &plan, answer.measure()),
+            precisions(&answer),
             compared(&answer.strategies),
             embedding::text(&plan, &answer),
             net_search::text(&view.build, &plan),
@@ -164,24 +166,45 @@ pub(super) fn device_seconds(view: &BuildView) -> f64 {
 }
 
 /// The finished trainings of the chain.
-fn chain(view: &BuildView, plan: &Plan) -> String {
+fn chain(view: &BuildView, plan: &Plan, measure: &str) -> String {
     if plan.progress(Stage::Chain).0 == 0 {
         return String::new();
     }
+    let has_top5 = super::candidate::shows_top5(&view.build);
     let trained = plan.findings.chain.iter().map(|link| {
         let parent = link.link.parent;
         let parent = parent.map_or(start_words(view.build.start), |parent| parent.to_string());
-        [
+        let cells = [
             link.link.format.to_string(),
             parent,
             link.round.to_string(),
             percent(Some(link.trained.accuracy)),
             units::duration(link.trained.seconds),
             units::bytes(link.trained.bytes_read as f64),
-        ]
+        ];
+        cells
+            .into_iter()
+            .chain(has_top5.then(|| percent(link.trained.top5_accuracy)))
     });
-    let headings = "trained | from | >round | >accuracy | >time | >read";
-    output::table(headings, trained).to_string()
+    let headings = format!("trained | from | >round | >{measure} | >time | >read");
+    let top5 = if has_top5 { " | >top-5" } else { "" };
+    output::table(&format!("{headings}{top5}"), trained).to_string()
+}
+
+/// The mean average precisions of a detector's trainings.
+fn precisions(answer: &Answer) -> String {
+    if !answer.detects() {
+        return String::new();
+    }
+    let baselines = answer
+        .baselines
+        .iter()
+        .map(|one| (one.files.to_string(), one.map));
+    let formats = answer.chain.iter().map(|one| (one.format.to_string(), one.map));
+    let rows = baselines.chain(formats);
+    let rows = rows.filter_map(|(name, map)| Some(std::iter::once(name).chain(map?.all().map(percent))));
+    let headings = format!("stored as | >{}", MeanPrecision::NAMES.join(" | >"));
+    output::table(&headings, rows).to_string()
 }
 
 /// A table that compares the strategies, the build's own first.

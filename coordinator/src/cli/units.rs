@@ -6,7 +6,7 @@ use imgcalc_shared::dataset::SIDE_MAX;
 use imgcalc_shared::format::Size;
 use std::time::{Duration, UNIX_EPOCH};
 
-pub(super) use crate::report::text::{bytes, duration, measured, time};
+pub(super) use crate::report::text::{bytes, duration, energy, measured, time};
 
 /// Parses a size, for example `300B` or `1.5KiB`, and returns bytes. Fractions are allowed, because a mean image size need
 /// not be a whole number.
@@ -58,15 +58,6 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
         _ => Err(format!(
             "{text:?} is not a size; write HEIGHTxWIDTH with sides of 1 to {SIDE_MAX} pixels, for example 256x256"
         )),
-    }
-}
-
-/// Formats an energy value in µJ.
-pub(super) fn energy(uj: f64) -> String {
-    match uj {
-        uj if uj < 1e3 => format!("{uj:.1} µJ"),
-        uj if uj < 1e6 => format!("{:.2} mJ", uj / 1e3),
-        uj => format!("{:.2} J", uj / 1e6),
     }
 }
 

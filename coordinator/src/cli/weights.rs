@@ -29,8 +29,9 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct AddArgs {
-    /// Safetensors file with torchvision's parameter names, weights written by a training of the same net, or
-    /// the name of a model on the Hugging Face Hub, such as timm/resnet18.a1_in1k.
+    /// A safetensors file or a checkpoint written by torch.save, with torchvision's parameter names; weights written by
+    /// a training of the same net; the name of a model on the Hugging Face Hub, such as timm/resnet18.a1_in1k; or the
+    /// name of torchvision's weights for the net, such as torchvision:DEFAULT.
     file: PathBuf,
     /// Base to add the weights to: a folder or s3://bucket/prefix.
     #[arg(long)]

@@ -56,6 +56,8 @@ pub(super) fn facts() -> ReportFacts {
         column_bytes: 84_321_000_000,
         bytes: BytesRead::default(),
         start: "scratch".into(),
+        has_top5: false,
+        examples: Vec::new(),
     }
 }
 
@@ -156,7 +158,7 @@ fn candidate(format: Format) -> Candidate {
     let block = f64::from(format.block());
     let blocks = (f64::from(sampled.height) / block) * (f64::from(sampled.width) / block);
     let values = 3.0 * blocks * f64::from(format.kept_in_block());
-    let bytes = 14.0 + values * 0.55 * (20.0 / f64::from(format.quant())).powf(0.4);
+    let bytes = 14.0 + values * 0.55 * (20.0 / f64::from(format.quant().factor())).powf(0.4);
     let inputs = 3.0 * blocks * f64::from(format.side()).powi(2);
     let jitter = 0.92 + 0.16 * noise(format, 1);
     let parts = InferenceTime {
@@ -184,6 +186,8 @@ fn candidate(format: Format) -> Candidate {
         accuracy_low: Some(accuracy - 0.035),
         accuracy_high: Some((accuracy + 0.03).min(1.0)),
         measured: false,
+        top5_accuracy: None,
+        map: None,
         accuracy_predicted: Some(accuracy),
     }
 }
@@ -261,6 +265,8 @@ fn chain(candidates: &[Candidate], sampled: &[usize]) -> Vec<ChainLink> {
             round,
             bucket,
             accuracy,
+            top5_accuracy: None,
+            map: None,
             test_accuracy: Some(accuracy - 0.012),
             weights: format!("weights/{format}"),
             weights_digest: Digest::of(format.to_string().as_bytes()),
@@ -291,6 +297,8 @@ fn baselines() -> Vec<Baseline> {
             energy_uj: None,
             bytes,
             accuracy: Some(0.874),
+            top5_accuracy: None,
+            map: None,
         }
     };
     vec![

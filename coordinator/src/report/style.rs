@@ -131,6 +131,12 @@ svg .tip{fill:var(--axis)}
 .decode{fill:var(--decode)}
 .transfer{fill:var(--transfer)}
 .execute{fill:var(--execute)}
+.scenes{display:flex;flex-wrap:wrap;gap:8px}
+.scenes svg{width:220px}
+.scenes rect{fill:none;stroke-width:2}
+.scenes .truth{stroke:#fff;stroke-dasharray:4 3}
+.scenes .found{stroke:#ffd400}
+.scenes svg text{fill:#ffd400;stroke:#000;stroke-width:2;paint-order:stroke;font-size:11px}
 circle:hover,rect:hover,.jpeg:hover{stroke:var(--ink);stroke-width:2;stroke-opacity:1}
 @media print{section{break-inside:avoid}.scroll{max-height:none}}
 ";

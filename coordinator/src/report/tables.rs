@@ -1,6 +1,6 @@
 //! The numbers behind the plots: recommended formats for each budget, the front, JPEG, and what is missing.
 
-use super::text::{bytes, count, escape, interval, measured, percent, time};
+use super::text::{bytes, count, energy, escape, interval, measured, percent, time};
 use super::{files_name, less};
 use imgcalc_planning::explore::{Answer, Candidate, Recommendation};
 
@@ -61,7 +61,7 @@ pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation
     let heads = [
         "budget",
         "format",
-        "accuracy",
+        answer.measure(),
         "95 % interval",
         "how",
         "time",
@@ -82,12 +82,13 @@ pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation
 }
 
 /// A table of all formats on the front.
-pub(super) fn front(front: &[&Candidate]) -> String {
+pub(super) fn front(front: &[&Candidate], has_top5: bool) -> String {
     if front.is_empty() {
         return super::plot::nothing("Pareto front", "No format has an accuracy yet.");
     }
+    let extra = Extra::of(has_top5, front.iter().map(|format| format.energy_uj));
     let row = |format: &&Candidate| {
-        vec![
+        let cells = vec![
             code(format),
             format.accuracy.map_or("–".to_string(), percent),
             interval(format.accuracy_low, format.accuracy_high),
@@ -98,7 +99,8 @@ pub(super) fn front(front: &[&Candidate]) -> String {
             bytes(format.bytes),
             bytes(format.image_bytes),
             format.bucket.to_string(),
-        ]
+        ];
+        extra.cells(cells, format.top5_accuracy, format.energy_uj)
     };
     let heads = [
         "format",
@@ -114,29 +116,79 @@ pub(super) fn front(front: &[&Candidate]) -> String {
     ];
     let note = format!(
         "{} formats that no other format beats on all of accuracy, time and bytes, fastest first. \
-         One image: time for a single image.",
-        count(front.len() as u64)
+         One image: time for a single image. {}",
+        count(front.len() as u64),
+        extra.note()
     );
-    table("Pareto front", &heads, 1, front.iter().map(row), &note)
+    table(
+        "Pareto front",
+        &extra.heads(&heads),
+        1,
+        front.iter().map(row),
+        &note,
+    )
 }
 
-pub(super) fn baselines(answer: &Answer) -> String {
+pub(super) fn baselines(answer: &Answer, has_top5: bool) -> String {
     if answer.baselines.is_empty() {
         return super::plot::nothing("Baselines", "No baseline was measured.");
     }
+    let extra = Extra::of(has_top5, answer.baselines.iter().map(|one| one.energy_uj));
     let rows = answer.baselines.iter().map(|baseline| {
-        vec![
+        let cells = vec![
             files_name(baseline.files),
             baseline.accuracy.map_or("–".to_string(), percent),
             measured(baseline.time_us, baseline.doubtful),
             time(baseline.time_us_p95),
             time(baseline.latency_us),
             bytes(baseline.bytes),
-        ]
+        ];
+        extra.cells(cells, baseline.top5_accuracy, baseline.energy_uj)
     });
     let heads = ["files", "accuracy", "time", "time, p95", "one image", "bytes"];
-    let note = "The same net, trained in the same way on pixels. 1/2: images at half the height and width.";
-    table("Baselines", &heads, 1, rows, note)
+    let note = "The same net as for the formats, with the same initial weights, hyper-parameters and augmentation. Each baseline \
+                is trained for as many epochs as the first format; later formats of a chain continue from an earlier one. \
+                Formats are cropped and shifted in whole blocks, pixels in whole pixels. 1/2: images at half the height \
+                and width.";
+    table("Baselines", &extra.heads(&heads), 1, rows, note)
+}
+
+/// The columns that not every table has.
+struct Extra {
+    has_top5: bool,
+    has_energy: bool,
+}
+
+impl Extra {
+    fn of(has_top5: bool, mut energies_uj: impl Iterator<Item = Option<f64>>) -> Extra {
+        Extra {
+            has_top5,
+            has_energy: energies_uj.any(|energy| energy.is_some()),
+        }
+    }
+
+    fn heads<'a>(&self, heads: &[&'a str]) -> Vec<&'a str> {
+        let extra = [
+            self.has_top5.then_some("top-5"),
+            self.has_energy.then_some("energy"),
+        ];
+        heads.iter().copied().chain(extra.into_iter().flatten()).collect()
+    }
+
+    fn cells(&self, mut cells: Vec<String>, top5: Option<f64>, energy_uj: Option<f64>) -> Vec<String> {
+        cells.extend(self.has_top5.then(|| top5.map_or("–".to_string(), percent)));
+        cells.extend(self.has_energy.then(|| energy_uj.map_or("–".to_string(), energy)));
+        cells
+    }
+
+    fn note(&self) -> &'static str {
+        match self.has_energy {
+            true => "Energy: per image in batches, from the counters of the processors and the GPU.",
+            false => {
+                "Energy was not measured, because the workers could not read their machines' energy counters."
+            }
+        }
+    }
 }
 
 /// A list of what failed; empty if nothing did.

@@ -36,6 +36,35 @@ fn check_well_formed(page: &str) {
     assert!(open.is_empty(), "left open: {open:?}");
 }
 
+#[test]
+fn energy_and_top5_accuracy_are_shown_only_where_they_apply() {
+    let build = testing::build();
+    let mut answer = imgcalc_planning::plan::rehearse(&build).answer(&build);
+    let tables =
+        |answer: &Answer, top5| tables::front(&answer.front(), top5) + &tables::baselines(answer, top5);
+    let without = tables(&answer, false);
+    assert!(
+        without.contains("Energy was not measured") && !without.contains("top-5"),
+        "{without}"
+    );
+    for candidate in &mut answer.candidates {
+        candidate.energy_uj = Some(321.0);
+    }
+    answer.baselines[0].energy_uj = Some(4560.0);
+    answer.baselines[0].top5_accuracy = Some(0.987);
+    let with = tables(&answer, true);
+    for cell in [
+        "<th>energy</th>",
+        "321.0 µJ",
+        "4.56 mJ",
+        "<th>top-5</th>",
+        &percent(0.987),
+    ] {
+        assert!(with.contains(cell), "{cell}");
+    }
+    assert!(!with.contains("not measured"));
+}
+
 fn check_entities(text: &str) {
     let entities = ["amp;", "lt;", "gt;", "quot;", "#39;"];
     for after in text.split('&').skip(1) {

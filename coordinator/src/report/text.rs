@@ -44,6 +44,15 @@ pub(crate) fn measured(us: f64, doubtful: bool) -> String {
     time(us) + mark
 }
 
+/// Formats an energy that is given in µJ.
+pub(crate) fn energy(uj: f64) -> String {
+    match uj {
+        uj if uj < 1e3 => format!("{uj:.1} µJ"),
+        uj if uj < 1e6 => format!("{:.2} mJ", uj / 1e3),
+        uj => format!("{:.2} J", uj / 1e6),
+    }
+}
+
 /// Formats a time in seconds.
 pub(crate) fn duration(seconds: f64) -> String {
     time(seconds * 1e6)

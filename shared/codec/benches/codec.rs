@@ -9,7 +9,7 @@ use imgcalc_bench::{Bench, Figures, Section, Table, anyhow, timed, timed_again};
 use imgcalc_codec::column::{self, Decoding, Footer, Header};
 use imgcalc_codec::encoded::{self, PlanesDecoder};
 use imgcalc_codec::{Layout, Picture, Transform, Transforms, ycbcr_of};
-use imgcalc_shared::format::{Family, Format, Sampling, Size, diagonal_positions};
+use imgcalc_shared::format::{Family, Format, Sampling, Size};
 use rustdct::{DctPlanner, TransformType2And3};
 use std::hint::black_box;
 use std::sync::Arc;
@@ -120,7 +120,7 @@ fn columns(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
         let images: Vec<Vec<i16>> = images.collect::<Result<_, _>>()?;
         let header = Header {
             family: format.family(),
-            quant: QUANT,
+            quant: QUANT.into(),
             size: SIZE,
             channels: CHANNELS,
             keep,
@@ -177,10 +177,7 @@ fn footer(object: &[u8]) -> anyhow::Result<Footer> {
 }
 
 fn family(block: u16) -> Family {
-    Family {
-        sampling: Sampling::Full,
-        block,
-    }
+    Family::new(Sampling::Full, block)
 }
 
 /// Slopes at several scales, a weak colour cast and noise. As in photographs, coefficients decrease with frequency.
@@ -248,7 +245,7 @@ impl RowColumn {
                 }
                 for diagonal in 0..keep {
                     let start = self.layout.run_start(diagonal, channel);
-                    for (nth, (i, j)) in diagonal_positions(block, diagonal).enumerate() {
+                    for (nth, (i, j)) in family(block).cells(diagonal).enumerate() {
                         let (i, j) = (usize::from(i), usize::from(j));
                         let coefficient = turned[j * side + i] * self.scale[i] * self.scale[j];
                         let snapped = (coefficient * 1_048_576.0).round() / 1_048_576.0;

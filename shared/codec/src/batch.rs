@@ -4,7 +4,7 @@
 //! ```text
 //! head      "imgcalc-batch\0" u16 version                        16 bytes
 //! layout    codec::Layout of every image                         16
-//! fields    u16 quant, u16 from, u16 keep, u16 images             8
+//! fields    quantisation, u16 from, u16 keep, u16 images          8 or 24
 //! values    one coded run (module coding): for each image, the    …
 //!           anti-diagonals d with from ≤ d < keep, in storage order
 //! checksum  u64 xxh3-64 of everything before it                   8
@@ -13,7 +13,7 @@
 use crate::coding::{self, RUN_VALUES_MAX, Shape};
 use crate::encoded::EncodedError;
 use crate::sealed::{Magic, seal};
-use crate::{CodecError, Layout};
+use crate::{CodecError, Layout, quantiser};
 use imgcalc_shared::format::Format;
 
 const MAGIC: Magic = Magic {
@@ -52,7 +52,8 @@ pub fn encode(images: &[&[i16]], layout: Layout, format: Format, from: u16) -> R
     }
     let mut bytes = MAGIC.to_bytes();
     bytes.extend_from_slice(&layout.to_bytes());
-    for field in [format.quant(), from, format.keep(), count] {
+    bytes.extend(quantiser::to_bytes(format.quant()));
+    for field in [from, format.keep(), count] {
         bytes.extend_from_slice(&field.to_le_bytes());
     }
     bytes.extend_from_slice(&coding::encode(&values, Shape::FLAT)?);
@@ -78,7 +79,7 @@ impl Batch<'_> {
     pub fn open(bytes: &[u8]) -> Result<Batch<'_>, EncodedError> {
         let mut fields = MAGIC.open(bytes)?;
         let layout = Layout::from_bytes(fields.array()?)?;
-        let (quant, from, keep) = (fields.u16()?, fields.u16()?, fields.u16()?);
+        let (quant, from, keep) = (fields.quantisation()?, fields.u16()?, fields.u16()?);
         let images = check(fields.u16()?.into(), from, keep)?;
         Ok(Batch {
             layout,

@@ -12,10 +12,11 @@ mod key;
 mod write;
 
 use crate::coding::{self, CodingError};
+use crate::quantiser::EXTENSION_BYTES;
 use crate::sealed::{BadBytes, Magic};
 use crate::{CodecError, Layout};
 use imgcalc_shared::dataset::Manifest;
-use imgcalc_shared::format::{Family, Format, Size};
+use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 use std::ops::Range;
 
 pub use choice::Choice;
@@ -33,7 +34,7 @@ pub const OBJECT_BYTES_MAX: u64 =
     2 * OBJECT_VALUES_MAX + (CHUNKS_MAX * coding::run_bytes_max(1)) as u64 + Magic::BYTES as u64 + TAIL_BYTES;
 /// Number of bytes at the end of an object that always contain its footer. If the header is known,
 /// [`Header::tail_bytes`] are enough.
-pub const TAIL_BYTES: u64 = tail_bytes(CHUNKS_MAX);
+pub const TAIL_BYTES: u64 = tail_bytes(CHUNKS_MAX) + EXTENSION_BYTES as u64;
 
 /// Number of chunks for three channels at block size 256.
 const CHUNKS_MAX: usize = 1533;
@@ -43,7 +44,7 @@ const MAGIC: Magic = Magic {
     name: "imgcalc-column",
     version: 1,
 };
-/// Size of the footer before the chunk table, in bytes.
+/// Size of the footer before the chunk table, in bytes, if the quantisation is a single factor.
 const FOOTER_HEAD_BYTES: usize = 32;
 /// Size of an entry in the chunk table, in bytes.
 const ENTRY_BYTES: usize = 12;
@@ -53,11 +54,11 @@ const TRAILER_BYTES: usize = 28;
 /// Description of the contents of a column object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Sampling and block size of all images in the object.
+    /// Sampling, block size and shape of all images in the object.
     pub family: Family,
-    /// Factor by which the coefficients were divided. Undivided coefficients (1) serve every factor, but take
+    /// How the coefficients were divided. Undivided coefficients (1) serve every factor, but take
     /// several times as much space.
-    pub quant: u16,
+    pub quant: Quantisation,
     /// Size of each image before sampling.
     pub size: Size,
     /// 1 (grey) or 3 (YCbCr).
@@ -130,9 +131,9 @@ pub enum ColumnError {
     #[error("quantisation factor {requested} was requested, but the stored values are divided by {stored}")]
     Quant {
         /// Factor of the requested format.
-        requested: u16,
+        requested: Quantisation,
         /// Factor in the header, never 1 here.
-        stored: u16,
+        stored: Quantisation,
     },
     /// The input ends before the last chunk that is needed.
     #[error("the prefix has {expected} bytes, but only {found} were read")]
@@ -176,7 +177,8 @@ impl Header {
     /// Size in bytes of the object's tail, which describes the rest. It is known before anything is read, because
     /// an object's key contains its keep.
     pub fn tail_bytes(&self) -> u64 {
-        tail_bytes(usize::from(self.keep) * usize::from(self.channels))
+        let extension = if self.quant.is_plain() { 0 } else { EXTENSION_BYTES };
+        tail_bytes(usize::from(self.keep) * usize::from(self.channels)) + extension as u64
     }
 
     /// Checks the whole header and returns the layout of one image.
@@ -222,6 +224,7 @@ mod tests {
             row_group,
             images: vec![object.clone(); images.div_ceil(row_group) as usize],
             labels: object,
+            annotations: None,
             jpeg_files: None,
             skipped: Vec::new(),
             skipped_count: 0,

@@ -3,7 +3,7 @@
 //! ```text
 //! head      "imgcalc-image\0" u16 version                        16 bytes
 //! layout    codec::Layout of the stored image                    16
-//! fields    u16 keep, u16 quant, u32 height, u32 width           12   (of the image before padding)
+//! fields    u16 keep, quantisation, u32 height, u32 width        12 or 28 (of the image before padding)
 //! values    one coded run (module coding), storage order          …
 //! checksum  u64 xxh3-64 of everything before it                   8
 //! ```
@@ -16,7 +16,7 @@ mod planes;
 
 use crate::coding::{self, CodingError, RUN_VALUES_MAX, Shape};
 use crate::sealed::{BadBytes, Magic, seal};
-use crate::{CodecError, Layout, Picture, Transform};
+use crate::{CodecError, Layout, Picture, Transform, quantiser};
 use imgcalc_shared::format::{Family, Format, Size};
 
 pub use planes::{Planes, PlanesDecoder};
@@ -86,7 +86,7 @@ pub fn encode(picture: &Picture, format: Format) -> Result<Vec<u8>, EncodedError
     let mut bytes = MAGIC.to_bytes();
     bytes.extend_from_slice(&transform.layout().to_bytes());
     bytes.extend_from_slice(&format.keep().to_le_bytes());
-    bytes.extend_from_slice(&format.quant().to_le_bytes());
+    bytes.extend(quantiser::to_bytes(format.quant()));
     bytes.extend_from_slice(&picture.size.height.to_le_bytes());
     bytes.extend_from_slice(&picture.size.width.to_le_bytes());
     bytes.extend_from_slice(&coding::encode(&values, Shape::FLAT)?);
@@ -127,7 +127,7 @@ impl Head<'_> {
     pub fn open(bytes: &[u8]) -> Result<Head<'_>, EncodedError> {
         let mut fields = MAGIC.open(bytes)?;
         let layout = Layout::from_bytes(fields.array()?)?;
-        let format = layout.format(fields.u16()?, fields.u16()?)?;
+        let format = layout.format(fields.u16()?, fields.quantisation()?)?;
         let size = Size {
             height: fields.u32()?,
             width: fields.u32()?,

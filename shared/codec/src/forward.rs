@@ -1,19 +1,64 @@
 //! Two-dimensional transform of all blocks of an image for one family.
 
+mod direct;
+
 use super::Layout;
 use super::dct::Dct;
 use super::planes::Planes;
 use super::row::{LANES, Row};
+use direct::Direct;
+use imgcalc_shared::format::BlockShape;
 use multiversion::multiversion;
 use std::f64::consts::FRAC_1_SQRT_2;
 
-/// Transform for one family, with its buffers.
+/// Transform for one family.
+pub(super) enum Forward {
+    Folded(Folded),
+    Direct(Direct),
+}
+
+impl Forward {
+    pub(super) fn new(layout: Layout) -> Forward {
+        let family = layout.family();
+        let can_fold = family.block.is_power_of_two() && usize::from(family.block) >= LANES;
+        match can_fold && family.shape == BlockShape::UpperLeft {
+            true => Forward::Folded(Folded::new(layout)),
+            false => Forward::Direct(Direct::new(layout)),
+        }
+    }
+
+    pub(super) fn layout(&self) -> Layout {
+        match self {
+            Forward::Folded(folded) => folded.layout,
+            Forward::Direct(direct) => direct.layout,
+        }
+    }
+
+    /// Computes the coefficients for a keep in storage order and applies `finish` to each. The planes
+    /// must have the family's sampling, and the keep must be valid for the family.
+    pub(super) fn coefficients<T: Copy + Default>(
+        &mut self,
+        planes: &Planes,
+        keep: u16,
+        finish: impl Fn(f64) -> T + Copy,
+    ) -> Vec<T> {
+        debug_assert_eq!(planes.sampling(), self.layout().family().sampling);
+        let mut values = vec![T::default(); self.layout().values(keep)];
+        match self {
+            Forward::Folded(folded) => transform(folded, planes, keep, &mut values, finish),
+            Forward::Direct(direct) => direct.fill(planes, keep, &mut values, finish),
+        }
+        values
+    }
+}
+
+/// The fast transform, for the upper-left triangle of blocks whose side is a power of two from 8.
 ///
 /// It processes one row of blocks at a time. The first pass transforms columns; its lanes are neighbouring
 /// columns of pixels. The result is transposed. The second pass transforms rows; its lanes are the blocks and
 /// the vertical frequencies i. Only coefficients that are kept are computed: k rows in the first pass, and
 /// k − i coefficients of row i in the second.
-pub(super) struct Forward {
+pub(super) struct Folded {
     layout: Layout,
     dct: Dct,
     /// Input and output for one step of a pass.
@@ -22,33 +67,15 @@ pub(super) struct Forward {
     turned: Vec<f64>,
 }
 
-impl Forward {
-    pub(super) fn new(layout: Layout) -> Forward {
+impl Folded {
+    fn new(layout: Layout) -> Folded {
         let side = usize::from(layout.family().block);
-        Forward {
+        Folded {
             layout,
             dct: Dct::new(side),
             tile: vec![Row::default(); side],
             turned: Vec::new(),
         }
-    }
-
-    pub(super) fn layout(&self) -> Layout {
-        self.layout
-    }
-
-    /// Computes the coefficients with i + j < keep in storage order and applies `finish` to each. The planes
-    /// must have the family's sampling, and the keep must be valid for its block.
-    pub(super) fn coefficients<T: Copy + Default>(
-        &mut self,
-        planes: &Planes,
-        keep: u16,
-        finish: impl Fn(f64) -> T + Copy,
-    ) -> Vec<T> {
-        debug_assert_eq!(planes.sampling(), self.layout.family().sampling);
-        let mut values = vec![T::default(); self.layout.values(keep)];
-        transform(self, planes, keep, &mut values, finish);
-        values
     }
 
     /// For each anti-diagonal, the position at which the values of a coefficient (0, j) would start.
@@ -178,7 +205,7 @@ impl Target<'_> {
 /// would not be faster.
 #[multiversion(targets("x86_64+avx2"))]
 fn transform<T: Copy + Default, F: Fn(f64) -> T + Copy>(
-    forward: &mut Forward,
+    forward: &mut Folded,
     planes: &Planes,
     keep: u16,
     values: &mut [T],

@@ -1,7 +1,7 @@
 //! Reconstruction of a picture from values, for display.
 
 use super::{CodecError, Layout, Picture, colour};
-use imgcalc_shared::format::diagonal_positions;
+use imgcalc_shared::format::Quantisation;
 use ndarray::{Array2, Array3, ArrayView3};
 use rustdct::{DctPlanner, TransformType2And3};
 use std::sync::Arc;
@@ -39,7 +39,12 @@ impl Inverse {
     }
 
     /// Reconstructs the picture for display. Rows and columns that were not stored repeat their neighbour.
-    pub(super) fn picture(&mut self, values: &[i16], keep: u16, quant: u16) -> Result<Picture, CodecError> {
+    pub(super) fn picture(
+        &mut self,
+        values: &[i16],
+        keep: u16,
+        quant: Quantisation,
+    ) -> Result<Picture, CodecError> {
         self.layout.format(keep, quant)?;
         if values.len() != self.layout.values(keep) {
             return Err(CodecError::Count {
@@ -47,8 +52,8 @@ impl Inverse {
                 found: values.len(),
             });
         }
-        let (block, blocks) = (self.layout.family().block, self.layout.blocks());
-        let side = usize::from(block);
+        let (family, blocks) = (self.layout.family(), self.layout.blocks());
+        let side = usize::from(family.block);
         let sampled = self.layout.family().sampling.sampled(self.layout.size());
         let channels = usize::from(self.layout.channels());
         let mut planes = Array3::zeros((channels, sampled.height as usize, sampled.width as usize));
@@ -57,9 +62,11 @@ impl Inverse {
                 self.frequencies.fill(0.0);
                 for diagonal in 0..keep {
                     let start = self.layout.run_start(diagonal, channel);
-                    for (nth, (i, j)) in diagonal_positions(block, diagonal).enumerate() {
+                    for (nth, cell) in family.cells(diagonal).enumerate() {
+                        let (i, j) = family.frequencies(cell);
+                        let factor = quant.step(family, channel.into(), cell).factor;
                         let value = values[start + nth * blocks + at];
-                        self.frequencies[[j.into(), i.into()]] = f64::from(value) * f64::from(quant);
+                        self.frequencies[[j.into(), i.into()]] = f64::from(value) * f64::from(factor);
                     }
                 }
                 self.inverse();

@@ -3,7 +3,7 @@
 use super::CodecError;
 use super::coding::Shape;
 use imgcalc_shared::dataset::SIDE_MAX;
-use imgcalc_shared::format::{Family, Format, Sampling, Size, diagonal_length, kept_in_block};
+use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size};
 use imgcalc_shared::space::feasibility;
 
 /// Size of a persisted [`Layout`] in bytes.
@@ -20,7 +20,7 @@ pub struct Layout {
 impl Layout {
     /// Returns an error if images of this shape cannot be stored in this family.
     pub fn new(family: Family, size: Size, channels: u16) -> Result<Layout, CodecError> {
-        Format::new(family.sampling, family.block, 1, 1)?;
+        family.format(1, Quantisation::NONE)?;
         let Size { height, width } = size;
         if !(1..=SIDE_MAX).contains(&height) || !(1..=SIDE_MAX).contains(&width) {
             return Err(CodecError::Side { height, width });
@@ -36,7 +36,7 @@ impl Layout {
         })
     }
 
-    /// Sampling and block size.
+    /// Sampling, block size and shape.
     pub fn family(self) -> Family {
         self.family
     }
@@ -51,9 +51,14 @@ impl Layout {
         self.channels
     }
 
-    /// The format of this family with the given keep and factor, or an error if either is out of range.
-    pub fn format(self, keep: u16, quant: u16) -> Result<Format, CodecError> {
-        Ok(Format::new(self.family.sampling, self.family.block, keep, quant)?)
+    /// The format of this family with the given keep and quantisation, or an error if either is out of range or needs
+    /// more channels.
+    pub fn format(self, keep: u16, quant: impl Into<Quantisation>) -> Result<Format, CodecError> {
+        let format = self.family.format(keep, quant)?;
+        match self.channels == 1 && format.quant().is_by_channel() {
+            true => Err(CodecError::Grey(format)),
+            false => Ok(format),
+        }
     }
 
     /// Number of rows and columns of blocks.
@@ -82,12 +87,12 @@ impl Layout {
 
     /// Number of values per image for a keep of at most 2B − 1.
     pub fn values(self, keep: u16) -> usize {
-        usize::from(self.channels) * self.blocks() * kept_in_block(self.family.block, keep) as usize
+        usize::from(self.channels) * self.blocks() * self.family.kept(keep) as usize
     }
 
     /// Number of values per image in one anti-diagonal of one channel.
     pub fn run_values(self, diagonal: u16) -> usize {
-        usize::from(diagonal_length(self.family.block, diagonal)) * self.blocks()
+        usize::from(self.family.ring_length(diagonal)) * self.blocks()
     }
 
     /// Position in storage order at which one anti-diagonal of one channel starts.
@@ -127,7 +132,7 @@ impl Layout {
         usize::from(self.channels) * plane.height as usize * plane.width as usize
     }
 
-    /// Persisted form, little-endian: sampling, block, channels, zero (16 bits each), height, width (32 bits each).
+    /// Persisted form, little-endian: sampling, block, channels, shape (16 bits each), height, width (32 bits each).
     pub fn to_bytes(self) -> [u8; LAYOUT_BYTES] {
         // These codes are persisted: never renumber them.
         let sampling: u16 = match self.family.sampling {
@@ -136,10 +141,20 @@ impl Layout {
             Sampling::Columns => 2,
             Sampling::Both => 3,
         };
+        let shape: u16 = match self.family.shape {
+            BlockShape::UpperLeft => 0,
+            BlockShape::Square => 1,
+            BlockShape::Wide => 2,
+            BlockShape::Tall => 3,
+            BlockShape::UpperRight => 4,
+            BlockShape::LowerLeft => 5,
+            BlockShape::LowerRight => 6,
+        };
         let mut bytes = [0; LAYOUT_BYTES];
         bytes[0..2].copy_from_slice(&sampling.to_le_bytes());
         bytes[2..4].copy_from_slice(&self.family.block.to_le_bytes());
         bytes[4..6].copy_from_slice(&self.channels.to_le_bytes());
+        bytes[6..8].copy_from_slice(&shape.to_le_bytes());
         bytes[8..12].copy_from_slice(&self.size.height.to_le_bytes());
         bytes[12..16].copy_from_slice(&self.size.width.to_le_bytes());
         bytes
@@ -156,6 +171,16 @@ impl Layout {
             3 => Sampling::Both,
             code => return Err(CodecError::Sampling(code)),
         };
+        let shape = match short(6) {
+            0 => BlockShape::UpperLeft,
+            1 => BlockShape::Square,
+            2 => BlockShape::Wide,
+            3 => BlockShape::Tall,
+            4 => BlockShape::UpperRight,
+            5 => BlockShape::LowerLeft,
+            6 => BlockShape::LowerRight,
+            code => return Err(CodecError::BlockShape(code)),
+        };
         let size = Size {
             height: long(8),
             width: long(12),
@@ -164,6 +189,7 @@ impl Layout {
             Family {
                 sampling,
                 block: short(2),
+                shape,
             },
             size,
             short(4),

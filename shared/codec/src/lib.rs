@@ -2,11 +2,12 @@
 //!
 //! Image → YCbCr → level shift → sampling → B×B orthonormal DCT-II → keep i + j < k → round → ÷ quant, round.
 //! Every computation of a format's values goes through [`Transform`] or [`Transforms`], which share
-//! their code, and divides as [`quantise`] does. So a deployed net gets exactly the values it was trained on.
+//! their code, and divides as the format's `Quantisation` says. So a deployed net gets exactly the values it was trained on.
 //!
 //! The values of one image are in **storage order**: for each anti-diagonal d, for each channel, for each
 //! coefficient (i, j) of d in ascending order of i, for each block in row-major order. The values for a
-//! smaller keep are therefore a prefix of those for a larger one.
+//! smaller keep are therefore a prefix of those for a larger one. For shapes other than the triangle, read "ring" for
+//! "anti-diagonal" throughout this crate: see `BlockShape`.
 
 #![warn(missing_docs)]
 
@@ -35,7 +36,7 @@ mod transforms;
 mod tuples;
 
 use imgcalc_shared::dataset::SIDE_MAX;
-use imgcalc_shared::format::{BadFormat, Family, Size};
+use imgcalc_shared::format::{BadFormat, Family, Format, Size};
 use imgcalc_shared::space::Infeasible;
 
 pub use colour::{levels_of, rgb_of, ycbcr_of};
@@ -60,6 +61,14 @@ pub enum CodecError {
     /// A persisted [`Layout`] contains this code, but only 0 to 3 are defined.
     #[error("sampling code {0} is unknown")]
     Sampling(u16),
+    /// A persisted [`Layout`] contains this code, but only 0 to 6 are defined.
+    #[error("shape code {0} is unknown")]
+    BlockShape(u16),
+    /// The format treats Y, Cb and Cr differently, but the image has only one channel.
+    #[error(
+        "{0} has a keep or a factor for each colour channel, but the image is grey; use a single keep and factor"
+    )]
+    Grey(Format),
     /// A side of the image is 0 or longer than [`SIDE_MAX`].
     #[error(
         "an image cannot have {height}x{width} pixels: each side must be from 1 to {SIDE_MAX}; scale it first"
@@ -81,7 +90,7 @@ pub enum CodecError {
         /// The same for the given picture.
         found: String,
     },
-    /// The format has a different sampling or block size than the transform.
+    /// The format has a different sampling, block size or shape than the transform.
     #[error("the format belongs to family {found}, but {expected} was expected")]
     Family {
         /// Family of the transform.

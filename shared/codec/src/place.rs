@@ -4,7 +4,7 @@ use super::{CodecError, Layout, Places};
 use imgcalc_shared::format::{Family, Size};
 
 /// Fills C × (H/B·side) × (W/B·side) planes with the values of one image. Coefficient (i, j) of block (u, v)
-/// goes to (u·side + i, v·side + j), with side = min(keep, B). Positions outside the triangle are set to zero.
+/// goes to (u·side + i, v·side + j), with side = min(keep, B). Positions that are not kept are set to zero.
 pub fn place(
     values: &[i16],
     family: Family,

@@ -7,6 +7,7 @@
 
 use super::Layout;
 use super::tuples::{TUPLE, one_by_one, side_by_side};
+use imgcalc_shared::format::Family;
 use multiversion::multiversion;
 
 /// With this many blocks or more, one coefficient has enough values across all blocks to make processing
@@ -16,6 +17,9 @@ const MANY_BLOCKS: usize = 32;
 /// Destination of the values of every run in the planes of an image.
 #[derive(Clone, Debug)]
 pub(crate) struct Places {
+    family: Family,
+    /// Whether the blocks are few and their rings are anti-diagonals of at least [`TUPLE`] rows.
+    is_by_diagonals: bool,
     block: usize,
     keep: usize,
     channels: usize,
@@ -29,7 +33,7 @@ pub(crate) struct Places {
     /// coefficients (i, −i) follow; adding the index of an anti-diagonal gives the position of its
     /// coefficient in row i.
     places: Vec<u32>,
-    /// Used in place of runs outside the triangle.
+    /// Used in place of runs that are not kept.
     zeros: Vec<i16>,
 }
 
@@ -40,7 +44,9 @@ impl Places {
         let side = usize::from(keep).min(block);
         let (across, blocks) = (layout.grid().width as usize, layout.blocks());
         let width = layout.plane(keep).width as usize;
-        let rows = if blocks < MANY_BLOCKS { side } else { 1 };
+        let family = layout.family();
+        let is_by_diagonals = blocks < MANY_BLOCKS && block >= TUPLE && family.shape.strides().is_none();
+        let rows = if is_by_diagonals { side } else { 1 };
         let mut places = Vec::with_capacity(rows * blocks);
         for i in 0..rows {
             for u in 0..layout.grid().height as usize {
@@ -49,6 +55,8 @@ impl Places {
             }
         }
         Places {
+            family,
+            is_by_diagonals,
             block,
             keep: keep.into(),
             channels: layout.channels().into(),
@@ -71,9 +79,12 @@ impl Places {
     fn by_rows(&self, runs: &[&[i16]], plane: &mut [i16]) {
         for i in 0..self.side {
             for j in (0..self.side).step_by(TUPLE) {
-                let column_values = |j: usize| match runs.get((i + j) * self.channels) {
-                    Some(run) => &run[(i - self.first(i + j)) * self.blocks..][..self.blocks],
-                    None => &self.zeros,
+                let column_values = |j: usize| {
+                    let (ring, nth) = self.family.ring_of((i as u16, j as u16));
+                    match runs.get(usize::from(ring) * self.channels) {
+                        Some(run) => &run[usize::from(nth) * self.blocks..][..self.blocks],
+                        None => &self.zeros,
+                    }
                 };
                 let width = self.side - j;
                 side_by_side(
@@ -128,7 +139,7 @@ fn fill(places: &Places, runs: &[&[i16]], planes: &mut [i16]) {
         let Some(runs) = runs.get(channel..) else { break };
         if places.side == 1 {
             plane.copy_from_slice(runs[0]);
-        } else if places.blocks < MANY_BLOCKS {
+        } else if places.is_by_diagonals {
             places.by_diagonals(runs, plane);
         } else {
             places.by_rows(runs, plane);

@@ -3,8 +3,8 @@
 use super::forward::Forward;
 use super::inverse::Inverse;
 use super::planes::Planes;
-use super::{CodecError, Layout, Picture, quantise, round_coefficient};
-use imgcalc_shared::format::{Family, Format, Size};
+use super::{CodecError, Layout, Picture, Quantiser, round_coefficient};
+use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 
 /// Converts pictures of one size to coefficients of one family, and back for display. Reuses its buffers.
 pub struct Transform {
@@ -27,7 +27,7 @@ impl Transform {
         self.forward.layout()
     }
 
-    /// The coefficients with i + j < keep in storage order, rounded. Columns contain them divided by a quantisation factor.
+    /// The coefficients for a keep in storage order, rounded. Columns contain them divided by a quantisation factor.
     pub fn coefficients(&mut self, picture: &Picture, keep: u16) -> Result<Vec<i16>, CodecError> {
         self.finished(picture, keep, round_coefficient)
     }
@@ -40,20 +40,24 @@ impl Transform {
                 found: format.family(),
             });
         }
+        let layout = self.layout();
+        layout.format(format.keep(), format.quant())?;
         let mut values = self.coefficients(picture, format.keep())?;
-        for value in &mut values {
-            *value = quantise(*value, format.quant());
+        let quantiser = Quantiser::new(layout, format.quant());
+        for (diagonal, channel) in layout.runs(format.keep()) {
+            let run = &mut values[layout.run_start(diagonal, channel)..][..layout.run_values(diagonal)];
+            quantiser.apply(diagonal, channel, run);
         }
         Ok(values)
     }
 
-    /// The coefficients with i + j < keep in storage order, without any rounding.
+    /// The coefficients for a keep in storage order, without any rounding.
     pub fn spectrum(&mut self, picture: &Picture, keep: u16) -> Result<Vec<f64>, CodecError> {
         self.finished(picture, keep, |coefficient| coefficient)
     }
 
     /// Reconstructs the picture for display. Rows and columns that were not stored repeat their neighbour.
-    pub fn picture(&mut self, values: &[i16], keep: u16, quant: u16) -> Result<Picture, CodecError> {
+    pub fn picture(&mut self, values: &[i16], keep: u16, quant: Quantisation) -> Result<Picture, CodecError> {
         Inverse::new(self.layout()).picture(values, keep, quant)
     }
 

@@ -32,7 +32,7 @@ impl Transforms {
         })
     }
 
-    /// For each family in the given order, the coefficients of a picture with i + j < keep in storage order,
+    /// For each family in the given order, the coefficients of a picture for its keep in storage order,
     /// rounded. Columns contain them divided by a quantisation factor.
     pub fn coefficients(&mut self, picture: &Picture) -> Result<Vec<Vec<i16>>, CodecError> {
         let mut all = vec![Vec::new(); self.families.len()];

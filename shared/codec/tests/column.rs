@@ -31,7 +31,7 @@ fn sample(family: &str, size: Size, channels: u16, keep: u16, images: u32) -> (H
         .collect();
     let header = Header {
         family,
-        quant: 1,
+        quant: 1.into(),
         size,
         channels,
         keep,
@@ -176,14 +176,14 @@ fn chunks_can_be_decoded_into_reused_memory() {
 #[test]
 fn a_divided_column_serves_only_its_own_factor() {
     let (mut header, images) = small();
-    header.quant = 20;
+    header.quant = 20.into();
     let object = column::write(&header, &images).unwrap();
     assert_eq!(read(&object, 3, 20), Ok(images.concat()));
     assert_eq!(
         read(&object, 3, 50),
         Err(ColumnError::Quant {
-            requested: 50,
-            stored: 20
+            requested: 50.into(),
+            stored: 20.into()
         })
     );
     assert_eq!(
@@ -282,7 +282,13 @@ fn invalid_objects_are_not_written() {
         ColumnError::Codec(_)
     ));
     assert!(matches!(
-        refused(Header { quant: 0, ..header }, &images),
+        refused(
+            Header {
+                quant: 0.into(),
+                ..header
+            },
+            &images
+        ),
         ColumnError::Codec(_)
     ));
     let huge = Header {
@@ -315,7 +321,7 @@ proptest! {
         let images: Vec<Vec<i16>> =
             (0..images).map(|_| values.by_ref().take(count).collect()).collect();
         let header =
-            Header { family, quant: 1, size, channels, keep, first_image: 0, images: images.len() as u32 };
+            Header { family, quant: 1.into(), size, channels, keep, first_image: 0, images: images.len() as u32 };
         let object = column::write(&header, &images).unwrap();
         prop_assert_eq!(read(&object, keep, 1).unwrap(), images.concat());
     }

@@ -3,18 +3,19 @@
 mod common;
 
 use common::picture;
+use imgcalc_codec::batch::{self, Batch};
 use imgcalc_codec::column::{self, Footer, Header};
 use imgcalc_codec::encoded::{EncodedError, PlanesDecoder, decode_picture, decode_values, encode};
 use imgcalc_codec::sealed::BadBytes;
-use imgcalc_codec::{Layout, Picture, Transform, place, psnr};
-use imgcalc_shared::format::{Format, Sampling, Size};
+use imgcalc_codec::{CodecError, Layout, Picture, Transform, place, psnr};
+use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size};
 use proptest::prelude::*;
 
 /// The values of these pictures after writing them to a column object and reading them back.
 fn through_column(pictures: &[Picture], format: Format) -> Vec<i16> {
     let Picture { size, channels, .. } = pictures[0];
     // Stored with more anti-diagonals than requested, as is usual for columns.
-    let keep = 2 * format.block() - 1;
+    let keep = format.family().rings();
     let mut transform = Transform::new(format.family(), size, channels).unwrap();
     let coefficients: Vec<Vec<i16>> = pictures
         .iter()
@@ -23,7 +24,7 @@ fn through_column(pictures: &[Picture], format: Format) -> Vec<i16> {
     let images = pictures.len() as u32;
     let header = Header {
         family: format.family(),
-        quant: 1,
+        quant: 1.into(),
         size,
         channels,
         keep,
@@ -36,6 +37,70 @@ fn through_column(pictures: &[Picture], format: Format) -> Vec<i16> {
     footer
         .decode(&object[..prefix.end as usize], format.keep(), format.quant())
         .unwrap()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn files_columns_and_batches_of_any_format_agree_and_smaller_keeps_are_prefixes(
+        shape in prop::sample::select(&BlockShape::ALL[..]),
+        block in 2u16..17,
+        keeps in any::<[prop::sample::Index; 4]>(),
+        factors in prop::array::uniform3(1u16..30),
+        growth in prop::sample::select(&[0u16, 250][..]),
+        dead_zone in prop::sample::select(&[0u16, 30][..]),
+    ) {
+        let family = Family { shape, ..Family::new(Sampling::Full, block) };
+        let [luma, blue, red, smaller] = keeps.map(|keep| keep.index(usize::from(family.rings()) + 1) as u16);
+        let quant = Quantisation { factors, growth, dead_zone, ..Quantisation::NONE };
+        let format = family.format_by_channel([luma, blue.max(1), red], quant).unwrap();
+        let pictures = [1, 2].map(|seed| picture(2 * u32::from(block), 3 * u32::from(block), 3, seed));
+        let file = |picture: &Picture, format| decode_values(&encode(picture, format).unwrap()).unwrap();
+        let files = pictures.each_ref().map(|picture| file(picture, format));
+        prop_assert_eq!(files[0].format, format);
+        let values = files.map(|file| file.values);
+        prop_assert_eq!(through_column(&pictures, format), values.concat());
+
+        let part = format.prefix(smaller.clamp(1, format.keep())).unwrap();
+        let parts = pictures.each_ref().map(|picture| file(picture, part).values);
+        prop_assert!(values[0].starts_with(&parts[0]));
+        let size = pictures[0].size;
+        let layout = Layout::new(family, size, 3).unwrap();
+        let sent = batch::encode(&[&values[0], &values[1]], layout, part, 0).unwrap();
+        let sent = Batch::open(&sent).unwrap();
+        prop_assert_eq!((sent.format, sent.values().unwrap()), (part, parts.concat()));
+
+        // Divided columns serve every format whose channels have no larger keeps.
+        let (keep, quant) = (format.keep(), format.quant());
+        let header = Header { family, quant, size, channels: 3, keep, first_image: 0, images: 2 };
+        let object = column::write(&header, &values).unwrap();
+        let tail = &object[object.len() - header.tail_bytes() as usize..];
+        let footer = Footer::read(object.len() as u64, tail).unwrap();
+        let other = family.format_by_channel([smaller, 1, red / 2], quant).unwrap();
+        let read = footer.decode(&object, other.keep(), other.quant()).ok();
+        let expected = pictures.each_ref().map(|picture| file(picture, other).values).concat();
+        prop_assert_eq!(read, format.serves(other).then_some(expected));
+    }
+}
+
+#[test]
+fn every_shape_is_turned_back_into_its_picture_and_grey_images_have_no_chroma_to_keep() {
+    let colour = picture(24, 24, 3, 4);
+    for text in [
+        "square-k12-q1.2.2-g100",
+        "upper-right-k23-q2",
+        "lower-left-k23-q1-g100",
+    ] {
+        let file = encode(&colour, format!("1x1-b12-{text}").parse().unwrap()).unwrap();
+        let psnr = psnr(&colour, &decode_picture(&file).unwrap()).unwrap();
+        assert!(psnr > 40.0, "{text}: {psnr}");
+    }
+    let format = "1x1-b8-k8.4.4-q20".parse().unwrap();
+    assert_eq!(
+        encode(&picture(8, 8, 1, 4), format),
+        Err(CodecError::Grey(format).into())
+    );
 }
 
 #[test]

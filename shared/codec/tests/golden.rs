@@ -40,7 +40,7 @@ fn format() -> Format {
 fn the_bytes_of_columns_are_unchanged() {
     let header = Header {
         family: format().family(),
-        quant: 1,
+        quant: 1.into(),
         size: SIZE,
         channels: 3,
         keep: 8,
@@ -115,6 +115,7 @@ fn the_bytes_of_manifests_are_unchanged() {
         row_group: 4,
         images: vec![object("images/0", 100), object("images/1", 90)],
         labels: object("labels/0", 16),
+        annotations: None,
         jpeg_files: Some(object("jpeg/0", 7)),
         skipped: vec![],
         skipped_count: 3,

@@ -3,10 +3,10 @@
 mod common;
 
 use common::{Numbers, oracle};
-use imgcalc_codec::{Picture, Transform, round_coefficient, ycbcr_of};
-use imgcalc_shared::format::{Family, Sampling, Size, diagonal_positions};
+use imgcalc_codec::{Picture, Transform, place, round_coefficient, ycbcr_of};
+use imgcalc_shared::format::{Family, Format, Sampling, Size};
 
-const BLOCKS: [u16; 6] = [8, 16, 32, 64, 128, 256];
+const BLOCKS: [u16; 8] = [7, 8, 16, 32, 56, 64, 128, 256];
 
 /// The pixels of blocks of one size.
 struct Blocks {
@@ -51,10 +51,7 @@ fn compare(blocks: &Blocks, expected: &[f64]) -> usize {
         height: u32::from(block),
         width: u32::from(block),
     };
-    let family = Family {
-        sampling: Sampling::Full,
-        block,
-    };
+    let family = Family::new(Sampling::Full, block);
     let mut transform = Transform::new(family, size, channels).unwrap();
     let layout = transform.layout();
     let keep = 2 * block - 1;
@@ -69,7 +66,7 @@ fn compare(blocks: &Blocks, expected: &[f64]) -> usize {
         let spectrum = transform.spectrum(&picture, keep).unwrap();
         let coefficients = transform.coefficients(&picture, keep).unwrap();
         for (diagonal, channel) in layout.runs(keep) {
-            for (nth, (i, j)) in diagonal_positions(block, diagonal).enumerate() {
+            for (nth, (i, j)) in family.cells(diagonal).enumerate() {
                 let at = layout.run_start(diagonal, channel) + nth;
                 let theirs = expected[usize::from(channel) * area + usize::from(i) * side + usize::from(j)];
                 let ours = spectrum[at];
@@ -116,6 +113,47 @@ fn coefficients_of_random_blocks_match_scipy() {
             exact * 10 > count * 9,
             "block {block}: only {exact} of {count} coefficients were compared exactly"
         );
+    }
+}
+
+#[test]
+fn planes_of_every_shape_and_quantisation_match_scipy() {
+    let side = 48;
+    let picture = common::picture(side, side, 3, 6);
+    for text in [
+        "1x1-b16-square-k8.4.4-q50.80.80-g200-z30",
+        "1x1-b12-wide-k7-q3-g150",
+        "1x1-b8-tall-k8.0.3-q2-z100",
+        "1x1-b6-upper-right-k9-q3-g300-z50",
+        "1x1-b8-lower-left-k4-q1",
+        "1x1-b2-lower-right-k0.3.0-q2-z40",
+        "1x1-b24-k30-q5-g2000",
+    ] {
+        let format: Format = text.parse().unwrap();
+        let values = Transform::new(format.family(), picture.size, 3)
+            .unwrap()
+            .values(&picture, format)
+            .unwrap();
+        let plane = format.plane(picture.size);
+        let mut ours = vec![0; 3 * (plane.height * plane.width) as usize];
+        place(
+            &values,
+            format.family(),
+            picture.size,
+            3,
+            format.keep(),
+            &mut ours,
+        )
+        .unwrap();
+        let input = [text.as_bytes(), b"\n", &picture.samples].concat();
+        let theirs = oracle("planes.py", &[side as usize], &input);
+        let theirs: Vec<i16> = theirs
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&pair| i16::from_le_bytes(pair))
+            .collect();
+        assert!(ours == theirs && ours.iter().any(|&value| value != 0), "{text}");
     }
 }
 

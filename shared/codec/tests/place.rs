@@ -4,7 +4,7 @@ mod common;
 
 use common::placed_by_definition;
 use imgcalc_codec::{Layout, place};
-use imgcalc_shared::format::{Family, Sampling, Size};
+use imgcalc_shared::format::{BlockShape, Family, Sampling, Size};
 use proptest::prelude::*;
 
 fn check(family: Family, size: Size, channels: u16, keep: u16) {
@@ -29,10 +29,7 @@ fn every_keep_of_small_blocks_is_placed_as_defined() {
                 height: u32::from(block) * down,
                 width: u32::from(block) * across,
             };
-            let family = Family {
-                sampling: Sampling::Full,
-                block,
-            };
+            let family = Family::new(Sampling::Full, block);
             for keep in 1..2 * block {
                 check(family, size, 3, keep);
             }
@@ -46,15 +43,18 @@ proptest! {
     #[test]
     fn any_family_is_placed_as_defined(
         sampling in prop::sample::select(&Sampling::ALL[..]),
-        block in prop::sample::select(&[8u16, 16, 32, 64, 128, 256][..]),
+        block in prop::sample::select(&[2u16, 3, 7, 8, 12, 16, 32, 64, 128, 256][..]),
+        shape in prop::sample::select(&BlockShape::ALL[..]),
         keep in any::<prop::sample::Index>(),
         channels in prop::sample::select(&[1u16, 3][..]),
-        (down, across) in (1u32..5, 1u32..5),
+        (down, across) in (1u32..8, 1u32..8),
     ) {
+        let (down, across) = if block > 32 { (down.div_ceil(2), across.div_ceil(2)) } else { (down, across) };
+        let family = Family { sampling, block, shape };
         let size = Size {
             height: u32::from(block) * sampling.row_step() * down,
             width: u32::from(block) * sampling.column_step() * across,
         };
-        check(Family { sampling, block }, size, channels, keep.index(2 * usize::from(block) - 1) as u16 + 1);
+        check(family, size, channels, keep.index(family.rings().into()) as u16 + 1);
     }
 }

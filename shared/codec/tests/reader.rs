@@ -7,7 +7,7 @@ use imgcalc_codec::coding::Coding;
 use imgcalc_codec::column::{self, Decoding, Footer, Header};
 use imgcalc_codec::encoded;
 use imgcalc_codec::{Picture, Transform};
-use imgcalc_shared::format::{Family, Format, Size};
+use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 use std::collections::BTreeSet;
 
 fn theirs(bytes: &[u8]) -> Vec<i16> {
@@ -44,10 +44,17 @@ fn compare(header: &Header, images: &[Vec<i16>]) -> BTreeSet<(Coding, bool)> {
         .collect()
 }
 
-fn header(family: Family, size: Size, channels: u16, keep: u16, quant: u16, images: usize) -> Header {
+fn header(
+    family: Family,
+    size: Size,
+    channels: u16,
+    keep: u16,
+    quant: impl Into<Quantisation>,
+    images: usize,
+) -> Header {
     Header {
         family,
-        quant,
+        quant: quant.into(),
         size,
         channels,
         keep,
@@ -78,17 +85,19 @@ fn columns_of_every_family_match_the_format_description() {
         width: 64,
     };
     let mut seen = BTreeSet::new();
-    for (family, channels, keep, quant, count) in [
-        ("1x1-b8", 3, 8, 20, 12),
-        ("1x1-b8", 1, 15, 1, 6),
-        ("2x2-r-b16", 3, 9, 50, 20),
-        ("2x2-c-b32", 1, 33, 5, 20),
-        ("4x4-b32", 3, 12, 1, 20),
-        ("1x1-b64", 1, 40, 20, 40),
+    for (format, channels, count) in [
+        ("1x1-b8-k8-q20", 3, 12),
+        ("1x1-b8-k15-q1", 1, 6),
+        ("2x2-r-b16-k9-q50", 3, 20),
+        ("2x2-c-b32-k33-q5", 1, 20),
+        ("4x4-b32-k12-q1", 3, 20),
+        ("1x1-b64-k40-q20", 1, 40),
+        ("1x1-b16-square-k8.4.0-q20.40.20-g200-z30", 3, 6),
+        ("4x4-b4-tall-k3-q5", 1, 6),
     ] {
-        let family: Family = family.parse().unwrap();
+        let format: Format = format.parse().unwrap();
+        let (family, keep, quant) = (format.family(), format.keep(), format.quant());
         let mut transform = Transform::new(family, size, channels).unwrap();
-        let format = Format::new(family.sampling, family.block, keep, quant).unwrap();
         let pictures = pictures(size, channels, count);
         let values: Vec<Vec<i16>> = pictures
             .iter()
@@ -144,6 +153,8 @@ fn single_images_match_the_format_description() {
         ("1x1-b8-k8-q50", 64, 64),
         ("2x2-c-b16-k31-q1", 50, 70),
         ("4x4-b32-k5-q100", 64, 128),
+        ("1x1-b14-wide-k7.3.3-q20-z30", 30, 42),
+        ("1x1-b8-lower-right-k11-q2", 16, 16),
     ] {
         let format: Format = text.parse().unwrap();
         let file = encoded::encode(&picture(height, width, 3, 5), format).unwrap();

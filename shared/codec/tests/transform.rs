@@ -4,7 +4,7 @@ mod common;
 
 use common::Numbers;
 use imgcalc_codec::{Picture, Transform, Transforms};
-use imgcalc_shared::format::{Family, Sampling, Size, diagonal_positions};
+use imgcalc_shared::format::{Family, Sampling, Size};
 use proptest::prelude::*;
 use std::f64::consts::PI;
 
@@ -124,7 +124,7 @@ fn in_storage_order(defined: &[Vec<Vec<Vec<f64>>>], block: u16, keep: u16) -> Ve
     let mut values = Vec::new();
     for diagonal in 0..keep {
         for channel in defined {
-            for (i, j) in diagonal_positions(block, diagonal) {
+            for (i, j) in Family::new(Sampling::Full, block).cells(diagonal) {
                 let at = usize::from(i) * usize::from(block) + usize::from(j);
                 values.extend(channel.iter().flatten().map(|block| block[at]));
             }
@@ -194,7 +194,7 @@ fn every_sampling_and_block_size_matches_the_definition() {
             2 * block - 1,
         ];
         for (nth, sampling) in (0u64..).zip(Sampling::ALL) {
-            let family = Family { sampling, block };
+            let family = Family::new(sampling, block);
             for (kind, seed) in KINDS.into_iter().zip(nth..) {
                 // The definition is slow, so with large blocks a picture never has both three channels and several blocks.
                 let (rows, columns, channels) = match block {
@@ -223,15 +223,7 @@ fn several_families_at_once_have_the_same_coefficients_as_each_alone() {
         .into_iter()
         .zip([0, 1, 2, 3, 0, 2, 1, 0].into_iter().cycle())
         .flat_map(|((block, keep), nth)| {
-            [nth, (nth + 1) % 4].map(|nth| {
-                (
-                    Family {
-                        sampling: Sampling::ALL[nth],
-                        block,
-                    },
-                    keep,
-                )
-            })
+            [nth, (nth + 1) % 4].map(|nth| (Family::new(Sampling::ALL[nth], block), keep))
         })
         .collect();
     let mut transforms = Transforms::new(&families, size, 3).unwrap();
@@ -287,7 +279,7 @@ proptest! {
         keep in 1u16..16,
         seed in any::<u64>(),
     ) {
-        let family = Family { sampling: Sampling::ALL[sampling], block: BLOCKS[block] };
+        let family = Family::new(Sampling::ALL[sampling], BLOCKS[block]);
         let columns = columns.min(20 >> block);
         let size = size_of(family, rows, columns);
         let picture = picture(KINDS[kind], family, size, if colour { 3 } else { 1 }, seed);

@@ -41,7 +41,11 @@ pub struct WeightsFacts {
 impl WeightsFacts {
     /// Returns an error if a training of this net cannot start from these weights. For a built-in net the
     /// number of classes may differ; its output layer is then initialised from scratch.
+    /// A detector starts from the weights of its backbone.
     pub fn serves(&self, net: &Net, channels: u16, classes: u16) -> Result<(), NetError> {
+        if let Some(detector) = net.detector() {
+            return self.serves(&detector.backbone.net(), channels, classes);
+        }
         if self.net != *net {
             return Err(NetError(format!(
                 "the weights are for {:?}, not for {net:?}",

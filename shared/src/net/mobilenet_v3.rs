@@ -23,9 +23,10 @@ const BLOCKS: [Block; 11] = [
     (5, 576, 96, true, HardSwish, 1),
 ];
 
+/// torchvision's momentum is 0.01, which would leave a third of the old running statistics after 100 steps.
 const NORMS: Norms = Norms {
     epsilon: 1e-3,
-    momentum: 0.01,
+    momentum: 0.1,
 };
 
 pub(super) fn small(channels: u32, classes: u32) -> Vec<Layer> {

@@ -8,11 +8,8 @@ use crate::training::Net;
 
 /// Side of the blocks if each frequency has its own channel; `None` for pixels and planes.
 pub(super) fn side(channels: u16) -> Option<u32> {
-    let of_blocks = |colours: u16| {
-        let side = (channels / colours).isqrt();
-        (side > 1 && side * side * colours == channels).then_some(side.into())
-    };
-    of_blocks(1).or_else(|| of_blocks(3))
+    // The blocks are JPEG's, whether the net reads all their frequencies or a selection.
+    (channels > 3).then_some(8)
 }
 
 /// The net whose layers are passed to [`changed`]. A `SmallResnet` rarely downsamples by a factor of eight, and its
@@ -78,16 +75,9 @@ fn unshrunk(mut layer: Layer, side: u32, shrunk: &mut u32) -> Option<Layer> {
 
 #[cfg(test)]
 mod tests {
-    use super::side;
     use crate::net::tests::shape;
     use crate::net::{facts, parameters};
     use crate::training::Net;
-
-    #[test]
-    fn the_number_of_channels_tells_the_side_of_a_block() {
-        let sides = [1, 2, 3, 4, 27, 64, 192].map(side);
-        assert_eq!(sides, [None, None, None, Some(2), Some(3), Some(8), Some(8)]);
-    }
 
     #[test]
     fn every_published_net_reads_blocks_and_needs_fewer_operations_for_them() {
@@ -99,6 +89,7 @@ mod tests {
         // Only the first convolution differs: 192 frequencies instead of 7·7·3 pixels.
         let of = |channels| parameters(&Net::Resnet50 {}, channels, 10).unwrap();
         assert_eq!(of(192) - of(3), (192 - 147) * 64);
+        assert_eq!(of(192) - of(24), (192 - 24) * 64);
     }
 
     #[test]

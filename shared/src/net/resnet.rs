@@ -3,18 +3,30 @@
 use super::layer::{normed, relu};
 use super::{Convolution, Layer, Window};
 
+/// Blocks in each stage.
+const BLOCKS_18: [u32; 4] = [2, 2, 2, 2];
+const BLOCKS_50: [u32; 4] = [3, 4, 6, 3];
+
 /// Built from basic blocks: two 3×3 convolutions each.
 pub(super) fn resnet18(channels: u32, classes: u32) -> Vec<Layer> {
-    resnet([2, 2, 2, 2], 1, channels, classes, basic)
+    resnet(&BLOCKS_18, 1, channels, classes, basic)
 }
 
 /// Built from bottleneck blocks: a 1×1 convolution that reduces the channels, then a 3×3, then a 1×1 that expands them.
 pub(super) fn resnet50(channels: u32, classes: u32) -> Vec<Layer> {
-    resnet([3, 4, 6, 3], 4, channels, classes, bottleneck)
+    resnet(&BLOCKS_50, 4, channels, classes, bottleneck)
+}
+
+/// ResNet-18, or ResNet-50 if it has `bottlenecks`, with only this many stages and a single class.
+pub(super) fn first_stages(bottlenecks: bool, stages: usize, channels: u32) -> Vec<Layer> {
+    match bottlenecks {
+        false => resnet(&BLOCKS_18[..stages], 1, channels, 1, basic),
+        true => resnet(&BLOCKS_50[..stages], 4, channels, 1, bottleneck),
+    }
 }
 
 fn resnet(
-    blocks: [u32; 4],
+    blocks: &[u32],
     expansion: u32,
     channels: u32,
     classes: u32,
@@ -23,7 +35,7 @@ fn resnet(
     let mut layers = conv("", 1, (channels, 64), 7, 2);
     layers.extend([relu(), Layer::MaxPool(Window::centred(3, 2))]);
     let mut input = 64;
-    for (stage, count) in (0..).zip(blocks) {
+    for (stage, &count) in (0..).zip(blocks) {
         let width = 64 << stage;
         let output = width * expansion;
         for block in 0..count {

@@ -9,7 +9,7 @@
 use super::NetError;
 use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
-use crate::training::{InputShape, Net};
+use crate::training::{InputShape, Net, Normalisation};
 use serde::{Deserialize, Serialize};
 
 /// Maximum size of a script in bytes. Enough for a net with 250 million parameters.
@@ -24,7 +24,7 @@ const VERSION: u32 = 1;
 pub const SCRIPT_NAMES: &str = "nets/names";
 
 /// Facts about an uploaded script.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ScriptFacts {
     /// Digest of the file's bytes.
@@ -39,6 +39,9 @@ pub struct ScriptFacts {
     pub classes: u16,
     /// Image sides that the net accepts, as tested with square images: ascending ranges that do not overlap.
     pub sides: Vec<Sides>,
+    /// The normalisation of the pictures on which its weights were trained; `None` if the weights are random.
+    #[serde(default)]
+    pub pretrained: Option<Normalisation>,
 }
 
 /// A range of image sides.
@@ -126,6 +129,9 @@ impl ScriptFacts {
                 self.bytes
             ));
         }
+        if let Some(normalisation) = self.pretrained {
+            normalisation.check().map_err(|error| error.to_string())?;
+        }
         Ok(())
     }
 }
@@ -164,6 +170,7 @@ mod tests {
             channels: 3,
             classes: 10,
             sides: sides.iter().map(|&(first, last)| Sides { first, last }).collect(),
+            pretrained: None,
         }
     }
 

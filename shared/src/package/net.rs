@@ -2,7 +2,7 @@
 
 use super::graph::Builder;
 use super::onnx::{Attribute, FLOAT, Graph, INT16, ValueInfo};
-use super::{InputMap, Values};
+use super::{InputMap, Values, strip_inverse};
 use crate::net::{Activation, Layer, Window};
 use crate::training::InputShape;
 
@@ -61,12 +61,22 @@ impl Writer<'_> {
             }
             InputMap::Picture {
                 side,
+                factors,
                 inverse,
                 colours,
                 offsets,
             } => {
+                if let Some(factors) = factors {
+                    let factors = graph.floats("input.factors", &[1, channels, height, width], factors);
+                    x = graph.add("Mul", &[&x, &factors], &[]);
+                }
+                let strip = strip_inverse(inverse, *side as usize, width as usize);
                 let side = i64::from(*side);
-                if side > 1 {
+                if let Some(strip) = strip {
+                    let strip = graph.floats("input.inverse", &[side * width, side * width], &strip);
+                    x = graph.reshape(&x, &[-1, side * width]);
+                    x = graph.add("MatMul", &[&x, &strip], &[]);
+                } else if side > 1 {
                     let rows = graph.floats("input.inverse", &[side, side], inverse);
                     let columns = graph.add("Transpose", &[&rows], &[]);
                     x = graph.reshape(&x, &[-1, side]);

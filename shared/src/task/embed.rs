@@ -108,7 +108,8 @@ impl Kind for EmbedTask {
     fn guess(&self, guess: &Guess) -> Outcome {
         let row = |&format: &Format| {
             let mut vector: Vec<f64> = format.features().to_vec();
-            vector.push(1.0 + guess.accuracy);
+            // A short vector has room only for the features that vary in every space, and for this one.
+            vector.insert(5, 1.0 + guess.accuracy);
             vector.resize(self.embedding.dimensions.into(), 0.0);
             FormatVector::new(format, &vector)
         };

@@ -26,16 +26,25 @@ pub struct Encoding {
     pub codec: Codec,
 }
 
-/// How the pixel values of an image are compressed. Lossy codecs have a quality of 1 to 100, each on its own scale.
+/// How the pixel values of an image are compressed. Lossy codecs have a quality of 0 to 100, each on its own scale.
+/// As in libjpeg, JPEG at quality 0 is the same as at quality 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Codec {
-    /// JPEG with chroma at half resolution (4:2:0).
+    /// JPEG with chroma at half resolution (4:2:0) and Huffman tables that are optimised for each image.
     Jpeg(u8),
     /// Full-size JPEG files. The image is scaled down only by the decoder, which then computes fewer pixels.
     JpegScaled(u8),
     /// The same files, decoded only as far as the block coefficients, which the net reads directly (Gueguen et al., "Faster
     /// Neural Networks Straight from JPEG", 2018).
     JpegDct(u8),
+    /// The same coefficients, of which the net reads only the channels that a gate has learned to select (Xu et al.,
+    /// "Learning in the Frequency Domain", 2020). Written `jpeg-dct-75-top24`.
+    JpegDctTop {
+        /// Quality of the JPEG files.
+        quality: u8,
+        /// Number of selected channels, at least 4. Each colour has 64.
+        channels: u8,
+    },
     /// Lossy WebP.
     Webp(u8),
     /// The files of [`Codec::Jpeg`] as records in a TFRecord file, which holds all the images in a batch.
@@ -55,27 +64,31 @@ pub enum Codec {
 /// The text does not name a kind of file that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a known kind of file; write jpeg-source, jpeg-source-scaled, jpeg-75, jpeg-scaled-75/2, jpeg-dct-75, webp-75, tfrecord-75, png, \
-     jxl, npz, raw, gzip, or webp-75/2 for half the height and width"
+    "{0:?} is not a known kind of file; write jpeg-source, jpeg-source-scaled, jpeg-75, jpeg-scaled-75/2, jpeg-dct-75, \
+     jpeg-dct-75-top24, webp-75, tfrecord-75, png, jxl, npz, raw, gzip, or webp-75/2 for half the height and width"
 )]
 pub struct BadFiles(String);
 
 impl Files {
-    /// The input on which a net is trained for these files. Files with the same pixels share a training. If their
-    /// images are not scaled down, they share the training on the dataset's pixels, whatever their quality, unless the
-    /// net reads their coefficients.
+    /// The input on which a net is trained for these files. Files with the same pixels have the same input.
     pub fn input(self) -> Input {
         let Files::Encoded(encoding) = self else {
             return Input::Pixels;
         };
         let codec = match encoding.codec {
-            Codec::JpegDct(_) => encoding.codec,
-            _ if encoding.divisor == 1 => return Input::Pixels,
             Codec::Tfrecord(quality) => Codec::Jpeg(quality),
             Codec::Png | Codec::Jxl | Codec::Npz | Codec::Gzip => Codec::Raw,
-            Codec::Jpeg(_) | Codec::JpegScaled(_) | Codec::Webp(_) | Codec::Raw => encoding.codec,
+            Codec::Jpeg(_)
+            | Codec::JpegScaled(_)
+            | Codec::JpegDct(_)
+            | Codec::JpegDctTop { .. }
+            | Codec::Webp(_)
+            | Codec::Raw => encoding.codec,
         };
-        Input::Encoded(Encoding { codec, ..encoding })
+        match (codec, encoding.divisor) {
+            (Codec::Raw, 1) => Input::Pixels,
+            _ => Input::Encoded(Encoding { codec, ..encoding }),
+        }
     }
 
     /// Whether these are JPEG files whose pixels a net reads at the dataset's full size. Formats are compared with such files.
@@ -98,9 +111,17 @@ impl Encoding {
         })
     }
 
+    /// Number of channels of coefficients that the net reads; `None` if it reads all of them, or pixels.
+    pub fn selected(self) -> Option<u16> {
+        let Codec::JpegDctTop { channels, .. } = self.codec else {
+            return None;
+        };
+        Some(channels.into())
+    }
+
     /// The format with the same layout as these files' coefficients; `None` if the net reads their pixels instead.
     pub fn coefficients(self) -> Option<Format> {
-        let are_read = matches!(self.codec, Codec::JpegDct(_));
+        let are_read = matches!(self.codec, Codec::JpegDct(_) | Codec::JpegDctTop { .. });
         are_read.then(|| Format::new(Sampling::Full, 8, 15, 1).expect("this format is valid"))
     }
 }
@@ -111,6 +132,7 @@ impl fmt::Display for Codec {
             Codec::Jpeg(quality) => write!(f, "jpeg-{quality}"),
             Codec::JpegScaled(quality) => write!(f, "jpeg-scaled-{quality}"),
             Codec::JpegDct(quality) => write!(f, "jpeg-dct-{quality}"),
+            Codec::JpegDctTop { quality, channels } => write!(f, "jpeg-dct-{quality}-top{channels}"),
             Codec::Webp(quality) => write!(f, "webp-{quality}"),
             Codec::Tfrecord(quality) => write!(f, "tfrecord-{quality}"),
             Codec::Png => f.write_str("png"),
@@ -151,16 +173,21 @@ impl FromStr for Encoding {
                 Some((rest, divisor)) => (rest, divisor.parse().ok()?),
                 None => (text, 1),
             };
+            // A net takes up to three channels for colours.
+            let (rest, top) = match rest.split_once("-top") {
+                Some((rest, top)) => (rest, Some(top.parse::<u8>().ok().filter(|top| *top > 3)?)),
+                None => (rest, None),
+            };
             let codec = match rest.rsplit_once('-') {
                 Some((name, quality)) => {
-                    let quality = quality
-                        .parse()
-                        .ok()
-                        .filter(|quality| (1..=100).contains(quality))?;
+                    let quality = quality.parse::<u8>().ok().filter(|quality| *quality <= 100)?;
                     match name {
                         "jpeg" => Codec::Jpeg(quality),
                         "jpeg-scaled" => Codec::JpegScaled(quality),
-                        "jpeg-dct" => Codec::JpegDct(quality),
+                        "jpeg-dct" => match top {
+                            Some(channels) => Codec::JpegDctTop { quality, channels },
+                            None => Codec::JpegDct(quality),
+                        },
                         "webp" => Codec::Webp(quality),
                         "tfrecord" => Codec::Tfrecord(quality),
                         _ => return None,
@@ -173,7 +200,7 @@ impl FromStr for Encoding {
             let encoding = Encoding { divisor, codec };
             let divisors: &[u8] = match codec {
                 Codec::JpegScaled(_) => &[2, 4, 8],
-                Codec::JpegDct(_) => &[1],
+                Codec::JpegDct(_) | Codec::JpegDctTop { .. } => &[1],
                 _ => &[1, 2, 4, 8],
             };
             // Each encoding has exactly one spelling.
@@ -207,7 +234,8 @@ mod tests {
         for text in [
             "jpeg-source",
             "jpeg-source-scaled",
-            "jpeg-1",
+            "jpeg-0",
+            "jpeg-dct-75-top24",
             "jpeg-100",
             "webp-75",
             "webp-75/2",
@@ -226,7 +254,8 @@ mod tests {
         for text in [
             "",
             "jpeg",
-            "jpeg-0",
+            "jpeg-75-top24",
+            "jpeg-dct-75-top3",
             "jpeg-101",
             "jpeg-075",
             "jpeg-scaled-75",
@@ -257,12 +286,12 @@ mod tests {
     #[test]
     fn files_with_the_same_pixels_share_a_training() {
         let input = |text: &str| text.parse::<Files>().unwrap().input();
-        for whole in ["jpeg-source", "jpeg-10", "png"] {
+        for whole in ["jpeg-source", "npz", "png"] {
             assert_eq!(input(whole), Input::Pixels);
         }
         assert_eq!(input("png/2"), input("npz/2"));
         assert_eq!(input("tfrecord-75/2"), input("jpeg-75/2"));
         assert_ne!(input("jpeg-scaled-75/2"), input("jpeg-75/2"));
-        assert_ne!(input("jpeg-dct-75"), Input::Pixels);
+        assert_ne!(input("jpeg-10"), input("jpeg-75"));
     }
 }

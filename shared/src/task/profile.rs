@@ -163,7 +163,10 @@ impl Kind for ExecuteTask {
 
 impl Kind for FilesTask {
     fn facts(&self) -> Facts<'_> {
-        facts(Some(self.dataset), &self.hardware)
+        Facts {
+            code_version: 2,
+            ..facts(Some(self.dataset), &self.hardware)
+        }
     }
 
     fn cost(&self, _: Size) -> f64 {

@@ -3,6 +3,7 @@
 use super::kind::{Facts, Kind, is_share};
 use super::{Guess, Input, Outcome, Start};
 use crate::dataset::{ObjectRef, Splits};
+use crate::detection::{Detected, MeanPrecision};
 use crate::digest::Digest;
 use crate::format::Size;
 use crate::training::{Hyper, Net};
@@ -55,9 +56,16 @@ pub struct Trained {
     /// Share of test images that are classified correctly, 0 to 1. `None` if the task uses no test images or
     /// stops before the last epoch.
     pub test_accuracy: Option<f64>,
+    /// Share of validation images whose class is among the five most probable, 0 to 1. `None` unless the net
+    /// distinguishes more than five classes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub top5_accuracy: Option<f64>,
     /// Accuracy achieved by always predicting the most common class among the validation images, 0 to 1. A net that
     /// does no better has learned nothing.
     pub guessing: f64,
+    /// The results of a detector, whose accuracies are mean average precisions. `None` for a classifier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detected: Option<Box<Detected>>,
     /// One point per epoch that the task ran.
     pub curve: Vec<EpochPoint>,
     /// Bytes of columns or pixels read from the base. Reads from the cache are not counted.
@@ -83,6 +91,13 @@ pub struct EpochPoint {
     pub loss: f64,
     /// Validation accuracy after the epoch, 0 to 1.
     pub accuracy: f64,
+}
+
+impl Trained {
+    /// The mean average precisions of a detector.
+    pub fn map(&self) -> Option<MeanPrecision> {
+        self.detected.as_ref().map(|detected| detected.map)
+    }
 }
 
 impl EpochPoint {
@@ -136,6 +151,8 @@ impl Kind for TrainTask {
         };
         is_share(trained.accuracy)
             && is_share(trained.guessing)
+            && trained.detected.as_deref().is_none_or(Detected::is_possible)
+            && trained.top5_accuracy.is_none_or(is_share)
             && trained.loss.is_finite()
             && self.is_valid_curve(&trained.curve)
             && trained.state.is_some() == self.range.is_some()
@@ -154,7 +171,9 @@ impl Kind for TrainTask {
             loss: last.loss,
             accuracy: last.accuracy,
             test_accuracy: self.is_tested().then_some(last.accuracy),
+            top5_accuracy: None,
             guessing: 0.0,
+            detected: None,
             curve: vec![last],
             bytes_read: 1,
             seconds: 1.0,

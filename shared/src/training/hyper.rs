@@ -40,6 +40,10 @@ pub struct Hyper {
     pub augment: Augment,
     /// The form in which the net receives images.
     pub representation: Representation,
+    /// MiB of images that are in memory and shuffled together; `None` for the worker's default. It determines the order
+    /// of the images if they do not all fit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window_mib: Option<u32>,
 }
 
 /// The algorithm that updates the weights.
@@ -103,6 +107,7 @@ impl Default for Hyper {
             deterministic: false,
             augment: Augment::default(),
             representation: Representation::default(),
+            window_mib: None,
         }
     }
 }
@@ -119,6 +124,9 @@ impl Hyper {
     pub fn check(&self) -> Result<(), FieldError> {
         within("epochs", self.epochs, 1..=Hyper::EPOCHS_MAX)?;
         within("batch_size", self.batch_size, 2..=Hyper::BATCH_MAX)?;
+        if let Some(window) = self.window_mib {
+            within("window_mib", window, 1..=1 << 20)?;
+        }
         let rate = self.learning_rate;
         let allowed = format!("must be above 0 and below {}", Hyper::RATE_BELOW);
         ensure(

@@ -18,6 +18,12 @@ pub enum Representation {
     /// The coefficients with one channel for each frequency, so that a block is a single position (Gueguen et al., "Faster Neural
     /// Networks Straight from JPEG", 2018).
     Channels,
+    /// As [`Representation::Channels`], behind a gate that learns which channels to select (Xu et al., "Learning in the
+    /// Frequency Domain", 2020). The other channels are zero by the end of the training.
+    Gated {
+        /// Number of channels that are selected.
+        selected: u16,
+    },
 }
 
 /// The normalisation of the pictures on which weights were trained: pixels are scaled to 0..1, `mean` is subtracted,
@@ -38,6 +44,7 @@ impl Representation {
             Representation::Coefficients => "coefficients",
             Representation::Picture(_) => "picture",
             Representation::Channels => "channels",
+            Representation::Gated { .. } => "selected channels",
         }
     }
 
@@ -45,7 +52,7 @@ impl Representation {
     pub fn shape(&self, planes: InputShape, side: u16) -> InputShape {
         match self {
             Representation::Coefficients | Representation::Picture(_) => planes,
-            Representation::Channels => InputShape {
+            Representation::Channels | Representation::Gated { .. } => InputShape {
                 channels: planes.channels * side * side,
                 height: planes.height / side,
                 width: planes.width / side,

@@ -30,8 +30,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 /// Environment variables that change what benchmarks do. A results file lists those that were set.
-const SETTINGS: [&str; 8] = [
-    "QUICK", "PHOTOS", "NETS", "THREADS", "ROUNDS", "KILLS", "SEEDS", "RECORD",
+const SETTINGS: [&str; 9] = [
+    "QUICK", "PHOTOS", "COCO", "NETS", "THREADS", "ROUNDS", "KILLS", "SEEDS", "RECORD",
 ];
 
 /// The root of the repository.

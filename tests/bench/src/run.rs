@@ -2,10 +2,11 @@
 //!
 //! The file is `benches/NAME.md` next to the benchmark, with a chapter for each section. A run replaces the
 //! chapters of its sections and keeps the others. Figures from a quick run or a busy machine go to
-//! `target/bench/NAME.md` instead.
+//! `target/bench/NAME.md` instead. The latest run of each section is also kept in `target/bench/NAME.json`.
 
 use crate::{SETTINGS, Table, machine, root, setting};
 use anyhow::Context;
+use serde_json::{Map, Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -132,7 +133,7 @@ impl Bench {
         let set = SETTINGS.iter().filter_map(|name| Some((name, setting(name)?)));
         for (name, mut value) in set {
             // The results are published, and the rest of a path means nothing on another machine.
-            if let ("PHOTOS", Some(folder)) = (*name, Path::new(&value).file_name()) {
+            if let ("PHOTOS" | "COCO", Some(folder)) = (*name, Path::new(&value).file_name()) {
                 value = folder.to_string_lossy().into_owned();
             }
             command += &format!(" {name}='{value}'");
@@ -145,6 +146,13 @@ impl Bench {
             chapter += &format!("\n{table}");
         }
         println!("\n## {chapter}");
+        let value = json!({
+            "command": command,
+            "machine": self.made,
+            "notes": self.notes.trim(),
+            "tables": Vec::from_iter(tables.iter().map(Table::value)),
+        });
+        write_section(&self.folder.with_extension("json"), section, value)?;
         let old = std::fs::read_to_string(&self.results).unwrap_or_else(|_| {
             format!(
                 "# {}\n\nWritten by `make bench-{}`, not by hand.\n",
@@ -154,6 +162,15 @@ impl Bench {
         std::fs::write(&self.results, with_chapter(&old, section, &chapter))
             .with_context(|| format!("cannot write {}", self.results.display()))
     }
+}
+
+/// Writes one section to a JSON file that maps the names of sections to their results, and keeps the others.
+fn write_section(path: &Path, name: &str, section: Value) -> anyhow::Result<()> {
+    let old = std::fs::read(path).unwrap_or_default();
+    let mut sections: Map<String, Value> = serde_json::from_slice(&old).unwrap_or_default();
+    sections.insert(name.into(), section);
+    std::fs::write(path, format!("{:#}\n", Value::Object(sections)))
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// Replaces the chapter with this name, or appends it to the file.

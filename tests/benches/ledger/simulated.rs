@@ -8,7 +8,7 @@ use imgcalc_proto::v1::{
 };
 use imgcalc_proto::{PROTOCOL, to_wire};
 use imgcalc_shared::attempt::Verdict;
-use imgcalc_shared::dataset::{ObjectRef, Splits};
+use imgcalc_shared::dataset::{ObjectRef, Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Outcome;
@@ -183,6 +183,7 @@ pub fn surroundings(base: &Path, side: u32, classes: u32, splits: Splits) -> Sur
         classes,
         splits,
         has_jpeg_files: false,
+        truth: Truth::Classes,
     };
     Surroundings {
         base: format!("file://{}", base.display()),

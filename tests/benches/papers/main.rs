@@ -3,33 +3,55 @@
 //!
 //! - `tradeoffs`: accuracy, inference time and size of the formats and all baselines.
 //! - `components`: a breakdown of the inference time for each format and baseline.
+//! - `detection`: Faster R-CNN and Mask R-CNN, on scenes of garments or on the dataset in `COCO=folder`.
+//! - `large`: memory and accuracy with synthetic images in 1,000 classes, up to as many as ImageNet has.
+//! - `pruning`: which part of each block is worth keeping.
 //! - `primitives`: how much each primitive of a format contributes.
 //!
 //! The images come from Fashion-MNIST or, with `PHOTOS=folder`, are photographs in one folder per class, scaled to
 //! 64×64 pixels. All builds share a data directory, so an interrupted run resumes where it left off.
 
+mod detection;
+mod large;
 mod primitives;
+mod pruning;
 mod tradeoffs;
 
 use imgcalc_bench::{Bench, Section, root, setting};
 use imgcalc_tests::builds::Builds;
 
-const SECTIONS: [Section<Builds>; 3] = [
-    ("tradeoffs", tradeoffs::run),
-    ("components", tradeoffs::components),
-    ("primitives", primitives::run),
+const SECTIONS: &[Section<()>] = &[
+    ("tradeoffs", |bench, ()| tradeoffs::run(bench, &builds(bench)?)),
+    ("components", |bench, ()| {
+        tradeoffs::components(bench, &builds(bench)?)
+    }),
+    ("detection", |bench, ()| detection::run(bench)),
+    ("large", |bench, ()| large::run(bench)),
+    ("pruning", |bench, ()| pruning::run(bench, &builds(bench)?)),
+    ("primitives", |bench, ()| {
+        primitives::run(bench, &mut builds(bench)?)
+    }),
 ];
 
 fn main() -> anyhow::Result<()> {
-    imgcalc_bench::run(file!(), &SECTIONS, |bench| match setting("PHOTOS") {
+    imgcalc_bench::run(file!(), SECTIONS, |_| Ok(()))
+}
+
+/// Imports the images that most sections share. A second import finds them in the base.
+fn builds(bench: &Bench) -> anyhow::Result<Builds> {
+    match setting("PHOTOS") {
         Some(photos) => Builds::prepare(&bench.folder, &root().canonicalize()?.join(photos), 64),
         None => Builds::prepare(&bench.folder, &root().join(".deps/fashion-mnist"), 32),
-    })
+    }
 }
 
 /// The net and how it is trained, with this many epochs from scratch.
 fn training(bench: &Bench, epochs: u32) -> String {
-    let images = bench.quick_or("train_images = 1500\nvalidation_images = 500", "");
+    let images = match setting("PHOTOS") {
+        _ if bench.quick => "train_images = 1500\nvalidation_images = 300",
+        Some(_) => "",
+        None => "train_images = 4000\nvalidation_images = 2000",
+    };
     format!(
         "[net]\nname = \"small_resnet\"\nwidth = 16\nblocks = [1, 1, 1]\n\
          [training]\npreset = \"small-images\"\nepochs = {epochs}\nepochs_transfer = {}\nlearning_rate = 0.1\n\

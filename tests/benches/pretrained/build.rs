@@ -66,8 +66,12 @@ pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
     ])?;
     let example = std::fs::read_to_string(root().join(EXAMPLE))?;
     let tables = &example[example.find("\n[").context("the example has no tables")?..];
-    let images = bench.quick_or(128, 1024);
+    let images = bench.quick_or(128, 768);
     let text = tables.replace("[training]\n", &format!("[training]\ntrain_images = {images}\n"));
+    // By default, formats are compared with the source files. These are larger than the imported images, which would
+    // flatter the formats.
+    let files = ["jpeg-75", "jpeg-75/2", "webp-75/2", "jpeg-75/4", "webp-75/4"];
+    let text = format!("{text}\n[baselines]\nfiles = {files:?}\n");
     let Answer { build, baselines } = builds.answer("photos", &text)?;
     let mut formats: Vec<Candidate> = builds.json(&["explore", &build, "--all", "--json"])?;
     formats.retain(|candidate| candidate.measured);
@@ -86,7 +90,8 @@ pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
     } = jpeg.figures;
     let title = format!(
         "`{EXAMPLE}` on the first {images} training photographs at {SIDE}×{SIDE}: its baselines, then the formats that it \
-         trained. The fastest format within one point of {} is {}. The most accurate one at a fifth of its time and bytes \
+         trained. Links continue from a denser format, so their nets have had more epochs in all. \
+         The fastest format within one point of {} is {}. The most accurate one at a fifth of its time and bytes \
          is {}.",
         jpeg.files,
         best(&|one| one.accuracy >= accuracy - LITTLE, &|one| -one.time_us),

@@ -61,7 +61,11 @@ class Photographs:
         else:
             planes, *costs = self.stored(stored)
             if representation == "picture":
-                inputs = imgcalc.Pictures(stored, mean=mean, std=std)(planes)
+                # Files are timed up to their pixels, so the picture counts too. It is made in batches, as for a net.
+                pictures, begin = imgcalc.Pictures(stored, mean=mean, std=std), time.process_time()
+                batches = [pictures(batch) for batch in torch.from_numpy(planes).split(32)]
+                costs[1] += 1e6 * (time.process_time() - begin) / len(planes)
+                inputs = torch.cat(batches).numpy()
             else:
                 inputs = self.standardised(planes, imgcalc.Format(stored).side)
         return torch.from_numpy(inputs).contiguous(memory_format=torch.channels_last), *costs

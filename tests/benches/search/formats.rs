@@ -171,6 +171,23 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
     Ok(vec![table])
 }
 
+/// Compares a chain with brute force for each input of the nets, on a smaller space and with one seed.
+pub fn pictures(builds: &Builds) -> anyhow::Result<Vec<Table>> {
+    let title = format!("Both inputs on 24 formats: one seed, means over {BUDGETS} time budgets");
+    let head = COLUMNS
+        .into_iter()
+        .chain(["brute force, epochs", "its mean accuracy, %"]);
+    let mut table = Table::new(title, head);
+    for input in ["coefficients", "picture"] {
+        let [brute, chain] = builds::with_input(builds, input, EPOCHS_LINK)?;
+        let truth = Truth::of([&brute]);
+        let accuracy = truth.accuracy.iter().sum::<f64>() / truth.accuracy.len() as f64;
+        let figures = [&truth.model(&chain)[..], &[cost(&brute.trained), accuracy]].concat();
+        table.figures(format!("chain, input = \"{input}\""), &figures);
+    }
+    Ok(vec![table])
+}
+
 fn of_seeds(seeds: &[u64], build: impl Fn(u64) -> anyhow::Result<Found>) -> anyhow::Result<Vec<Found>> {
     seeds.iter().map(|&seed| build(seed)).collect()
 }

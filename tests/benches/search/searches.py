@@ -3,7 +3,10 @@
 import optuna
 import peer
 
-SAMPLERS = {"tpe": optuna.samplers.TPESampler, "random": optuna.samplers.RandomSampler}
+PRUNERS = {
+    "hyperband": lambda levels, eta: optuna.pruners.HyperbandPruner(levels[0], levels[-1], reduction_factor=eta),
+    "halving": lambda levels, eta: optuna.pruners.SuccessiveHalvingPruner(levels[0], reduction_factor=eta),
+}
 
 
 def suggest(trial, parameters):
@@ -17,13 +20,13 @@ def suggest(trial, parameters):
     return point
 
 
-def search(sampler, pruner, seed, slots, epochs, eta, min, max, parameters):
-    """For every score, returns the epochs spent so far, the trial's number and its epoch."""
-    hyperband = optuna.pruners.HyperbandPruner(min_resource=min, max_resource=max, reduction_factor=eta)
+def search(multivariate, pruner, seed, slots, epochs, eta, levels, parameters):
+    """For every score at one of the levels, returns the epochs spent so far, the trial's number and its epoch."""
     study = optuna.create_study(
         direction="maximize",
-        sampler=SAMPLERS[sampler](seed=seed),
-        pruner=hyperband if pruner == "hyperband" else optuna.pruners.NopPruner(),
+        study_name=f"seed {seed}",  # Hyperband derives the bracket of a trial from the name, which is otherwise random
+        sampler=optuna.samplers.TPESampler(seed=seed, multivariate=multivariate, constant_liar=True),
+        pruner=PRUNERS[pruner](levels, eta),
     )
     reports, running, spent = [], [], 0
     while spent < epochs:
@@ -34,9 +37,12 @@ def search(sampler, pruner, seed, slots, epochs, eta, min, max, parameters):
         unfinished = []
         for trial, curve in running:
             epoch, score = next(curve)
+            if epoch not in levels:  # the pruners act only at the levels, and asking them takes time
+                unfinished.append((trial, curve))
+                continue
             reports.append([spent, trial.number, epoch])
             trial.report(score, epoch)
-            if epoch == max:
+            if epoch == levels[-1]:
                 study.tell(trial, score)
             elif trial.should_prune():
                 study.tell(trial, state=optuna.trial.TrialState.PRUNED)

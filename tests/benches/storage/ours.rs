@@ -54,10 +54,7 @@ pub fn names(shapes: &[(u16, u16)]) -> Vec<String> {
 
 /// The rounded coefficients of every picture, which are its values at q = 1.
 pub fn coefficients(pictures: &[Picture], block: u16, keep: u16) -> anyhow::Result<Images> {
-    let family = Family {
-        sampling: Sampling::Full,
-        block,
-    };
+    let family = Family::new(Sampling::Full, block);
     let values = on_all_cores(pictures, |part| {
         let mut transform = Transform::new(family, SIZE, CHANNELS)?;
         let images = part.iter().map(|picture| transform.coefficients(picture, keep));
@@ -93,7 +90,7 @@ impl Images {
     pub fn object(&self) -> anyhow::Result<Vec<u8>> {
         let header = Header {
             family: self.layout.family(),
-            quant: self.quant,
+            quant: self.quant.into(),
             size: SIZE,
             channels: CHANNELS,
             keep: self.keep,

@@ -6,7 +6,7 @@ use image::{DynamicImage, ImageEncoder, ImageFormat, Rgba, RgbaImage};
 use imgcalc_codec::{encoded, place};
 use imgcalc_data::import::Options;
 use imgcalc_data::{Base, columns};
-use imgcalc_shared::format::{Format, Sampling, Size};
+use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size};
 use imgcalc_tests::dice::Dice;
 use std::collections::BTreeSet;
 use std::io::Cursor;
@@ -28,18 +28,28 @@ pub struct Stored {
 impl Stored {
     pub fn random(dice: &mut Dice) -> Stored {
         let sampling = Sampling::ALL[dice.below(4) as usize];
-        let block = 8 << dice.below(5);
-        let keep = 1 + dice.below(2 * block - 1);
-        let quant = 1 + dice.below(100);
+        let block = [8, 12, 16, 32, 64, 128][dice.below(6) as usize];
+        let mut family = Family::new(sampling, block as u16);
+        let mut quant = Quantisation::by(1 + dice.below(100) as u16);
+        let channels = [1, 3][dice.below(2) as usize];
+        let is_custom = dice.below(2) == 0;
+        if is_custom {
+            family.shape = BlockShape::ALL[dice.below(7) as usize];
+            (quant.growth, quant.dead_zone) = (dice.below(300) as u16, dice.below(50) as u16);
+        }
+        let keep = 1 + dice.below(family.rings().into()) as u16;
+        if is_custom && channels == 3 {
+            (quant.factors[1], quant.limits[2]) = (2 * quant.factor(), keep / 2);
+        }
         let mut side = |step: u32| step * block as u32 * (1 + dice.below((64 / block).max(1)) as u32);
         let size = Size {
             height: side(sampling.row_step()),
             width: side(sampling.column_step()),
         };
         Stored {
-            format: Format::new(sampling, block as u16, keep as u16, quant as u16).expect("it is in range"),
+            format: family.format(keep, quant).expect("it is in range"),
             size,
-            channels: [1, 3][dice.below(2) as usize],
+            channels,
         }
     }
 

@@ -75,10 +75,6 @@ fn planes() -> anyhow::Result<Planes> {
     };
     let values = 0..BATCH as usize * shape.values();
     let values: Vec<i16> = values.map(|at| (at * 7919 % 101) as i16 - 50).collect();
-    let blocks = Blocks {
-        block: 8,
-        keep: 8,
-        quant: 20,
-    };
+    let blocks = Blocks::triangle(8, 8, 20);
     Ok(Planes::new(&values, shape, blocks)?)
 }

@@ -7,6 +7,7 @@
 //!   tensors in memory and on JPEG files. `worker/benches/peers/train.py` describes how PyTorch is set up.
 //! - `shared`: four trainings in one family on a single worker, compared with the same four on separate workers.
 //! - `augment`: images per second for each augmentation, compared with torchvision on pixels followed by a block DCT.
+//! - `input`: the time that it takes to make the small picture, compared with standardising and with a small net.
 //! - `memory`: peak memory of trainings on several copies of the files, each in a separate process.
 //!
 //! `NETS='resnet18 …'` or `NETS=all` selects nets, and `THREADS=n` sets the number of threads for both sides.
@@ -15,6 +16,7 @@
 mod augment;
 mod epochs;
 mod images;
+mod input;
 mod memory;
 mod ours;
 mod shared;
@@ -25,10 +27,11 @@ use imgcalc_shared::training::Net;
 use serde_json::json;
 use std::path::PathBuf;
 
-const SECTIONS: [Section<Engine>; 4] = [
+const SECTIONS: [Section<Engine>; 5] = [
     ("epochs", epochs::run),
     ("shared", shared::run),
     ("augment", augment::run),
+    ("input", input::run),
     ("memory", memory::run),
 ];
 

@@ -41,9 +41,10 @@ pub fn encode(pictures: &[Picture], encoding: Encoding) -> Result<Vec<Vec<u8>>, 
             pictures.iter().map(encode).collect()
         };
         match encoding.codec {
-            Codec::Jpeg(quality) | Codec::JpegScaled(quality) | Codec::JpegDct(quality) => {
-                each(&|picture| jpeg(picture, quality))
-            }
+            Codec::Jpeg(quality)
+            | Codec::JpegScaled(quality)
+            | Codec::JpegDct(quality)
+            | Codec::JpegDctTop { quality, .. } => each(&|picture| jpeg(picture, quality)),
             Codec::Webp(quality) => each(&|picture| webp(picture, quality)),
             Codec::Tfrecord(quality) => Ok(vec![tfrecord::write(each(&|picture| jpeg(picture, quality))?)]),
             Codec::Png => each(&|picture| Ok(png(picture)?)),
@@ -59,6 +60,12 @@ pub fn encode(pictures: &[Picture], encoding: Encoding) -> Result<Vec<Vec<u8>>, 
 }
 
 fn jpeg(picture: &Picture, quality: u8) -> anyhow::Result<Vec<u8>> {
+    let file = standard_jpeg(picture, quality)?;
+    dct::optimised(&file, picture.size, picture.channels).context("its Huffman tables cannot be optimised")
+}
+
+/// A JPEG file with the Huffman tables of the standard.
+fn standard_jpeg(picture: &Picture, quality: u8) -> anyhow::Result<Vec<u8>> {
     let Size { height, width } = picture.size;
     let colour = match picture.channels {
         1 => ColorType::Luma,
@@ -116,7 +123,9 @@ fn decoded(file: &[u8], files: Files, size: Size, channels: u16) -> anyhow::Resu
         Files::Encoded(encoding) => encoding.codec,
     };
     let samples = match codec {
-        Codec::Jpeg(_) | Codec::JpegDct(_) | Codec::Png => return Ok(vec![whole(file)?]),
+        Codec::Jpeg(_) | Codec::JpegDct(_) | Codec::JpegDctTop { .. } | Codec::Png => {
+            return Ok(vec![whole(file)?]);
+        }
         Codec::JpegScaled(_) => return Ok(vec![scaled_jpeg(file, size, channels)?]),
         Codec::Tfrecord(_) => {
             let images = tfrecord::read(file).context("its records are damaged")?;
@@ -236,6 +245,25 @@ mod tests {
             let lossless = ["png/2", "gzip/2", "jxl/2", "npz/2", "raw/2"].map(stored);
             assert!(lossless.iter().all(|(_, found)| *found == expected));
             assert!(lossless[..4].iter().all(|(bytes, _)| *bytes < lossless[4].0));
+        }
+    }
+
+    #[test]
+    fn optimised_tables_make_jpeg_files_smaller_and_change_no_pixel_in_either_decoder() {
+        for (channels, height, width) in [(1, 64, 48), (3, 64, 48), (3, 21, 37), (1, 9, 17), (3, 1, 1)] {
+            let size = Size { height, width };
+            let noise = (0..height * width * u32::from(channels)).map(|at| (at.wrapping_mul(at) % 251) as u8);
+            let noise = Picture::new(size, channels, noise.collect()).unwrap();
+            for picture in [noise, picture(channels).scaled(size).unwrap()] {
+                for quality in [0, 75, 100] {
+                    let files = [standard_jpeg, jpeg].map(|encode| encode(&picture, quality).unwrap());
+                    assert!(files[1].len() + 100 < files[0].len(), "{size:?} at {quality}");
+                    for decoder in [Files::Source, Files::SourceScaled] {
+                        let pixels = |file: &[u8]| decode(file, decoder, size, channels).unwrap();
+                        assert!(pixels(&files[0]) == pixels(&files[1]), "{size:?} at {quality}");
+                    }
+                }
+            }
         }
     }
 

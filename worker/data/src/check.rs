@@ -17,6 +17,7 @@ pub(super) enum Object<'a> {
     /// The pixels of a row group, with its number.
     Pixels(u32, &'a ObjectRef),
     Labels(&'a ObjectRef),
+    Annotations(&'a ObjectRef),
     /// The JPEG files of the baseline.
     Files(&'a ObjectRef),
     /// Columns of a row group, with the header that the object must have.
@@ -43,6 +44,12 @@ pub(super) fn named(manifest: &Manifest) -> Vec<Object<'_>> {
     let files = manifest.jpeg_files.iter().map(Object::Files);
     pixels
         .chain([Object::Labels(&manifest.labels)])
+        .chain(
+            manifest
+                .annotations
+                .iter()
+                .map(|one| Object::Annotations(&one.object)),
+        )
         .chain(files)
         .collect()
 }
@@ -87,7 +94,10 @@ pub(super) fn objects(
 impl Object<'_> {
     fn bytes(&self) -> u64 {
         match self {
-            Object::Pixels(_, object) | Object::Labels(object) | Object::Files(object) => object.bytes,
+            Object::Pixels(_, object)
+            | Object::Labels(object)
+            | Object::Annotations(object)
+            | Object::Files(object) => object.bytes,
             Object::Columns { bytes, .. } => *bytes,
         }
     }
@@ -99,6 +109,9 @@ impl Object<'_> {
             }
             Object::Labels(_) => {
                 dataset::load_labels(base, manifest)?;
+            }
+            Object::Annotations(_) => {
+                dataset::load_instances(base, manifest)?;
             }
             Object::Files(object) => {
                 let name = format!("{} in {}", object.key, base.url());

@@ -72,7 +72,7 @@ pub fn stored_for(
             "there are no columns of {} with keep {} or more, divided by {} or undivided, for these images in {folder} \
              in {}",
             format.family(),
-            format.keep(),
+            format.keeps_text(),
             format.quant(),
             base.url()
         ))

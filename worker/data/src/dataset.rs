@@ -5,6 +5,7 @@ use super::pixels;
 use bytes::Bytes;
 use imgcalc_codec::Picture;
 use imgcalc_shared::dataset::{Manifest, NAME_RULE, is_name, manifest_key, name_key, open_name, seal_name};
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::Failure;
 use rayon::prelude::*;
@@ -103,6 +104,21 @@ pub fn load_labels(base: &Base, manifest: &Manifest) -> Result<Vec<u16>, Failure
     manifest.parse_labels(&bytes).map_err(|why| {
         let key = &manifest.labels.key;
         Failure::bad_data(format!("the labels {key} in {} are damaged: {why}", base.url()))
+    })
+}
+
+/// The objects in each image; `None` if the dataset is not for detection.
+pub fn load_instances(base: &Base, manifest: &Manifest) -> Result<Option<Vec<Vec<Instance>>>, Failure> {
+    let Some(annotations) = &manifest.annotations else {
+        return Ok(None);
+    };
+    let bytes = base.get_shared(&annotations.object)?;
+    manifest.parse_instances(&bytes).map(Some).map_err(|why| {
+        let key = &annotations.object.key;
+        Failure::bad_data(format!(
+            "the annotations {key} in {} are damaged: {why}",
+            base.url()
+        ))
     })
 }
 
@@ -245,6 +261,7 @@ mod tests {
             row_group: 2,
             images: vec![object("pixels", 100)],
             labels: object("labels", 4),
+            annotations: None,
             jpeg_files: None,
             skipped: Vec::new(),
             skipped_count: 0,

@@ -1,4 +1,5 @@
-//! Downloads model files from the Hugging Face Hub, or from the mirror set in `HF_ENDPOINT`.
+//! Downloads model files from the Hugging Face Hub and from PyTorch's server, or from the mirrors set in `HF_ENDPOINT`
+//! and `IMGCALC_PYTORCH_ENDPOINT`.
 
 use anyhow::{Context, bail, ensure};
 use backon::{ExponentialBuilder, Retryable};
@@ -7,6 +8,7 @@ use imgcalc_shared::dataset::is_name;
 use std::time::Duration;
 
 const HUB: &str = "https://huggingface.co";
+const PYTORCH: &str = "https://download.pytorch.org";
 const CONNECT_SECONDS_MAX: u64 = 15;
 const SILENT_SECONDS_MAX: u64 = 60;
 
@@ -17,38 +19,51 @@ pub fn is_model(text: &str) -> bool {
 
 /// The latest version of a model file, or `None` if there is no such file. Must not be called in async code.
 pub fn download(model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
-    let endpoint = std::env::var("HF_ENDPOINT").unwrap_or_default();
-    let endpoint = match endpoint.trim_end_matches('/') {
-        "" => HUB,
-        endpoint => endpoint,
-    };
-    let url = format!("{endpoint}/{model}/resolve/main/{file}");
+    let url = format!("{}/{model}/resolve/main/{file}", endpoint("HF_ENDPOINT", HUB));
+    let token = std::env::var("HF_TOKEN").unwrap_or_default();
+    get(&url, Some(token.trim()), bytes_max)
+}
+
+/// Like [`download`], for a file of torchvision's weights.
+pub fn download_from_pytorch(file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
+    let url = format!("{}/models/{file}", endpoint("IMGCALC_PYTORCH_ENDPOINT", PYTORCH));
+    get(&url, None, bytes_max)
+}
+
+fn endpoint(variable: &str, default: &str) -> String {
+    match std::env::var(variable).unwrap_or_default().trim_end_matches('/') {
+        "" => default.into(),
+        endpoint => endpoint.into(),
+    }
+}
+
+/// `token` is `None` for a server without accounts, and empty if the user has not set one.
+fn get(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
     // An error only means that the process already has a provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let fetch = || fetch(&url, bytes_max);
+    let fetch = || fetch(url, token, bytes_max);
     let fetched = fetch.retry(ExponentialBuilder::default()).when(is_transient);
     runtime
         .block_on(fetched)
         .with_context(|| format!("cannot download {url}"))
 }
 
-async fn fetch(url: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
+async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
     let client = reqwest::Client::builder()
         .connect_timeout(Duration::from_secs(CONNECT_SECONDS_MAX))
         .read_timeout(Duration::from_secs(SILENT_SECONDS_MAX))
         .build()?;
     let mut request = client.get(url);
-    let token = std::env::var("HF_TOKEN").unwrap_or_default();
-    if !token.trim().is_empty() {
-        request = request.bearer_auth(token.trim());
+    if let Some(token) = token.filter(|token| !token.is_empty()) {
+        request = request.bearer_auth(token);
     }
     let mut response = request.send().await?;
     match response.status() {
         StatusCode::NOT_FOUND => return Ok(None),
-        status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
+        status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) if token.is_some() => {
             bail!(
                 "{status}: check the name; if the model needs an account, set HF_TOKEN to your access token"
             )

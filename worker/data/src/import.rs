@@ -5,6 +5,7 @@
 //! then nothing is visible. An import may be interrupted at any moment: when run again, it resumes
 //! after the last row group that was written.
 
+mod coco;
 mod columns;
 mod copies;
 mod cursor;
@@ -39,7 +40,8 @@ pub(crate) const CONTENT: &str = "datasets/objects";
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// A folder with image files in class folders or listed in a table, or with the IDX files of the MNIST family.
+    /// A folder with image files in class folders or listed in a table or in COCO's annotation files, or with
+    /// the IDX files of the MNIST family.
     pub source: PathBuf,
     /// Name of the dataset. If the name already exists, it is reassigned to the new dataset.
     pub name: String,
@@ -96,7 +98,7 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     let plan = Plan::of(&source, options, observer)?;
     let written = writer::write(base, &source, &plan, size, channels, options, observer)?;
     let manifest = written.manifest;
-    if let [class] = &manifest.classes[..] {
+    if let ([class], None) = (&manifest.classes[..], &manifest.annotations) {
         bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
     }
     let splits = manifest.splits;

@@ -4,6 +4,7 @@ use crate::{Base, baseline, dataset, decode};
 use anyhow::{Context, anyhow, ensure};
 use imgcalc_codec::{Picture, encoded};
 use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Encoding, Failure, Files};
@@ -72,9 +73,22 @@ impl Gallery {
         self.manifest.splits.total()
     }
 
-    /// Name of the class of an image.
+    pub fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    /// The objects in each image; empty if the dataset is not for detection.
+    pub fn instances(&self) -> anyhow::Result<Vec<Vec<Instance>>> {
+        let instances = dataset::load_instances(&self.base, &self.manifest).map_err(error)?;
+        Ok(instances.unwrap_or_default())
+    }
+
+    /// Name of the class of an image. Images for detection have none.
     pub fn class(&self, image: u32) -> Option<&str> {
-        let label = self.labels.get(image as usize)?;
+        let label = self
+            .labels
+            .get(image as usize)
+            .filter(|_| self.manifest.annotations.is_none())?;
         self.manifest.classes.get(usize::from(*label)).map(String::as_str)
     }
 

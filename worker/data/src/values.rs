@@ -5,6 +5,7 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use imgcalc_codec::Layout;
 use imgcalc_codec::column::{Footer, OBJECT_BYTES_MAX, TAIL_BYTES};
+use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
 use std::path::Path;
 
@@ -74,7 +75,10 @@ impl Values {
     fn decode(name: &str, footer: &Footer, prefix: &[u8], selection: &Selection) -> anyhow::Result<Values> {
         let header = footer.header();
         let keep = selection.keep.unwrap_or(header.keep);
-        let quant = selection.quant.unwrap_or(header.quant);
+        let quant = selection.quant.map_or(header.quant, |factor| Quantisation {
+            limits: header.quant.limits,
+            ..factor.into()
+        });
         let stored = header.first_image..header.first_image + header.images;
         let wanted = selection.images.clone().unwrap_or(stored.clone());
         ensure!(

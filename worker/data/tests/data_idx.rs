@@ -30,6 +30,33 @@ fn pack(folder: &Path) {
 }
 
 #[test]
+fn labels_of_16_bits_carry_a_thousand_classes_and_each_class_is_divided_among_the_splits() {
+    let folder = tempfile::tempdir().unwrap();
+    let numbers: Vec<u8> = (0..5000_u16).flat_map(u16::to_be_bytes).collect();
+    write(
+        &folder.path().join("train-images-idx3-ubyte"),
+        &idx(&[5000, 1, 2], &numbers),
+    );
+    let labels: Vec<u8> = (0..5000_u16)
+        .flat_map(|image| (image % 1000).to_be_bytes())
+        .collect();
+    let mut labels = idx(&[5000], &labels);
+    labels[2] = 0x0B;
+    let path = folder.path().join("train-labels-idx1-ubyte");
+    write(&path, &labels);
+    let base = Base::open("memory://").unwrap();
+    let manifest = import(&base, folder.path(), |_| {}).unwrap();
+    assert_eq!((manifest.classes.len(), manifest.splits.train), (1000, 4000));
+    let mut validation = dataset::load_labels(&base, &manifest).unwrap().split_off(4000);
+    validation.sort_unstable();
+    assert_eq!(validation, (0..1000).collect::<Vec<u16>>());
+
+    labels[8] = 0xFF;
+    write(&path, &labels);
+    assert!(refusal(folder.path(), |_| {}).contains("negative label"));
+}
+
+#[test]
 fn training_images_are_split_and_test_images_stay_separate() {
     let folder = tempfile::tempdir().unwrap();
     idx_folder(folder.path(), 100, 30);

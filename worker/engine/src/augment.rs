@@ -125,6 +125,12 @@ impl Augmenter {
         self.apply_draws(values, &draws)
     }
 
+    /// Whether [`Augmenter::apply`] flips each image of a batch vertically and horizontally, given the same random
+    /// numbers.
+    pub(crate) fn flips(&self, images: i64, random: &mut Random) -> Vec<[bool; 2]> {
+        (0..images).map(|_| self.ranges.draw(random).flips).collect()
+    }
+
     /// Applies one draw per image.
     fn apply_draws(&self, values: Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
         tch::no_grad(|| {
@@ -145,7 +151,7 @@ impl Augmenter {
                     values = values.f_mul_(&factor)?;
                 }
                 values = resize.apply(&values, draws)?;
-                factor = resize.triangle();
+                factor = resize.mask();
             }
             if self.cutout {
                 let outside = masks::cutout(draws, &self.layout, self.device)?;

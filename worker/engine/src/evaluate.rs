@@ -2,7 +2,7 @@
 
 use crate::data::{Feed, Input, Planes};
 use crate::net::{Definition, Network, Pass};
-use crate::{EngineError, Team, device, weights};
+use crate::{EngineError, Team, detector, device, weights};
 use std::ops::Range;
 use tch::{Kind, Tensor};
 
@@ -58,32 +58,42 @@ pub fn classify(
     Ok(found)
 }
 
-/// Share of images that the net classifies correctly. The processes in a team take turns evaluating the batches.
-pub(crate) fn accuracy(
+/// Share of images that the net classifies correctly and, if there are more than five classes, the share whose class is
+/// among the five most probable. The processes in a team take turns evaluating the batches.
+/// A detector's accuracy is its mean average precision.
+pub(crate) fn accuracies(
     network: &Network,
     input: &Input,
     feed: &mut Feed,
     window_bytes: u64,
     team: Option<&Team>,
-) -> Result<f64, EngineError> {
+) -> Result<(f64, Option<f64>), EngineError> {
+    if let Some(detected) = detector::evaluate(network, input, feed, window_bytes)? {
+        return Ok((detected.map.accuracy(), None));
+    }
     let labels: Vec<i64> = feed.labels().iter().map(|&label| label.into()).collect();
     let labels = Tensor::f_from_slice(&labels)?.f_to_device(device::device())?;
     let turns = team.map_or(ALL, Team::turns);
-    let mut right = vec![Tensor::f_zeros([], (Kind::Int64, device::device()))?];
+    let has_top5 = network.classes.is_some_and(|classes| classes > 5);
+    let mut right = Tensor::f_zeros([2], (Kind::Int64, device::device()))?;
     feed.each_window(window_bytes, |planes, places| {
         let labels = labels.f_narrow(0, places.start as i64, places.len() as i64)?;
         for_each_batch(network, input, planes, turns, |logits, batch| {
             let labels = labels.f_narrow(0, batch.start as i64, batch.len() as i64)?;
             let hits = logits.f_argmax(1, false)?.f_eq_tensor(&labels)?;
-            right.push(hits.f_sum(Kind::Int64)?);
+            let (_, best) = logits.f_topk(logits.size()[1].min(5), 1, true, false)?;
+            let near = best.f_eq_tensor(&labels.f_unsqueeze(1)?)?;
+            let counts = [hits.f_sum(Kind::Int64)?, near.f_sum(Kind::Int64)?];
+            right = right.f_add(&Tensor::f_stack(&counts, 0)?)?;
             Ok(())
         })
     })?;
-    let right = Tensor::f_stack(&right, 0)?.f_sum(Kind::Int64)?;
     if let Some(team) = team {
         team.sum(&right)?;
     }
-    Ok(right.f_int64_value(&[])? as f64 / feed.len() as f64)
+    let [top1, top5] = [right.f_int64_value(&[0])?, right.f_int64_value(&[1])?];
+    let share = |count: i64| count as f64 / feed.len() as f64;
+    Ok((share(top1), has_top5.then(|| share(top5))))
 }
 
 fn for_each_batch(

@@ -6,6 +6,7 @@
 mod augment;
 mod container;
 mod data;
+mod detector;
 mod device;
 mod embed;
 mod error;
@@ -38,4 +39,4 @@ pub use proxies::proxies;
 pub use steps::step_times;
 pub use team::Team;
 pub use train::{Course, Init, Observer, Position, Trained, Wish, supernet, train};
-pub use weights::{representation_of, weights_file_of};
+pub use weights::{as_safetensors, representation_of, weights_file_of};

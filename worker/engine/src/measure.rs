@@ -42,7 +42,11 @@ pub fn execute_times(
         .f_to_device(device)?;
     tch::no_grad(|| {
         times(warmup, repeats, Some(budget), || {
-            network.forward(&input, Pass::Evaluate)
+            let outputs = network.forward(&input, Pass::Evaluate)?;
+            if let Some(detector) = &network.detector {
+                std::hint::black_box(detector.detect(&outputs)?);
+            }
+            Ok(outputs)
         })
     })
 }

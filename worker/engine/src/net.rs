@@ -13,6 +13,7 @@ mod shares_tests;
 mod trial;
 
 use crate::EngineError;
+use crate::detector::Detector;
 use crate::random::Random;
 pub use definition::Definition;
 pub(crate) use graph::{Graph, Pass};
@@ -47,7 +48,9 @@ pub(crate) struct Network {
     offsets: Vec<i64>,
     body: Body,
     /// Number of outputs; `None` accepts any number from a script.
-    classes: Option<i64>,
+    pub(crate) classes: Option<i64>,
+    /// The heads that read the output of the body, if the net is a detector.
+    pub(crate) detector: Option<Detector>,
     pub(crate) fitted: Tensor,
     pub(crate) statistics: Tensor,
 }
@@ -72,6 +75,7 @@ impl Network {
         net::check_shape(net, shape)?;
         let variables = net::variables(net, shape.channels, classes)?;
         let mut network = Network::of(variables, &net::layers(net, shape.channels, classes)?, device)?;
+        network.detector = Detector::of(net, classes, &network.views)?;
         network.classes = Some(classes.into());
         Ok(network)
     }
@@ -133,6 +137,7 @@ impl Network {
             offsets,
             body,
             classes: None,
+            detector: None,
             fitted,
             statistics,
         })
@@ -148,7 +153,7 @@ impl Network {
             .sum()
     }
 
-    /// Logits of a batch: images × classes.
+    /// Logits of a batch: images × classes. For a detector, its feature map.
     pub(crate) fn forward(&self, input: &Tensor, pass: Pass) -> Result<Tensor, EngineError> {
         let logits = self.run(input, pass)?;
         if let (Body::Script(_), Some(expected)) = (&self.body, self.classes) {

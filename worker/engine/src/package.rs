@@ -14,6 +14,11 @@ pub fn package(package: &Package, net: &Net, bytes: &[u8]) -> Result<Vec<u8>, En
             "the script {script} cannot be written as ONNX; export it from the program that made it"
         )));
     }
+    if net.detector().is_some() {
+        return Err(EngineError::BadWeights(
+            "a detector cannot be written as a package".into(),
+        ));
+    }
     let (shape, classes) = (package.shape(), package.classes.len() as u16);
     let variables = net::variables(net, shape.channels, classes)?;
     let read = weights::read(bytes, net, shape.channels, classes, &variables)?;
@@ -26,11 +31,13 @@ pub fn package(package: &Package, net: &Net, bytes: &[u8]) -> Result<Vec<u8>, En
         device::device(),
     )?;
     let layers = net::layers(net, shape.channels, classes)?;
-    let written = package.write(&map(&input)?, &layers, &|name| read.values.get(name).cloned());
+    let written = package.write(&map(&input, shape.channels)?, &layers, &|name| {
+        read.values.get(name).cloned()
+    });
     written.map_err(EngineError::BadWeights)
 }
 
-fn map(input: &Input) -> Result<InputMap, EngineError> {
+fn map(input: &Input, channels: u16) -> Result<InputMap, EngineError> {
     let numbers = |tensor: &Tensor| -> Result<Vec<f32>, EngineError> {
         Ok(Vec::try_from(
             tensor.f_reshape([-1])?.f_to_device(tch::Device::Cpu)?,
@@ -43,11 +50,17 @@ fn map(input: &Input) -> Result<InputMap, EngineError> {
             scale: numbers(scale)?,
         },
         Input::Picture {
+            factors,
             inverse,
             colours,
             offsets,
+            ..
         } => InputMap::Picture {
             side: inverse.size()[0] as u32,
+            factors: match factors {
+                Some(factors) => Some(numbers(&factors.f_expand([i64::from(channels), -1, -1], false)?)?),
+                None => None,
+            },
             inverse: numbers(inverse)?,
             colours: numbers(colours)?,
             offsets: numbers(offsets)?,
@@ -167,6 +180,16 @@ for name in sys.argv[1:]:
                 write(net, representation, format, &name);
                 names.push(name);
             }
+        }
+        for format in [
+            "1x1-b12-square-k6.3.3-q50.80.80-g200-z30",
+            "1x1-b16-k8-q50-g200",
+            "1x1-b16-k4-q50",
+        ] {
+            let name = folder.path().join(format.replace('.', "_"));
+            let picture = Representation::Picture(Normalisation::default());
+            write(&nets[nets.len() - 1], &picture, format, &name);
+            names.push(name);
         }
         let deps = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.deps");
         let packages = ["onnxruntime", "python"].map(|name| deps.join(name).display().to_string());

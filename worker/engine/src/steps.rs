@@ -4,6 +4,7 @@ use crate::data::{Blocks, Feed, Feeds, Planes};
 use crate::measure::times;
 use crate::train::{Course, Run};
 use crate::{Definition, EngineError, device};
+use imgcalc_shared::detection::{Edges, Instance, Mask};
 use imgcalc_shared::training::{Hyper, InputShape, Precision};
 use std::time::Duration;
 
@@ -24,12 +25,23 @@ pub fn step_times(
         precision,
         ..Hyper::default()
     };
+    let definition: Definition = net.into();
+    let thing = Instance {
+        class: 0,
+        edges: Edges([0.25, 0.25, 0.75, 0.75]),
+        crowd: false,
+        mask: Some(Mask::FULL),
+    };
     let feed = |images: u32| {
         let values = 0..images as usize * shape.values();
         let values: Vec<i16> = values.map(|at| (at * 7919 % 255) as i16 - 127).collect();
         let labels = (0..images).map(|image| (image % u32::from(classes.max(1))) as u16);
         let planes = Planes::new(&values, shape, Blocks::PIXELS)?;
-        Ok::<_, EngineError>(Feed::resident(planes, labels.collect(), vec![images]))
+        let mut feed = Feed::resident(planes, labels.collect(), vec![images]);
+        if definition.net().detector().is_some() {
+            feed.annotate(&vec![vec![thing.clone()]; images as usize]);
+        }
+        Ok::<_, EngineError>(feed)
     };
     let mut feeds = Feeds {
         train: feed(batch)?,
@@ -38,7 +50,7 @@ pub fn step_times(
         classes,
         window_bytes: u64::MAX,
     };
-    let mut run = Run::new(&net.into(), Course::from(&hyper), &mut feeds)?;
+    let mut run = Run::new(&definition, Course::from(&hyper), &mut feeds)?;
     run.network.fill_from_seed(0)?;
     let mut epoch = feeds.train.epoch(0, 1, u64::MAX, 0)?;
     let mut done = 0..;

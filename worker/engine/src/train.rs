@@ -1,7 +1,9 @@
 //! Trains a net in epochs of shuffled batches, records its curve, and can write a checkpoint between any two
 //! steps.
 
+mod annotated;
 mod course;
+mod gate;
 mod health;
 mod run;
 mod sandwich;
@@ -11,6 +13,7 @@ use crate::data::Feeds;
 use crate::{Definition, EngineError, device, weights};
 pub use course::Course;
 use imgcalc_shared::attempt::Progress;
+use imgcalc_shared::detection::Detected;
 use imgcalc_shared::task::EpochPoint;
 pub(crate) use run::Run;
 use run::checkpoint;
@@ -98,8 +101,12 @@ pub struct Trained {
     pub loss: f64,
     /// Accuracy on the validation images after the last epoch.
     pub accuracy: f64,
+    /// The same for the five most probable classes, if there are more than five.
+    pub top5_accuracy: Option<f64>,
     /// Accuracy on the test images, if there are any and the training is complete.
     pub test_accuracy: Option<f64>,
+    /// The results of a detector on the validation images. Its accuracies are mean average precisions.
+    pub detected: Option<Detected>,
     /// All epochs of the training or leg, including those completed before it was resumed.
     pub curve: Vec<EpochPoint>,
     pub parameters: u64,
@@ -155,5 +162,8 @@ pub fn train<'a>(
         run.epoch(feeds, observer)?;
     }
     run.obey(observer)?;
+    if let Some(gate) = &run.gate {
+        observer.note(&format!("the gate selects the channels {:?}", gate.chosen()?));
+    }
     run.finish(net, feeds)
 }

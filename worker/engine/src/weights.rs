@@ -1,6 +1,7 @@
 //! Weights as bytes: the variables of a net and the standardisation of its input.
 
 mod file;
+mod pytorch;
 
 use crate::EngineError;
 use crate::container;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use file::read as read_file;
 pub use file::{representation_of, weights_file_of};
+pub use pytorch::as_safetensors;
 
 const MAGIC: &str = "imgcalc-weights";
 const MEAN: &str = "input.mean";
@@ -43,6 +45,7 @@ impl Read {
         let words = |representation: &Representation| match representation {
             Representation::Coefficients => "coefficients".to_string(),
             Representation::Channels => "coefficients as channels".to_string(),
+            Representation::Gated { selected } => format!("{selected} selected channels of coefficients"),
             Representation::Picture(Normalisation { mean, std }) => {
                 format!("pictures with mean {mean:?} and standard deviation {std:?}")
             }

@@ -4,7 +4,7 @@ mod support;
 
 use imgcalc_engine::{Course, EngineError, Init, Position, Trained, Wish};
 use imgcalc_shared::task::EpochRange;
-use imgcalc_shared::training::{Augment, Hyper, Net, Optimizer, Schedule};
+use imgcalc_shared::training::{Augment, Hyper, Net, Normalisation, Optimizer, Representation, Schedule};
 use support::*;
 
 /// Uses everything that depends on the position in the training: warm-up, schedule and random draws.
@@ -26,6 +26,15 @@ fn hyper_of(optimizer: Optimizer) -> Hyper {
         },
         ..hyper(6)
     }
+}
+
+/// Trainings that together cover both optimisers and both inputs.
+fn hypers() -> [Hyper; 2] {
+    let on_pictures = Hyper {
+        representation: Representation::Picture(Normalisation::default()),
+        ..hyper_of(Optimizer::AdamW)
+    };
+    [hyper_of(Optimizer::Sgd), on_pictures]
 }
 
 fn leg(hyper: &Hyper, after: u32, until: u32) -> Course<'_> {
@@ -71,8 +80,8 @@ fn stateless(trained: Trained) -> Trained {
 fn a_training_in_legs_equals_a_whole_one_bit_for_bit() {
     setup();
     let data = data(6, 2);
-    for optimizer in [Optimizer::Sgd, Optimizer::AdamW] {
-        let hyper = hyper_of(optimizer);
+    for hyper in hypers() {
+        let optimizer = hyper.optimizer;
         let (whole, _) = run(&hyper, &data, Init::Scratch, None).unwrap();
         assert!(whole.state.is_none() && whole.test_accuracy.is_some());
         for ends in [&[0, 2, 5, 6][..], &[0, 6], &[0, 1, 2, 3, 4, 5, 6]] {
@@ -93,8 +102,8 @@ fn a_training_in_legs_equals_a_whole_one_bit_for_bit() {
 fn a_leg_stopped_in_its_middle_and_resumed_equals_an_uninterrupted_one() {
     setup();
     let data = data(6, 2);
-    for optimizer in [Optimizer::Sgd, Optimizer::AdamW] {
-        let hyper = hyper_of(optimizer);
+    for hyper in hypers() {
+        let optimizer = hyper.optimizer;
         let (first, _) = run(leg(&hyper, 0, 2), &data, Init::Scratch, None).unwrap();
         let first = first.state.unwrap();
         let second = leg(&hyper, 2, 5);

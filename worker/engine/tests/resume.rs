@@ -11,7 +11,9 @@ fn a_training_resumed_at_any_epoch_equals_an_uninterrupted_one_bit_for_bit() {
     setup();
     let data = data(6, 2);
     let picture = Representation::Picture(Normalisation::default());
-    for representation in [Representation::Coefficients, picture] {
+    // The gate learns until the middle of the second epoch.
+    let gated = Representation::Gated { selected: 2 };
+    for representation in [Representation::Coefficients, picture, gated] {
         let hyper = Hyper {
             representation,
             ..hyper(4)
@@ -35,8 +37,10 @@ fn a_training_stopped_at_any_step_and_resumed_equals_an_uninterrupted_one_bit_fo
         train: samples(300, 6, 2, 1),
         ..data(6, 2)
     };
+    // The tests of legs stop a training on coefficients in the middle of an epoch.
     let hyper = Hyper {
         batch_size: 8,
+        representation: Representation::Picture(Normalisation::default()),
         ..hyper(3)
     };
     let (whole, kept) = run(&hyper, &data, Init::Scratch, None).unwrap();

@@ -1,10 +1,70 @@
 //! Trains tiny nets on toy problems: they learn, results are repeatable, and invalid input is refused.
 
+mod detectors;
 mod support;
 
 use imgcalc_engine::{EngineError, Init, Wish};
 use imgcalc_shared::training::{Hyper, Normalisation, Representation};
 use support::*;
+
+/// Images of one block of noise. `mark` changes the 64 values of an image according to its class.
+fn marked(classes: u16, mark: fn(&mut [i16], u16)) -> TrainData {
+    let split = |images: u16, seed| {
+        let mut split = samples(images.into(), 8, 8, seed);
+        // The brighter pixels of `samples` would give the class away.
+        split
+            .values
+            .iter_mut()
+            .for_each(|value| *value = (*value + 32) % 100);
+        split.labels = (0..images).map(|image| image % classes).collect();
+        for (values, &label) in split.values.chunks_mut(64).zip(&split.labels) {
+            mark(values, label);
+        }
+        split
+    };
+    TrainData {
+        train: split(480, 1),
+        validation: split(96, 2),
+        test: None,
+        classes,
+    }
+}
+
+#[test]
+fn a_gate_selects_the_channels_that_tell_the_class_and_closes_the_others() {
+    setup();
+    let mut data = marked(4, |values, label| {
+        values[37] += 200 * (label % 2) as i16;
+        values[62] += 200 * (label / 2) as i16;
+    });
+    let hyper = Hyper {
+        representation: Representation::Gated { selected: 2 },
+        ..hyper(6)
+    };
+    let (trained, keeper) = run(&hyper, &data, Init::Scratch, None).unwrap();
+    let note = keeper.notes.concat();
+    assert!(note.ends_with("[37, 62]") || note.ends_with("[62, 37]"), "{note}");
+    assert!(trained.accuracy > 0.9, "{:?}", trained.curve);
+    assert_eq!(trained.top5_accuracy, None);
+
+    let values = data.validation.values.iter_mut().enumerate();
+    for (_, value) in values.filter(|(at, _)| ![37, 62].contains(&(at % 64))) {
+        *value *= 100;
+    }
+    let (disturbed, _) = run(&hyper, &data, Init::Scratch, None).unwrap();
+    assert_eq!(disturbed.accuracy, trained.accuracy);
+}
+
+#[test]
+fn top5_accuracy_counts_the_five_most_probable_classes_and_survives_a_resumption() {
+    setup();
+    // Identical images get the same five classes, and each of the eight classes is equally frequent.
+    let data = marked(8, |values, _| values.fill(1));
+    let (trained, keeper) = run(&hyper(1), &data, Init::Scratch, None).unwrap();
+    assert_eq!((trained.accuracy, trained.top5_accuracy), (0.125, Some(0.625)));
+    let (resumed, _) = run(&hyper(1), &data, Init::Scratch, Some(&keeper.checkpoints[0].1)).unwrap();
+    assert_eq!(resumed.top5_accuracy, trained.top5_accuracy);
+}
 
 #[test]
 fn a_separable_problem_is_learnt() {

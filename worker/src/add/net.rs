@@ -63,6 +63,7 @@ fn check(args: &Args, bytes: &[u8]) -> anyhow::Result<ScriptFacts> {
         channels,
         classes,
         sides,
+        pretrained: script.pretrained()?,
     };
     // A net that can be evaluated may still be impossible to train.
     script.trains(sides::square(channels, facts.smallest()))?;

@@ -1,8 +1,10 @@
 //! Checks a weights file and adds it to a base, for trainings to start from.
 
+mod torchvision;
+
 use anyhow::{Context, bail, ensure};
 use imgcalc_data::{Base, hub, local_files, nets};
-use imgcalc_engine::{Definition, representation_of, weights_file_of};
+use imgcalc_engine::{Definition, as_safetensors, representation_of, weights_file_of};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::{WEIGHTS_BYTES_MAX, WeightsFacts};
 use imgcalc_shared::training::{Net, Normalisation, Representation};
@@ -33,9 +35,10 @@ pub fn add(args: &Args) -> anyhow::Result<WeightsFacts> {
     base.check_conditions()?;
     nets::check_name(&args.name)?;
     let (definition, known) = net(&base, &args.net)?;
-    let (bytes, expected) = args.load()?;
-    let (channels, classes) = weights_file_of(&definition, known, &bytes)
-        .with_context(|| format!("cannot add {}", args.file.display()))?;
+    let (bytes, expected) = args.load(definition.net())?;
+    let refused = || format!("cannot add {}", args.file.display());
+    let bytes = as_safetensors(bytes).with_context(refused)?;
+    let (channels, classes) = weights_file_of(&definition, known, &bytes).with_context(refused)?;
     let facts = WeightsFacts {
         digest: Digest::of(&bytes),
         bytes: bytes.len() as u64,
@@ -49,9 +52,13 @@ pub fn add(args: &Args) -> anyhow::Result<WeightsFacts> {
 }
 
 impl Args {
-    /// The weights, from a file or from the Hugging Face Hub, which may also provide their normalisation.
-    fn load(&self) -> anyhow::Result<(Vec<u8>, Option<Normalisation>)> {
+    /// The weights, from a file, from torchvision or from the Hugging Face Hub, which may also provide their
+    /// normalisation.
+    fn load(&self, net: &Net) -> anyhow::Result<(Vec<u8>, Option<Normalisation>)> {
         let name = self.file.to_string_lossy();
+        if let Some(weights) = name.strip_prefix("torchvision:") {
+            return Ok((torchvision::download(net, weights)?, None));
+        }
         if self.file.exists() || !hub::is_model(&name) {
             return Ok((local_files::read(&self.file, WEIGHTS_BYTES_MAX)?, None));
         }

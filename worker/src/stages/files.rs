@@ -14,7 +14,7 @@ use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::{Access, AccessProfile};
 use imgcalc_shared::task::{Failure, Files, FilesTask, Outcome};
-use imgcalc_shared::training::Representation;
+use imgcalc_shared::training::{InputShape, Representation};
 use std::time::Instant;
 
 /// Runs a [`FilesTask`]. Reading and decoding happen on one thread.
@@ -69,9 +69,19 @@ impl Sample {
         files: Vec<Vec<u8>>,
     ) -> Result<Access, Failure> {
         let shape = input_shape(self.channels, self.size.height, self.size.width)?;
-        let coefficients = match self.files {
-            Files::Encoded(encoding) => encoding.coefficients(),
-            Files::Source | Files::SourceScaled => None,
+        let (coefficients, selected) = match self.files {
+            Files::Encoded(encoding) => (encoding.coefficients(), encoding.selected()),
+            Files::Source | Files::SourceScaled => (None, None),
+        };
+        // What is sent to the device. Selected channels are picked out beforehand, and then treated like colours.
+        let (sent, blocks, representation) = match (coefficients, selected) {
+            (Some(_), Some(selected)) => (
+                input_shape(selected, self.size.height / 8, self.size.width / 8)?,
+                Blocks::PIXELS,
+                Representation::Coefficients,
+            ),
+            (Some(format), None) => (shape, Blocks::from(format), Representation::Channels),
+            (None, _) => (shape, Blocks::PIXELS, Representation::Coefficients),
         };
         let (at_once, stored) = match images {
             1 => (1, files.len()),
@@ -110,6 +120,9 @@ impl Sample {
                 for picture in &pictures {
                     append_planes(&picture.samples, picture.channels, &mut planes);
                 }
+                if let Some(selected) = selected {
+                    planes = first_channels(&planes, shape, selected);
+                }
                 let convert = start.elapsed();
                 Ok((
                     Spent {
@@ -123,9 +136,9 @@ impl Sample {
             |planes, warmup, repeats| {
                 Ok(imgcalc_engine::transfer_times(
                     planes,
-                    shape,
-                    coefficients.map_or(Blocks::PIXELS, Blocks::from),
-                    &coefficients.map_or(Representation::Coefficients, |_| Representation::Channels),
+                    sent,
+                    blocks,
+                    &representation,
                     images,
                     warmup,
                     repeats,
@@ -133,6 +146,28 @@ impl Sample {
             },
         )
     }
+}
+
+/// The first `selected` channels of each image, where a channel is one frequency of one colour over all 8×8 blocks. A gate
+/// would select others, which takes the same time.
+fn first_channels(planes: &[i16], shape: InputShape, selected: u16) -> Vec<i16> {
+    let [height, width, selected] = [shape.height, shape.width, selected].map(usize::from);
+    let mut channels = Vec::with_capacity(planes.len());
+    for image in planes.chunks_exact(shape.values()) {
+        for channel in 0..selected {
+            let (colour, i, j) = (channel / 64, channel / 8 % 8, channel % 8);
+            for row in image
+                .chunks_exact(width)
+                .skip(colour * height)
+                .take(height)
+                .skip(i)
+                .step_by(8)
+            {
+                channels.extend(row[j..].iter().step_by(8));
+            }
+        }
+    }
+    channels
 }
 
 /// The contents of files.

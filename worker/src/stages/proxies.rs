@@ -22,7 +22,7 @@ pub(super) fn run(
     // The task sets the number of threads, because floating-point sums depend on it.
     imgcalc_engine::set_threads((*threads).into());
     // Loaded as for a training, so that a training can reuse the images on the device.
-    let (mut feeds, read) = context.feeds(dataset, *images, *input)?;
+    let (mut feeds, read) = context.feeds(dataset, *images, *input, None)?;
     stop_if_asked(observer)?;
     let net = definition::of(&context.base, net)?;
     let found = imgcalc_engine::proxies(&net, &mut feeds, representation, *batch, *seed)

@@ -27,7 +27,7 @@ pub(super) fn run(
     let begin = Instant::now();
     // The task sets the number of threads, because floating-point sums depend on it.
     imgcalc_engine::set_threads((*threads).into());
-    let (mut feeds, read) = context.feeds(dataset, *images, *input)?;
+    let (mut feeds, read) = context.feeds(dataset, *images, *input, hyper.window_mib)?;
     let checkpoints = Checkpoints::new(context.base.clone(), id, attempt.token, context.cadence);
     let mut watch = Watch::new(observer, checkpoints, hyper.epochs);
     let found = with_fitting_batch(hyper, &mut context.images, &mut watch, |hyper, watch| {

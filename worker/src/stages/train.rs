@@ -26,6 +26,8 @@ pub(super) use stream::Shared;
 
 /// The batch size is not halved below this: normalisation layers need at least this many images.
 const BATCH_MIN: u32 = 4;
+/// A detector has learned nothing unless its mAP is above this, because random boxes hit an object now and then.
+const GUESSED_MAP: f64 = 0.01;
 
 pub(super) fn run(
     task: &TrainTask,
@@ -47,7 +49,7 @@ pub(super) fn run(
     let begin = Instant::now();
     // The task sets the number of threads, because floating-point sums depend on it.
     imgcalc_engine::set_threads((*threads).into());
-    let (mut feeds, read) = context.feeds(dataset, *images, *input)?;
+    let (mut feeds, read) = context.feeds(dataset, *images, *input, hyper.window_mib)?;
     let checkpoints = Checkpoints::new(context.base.clone(), id, attempt.token, context.cadence);
     let until = range.map_or(hyper.epochs, |range| range.until);
     let mut watch = Watch::new(observer, checkpoints, until);
@@ -85,7 +87,12 @@ pub(super) fn run(
         loss: trained.loss,
         accuracy: trained.accuracy,
         test_accuracy: trained.test_accuracy,
-        guessing: feeds.validation.commonest(),
+        top5_accuracy: trained.top5_accuracy,
+        guessing: match trained.detected {
+            None => feeds.validation.commonest(),
+            Some(_) => GUESSED_MAP,
+        },
+        detected: trained.detected.map(Box::new),
         curve: trained.curve,
         bytes_read: read.bytes_read(),
         seconds: begin.elapsed().as_secs_f64(),

@@ -108,6 +108,10 @@ impl Findings {
             .map(|link| (link.link.format, link.trained.accuracy))
             .collect();
         let by_format: BTreeMap<Format, f64> = accuracies.iter().copied().collect();
+        let top5 = |link: &TrainedLink| Some((link.link.format, link.trained.top5_accuracy?));
+        let top5: BTreeMap<Format, f64> = self.chain.iter().filter_map(top5).collect();
+        let map = |link: &TrainedLink| Some((link.link.format, link.trained.map()?));
+        let maps: BTreeMap<Format, _> = self.chain.iter().filter_map(map).collect();
         let model = PerformanceModel::fit(&accuracies, images);
         let bucket_of: BTreeMap<Format, usize> = self
             .buckets
@@ -121,6 +125,8 @@ impl Findings {
             let predicted = model.as_ref().map(|model| model.predict(format));
             let found = by_format.get(&format).map(|&accuracy| measured(accuracy, images));
             let best = found.or(predicted);
+            // Wilson's interval holds for a share of images, which a mean average precision is not.
+            let interval = best.filter(|_| !maps.contains_key(&format));
             Some(Candidate {
                 format,
                 bucket: bucket_of.get(&format).copied().unwrap_or(0),
@@ -134,9 +140,11 @@ impl Findings {
                 bytes: access.batch.bytes,
                 image_bytes: access.single.bytes,
                 accuracy: best.map(|prediction| prediction.accuracy),
-                accuracy_low: best.map(|prediction| prediction.low),
-                accuracy_high: best.map(|prediction| prediction.high),
+                accuracy_low: interval.map(|prediction| prediction.low),
+                accuracy_high: interval.map(|prediction| prediction.high),
                 measured: found.is_some(),
+                top5_accuracy: top5.get(&format).copied(),
+                map: maps.get(&format).copied(),
                 accuracy_predicted: predicted.map(|prediction| prediction.accuracy),
             })
         };
@@ -212,7 +220,7 @@ impl Findings {
     fn baselines(&self, build: &Build) -> Vec<Baseline> {
         let baseline = |(files, access): &(Files, AccessProfile)| {
             let execute = self.execute.get(&build.files_shape(*files))?;
-            let trained = match files.input() {
+            let trained = match build.baseline_input(*files) {
                 Input::Encoded(encoding) => self.files_trained.get(&encoding),
                 Input::Pixels | Input::Format(_) => self.pixels.as_ref(),
             };
@@ -227,6 +235,8 @@ impl Findings {
                 energy_uj: InferenceTime::energy_uj(&access.batch, &execute.batch),
                 bytes: access.batch.bytes,
                 accuracy: trained.map(|trained| trained.accuracy),
+                map: trained.and_then(Trained::map),
+                top5_accuracy: trained.and_then(|trained| trained.top5_accuracy),
             })
         };
         self.files.iter().filter_map(baseline).collect()
@@ -271,6 +281,8 @@ fn chain_link(link: &TrainedLink, bucket_of: &BTreeMap<Format, usize>) -> ChainL
         round: link.round,
         bucket: bucket_of.get(&link.link.format).copied().unwrap_or(0),
         accuracy: link.trained.accuracy,
+        top5_accuracy: link.trained.top5_accuracy,
+        map: link.trained.map(),
         test_accuracy: link.trained.test_accuracy,
         weights: link.trained.weights.key.clone(),
         weights_digest: link.trained.weights.digest,

@@ -26,7 +26,9 @@ impl Answer {
         let mut best: Option<(f64, Promising)> = None;
         let mut measured: Option<f64> = None;
         for candidate in by_time {
-            let (Some(accuracy), Some(high)) = (candidate.accuracy, candidate.accuracy_high) else {
+            // A measured mAP has no interval.
+            let high = candidate.accuracy_high.or(candidate.accuracy);
+            let (Some(accuracy), Some(high)) = (candidate.accuracy, high) else {
                 continue;
             };
             if candidate.measured {

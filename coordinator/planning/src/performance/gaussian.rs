@@ -19,8 +19,10 @@ const NOISES: [f64; 5] = [1.0, 2.0, 4.0, 8.0, 16.0];
 /// Centres of the log-normal prior on the length scales, by feature. Accuracy changes when the number of kept values
 /// changes severalfold, and depends far less on layout and quantisation. The prior encodes this because there are few
 /// observations: formats differ in several features at once, and without the prior, a difference could be attributed
-/// to the wrong feature.
-const LENGTH_CENTRES: [f64; FEATURES] = [2.5, 2.5, 6.5, 11.0, 6.5];
+/// to the wrong feature. The features after the first five are 0 in the published space, and their centres are estimates.
+const LENGTH_CENTRES: [f64; FEATURES] = [
+    2.5, 2.5, 6.5, 11.0, 6.5, 2.5, 6.5, 6.5, 11.0, 11.0, 6.5, 6.5, 6.5, 2.5, 2.5,
+];
 /// Width of the prior, on a natural-log scale.
 const LENGTH_WIDTH: f64 = 0.7;
 /// Maximum number of observations used to choose the parameters. Predictions use all of them.
@@ -93,7 +95,9 @@ impl GaussianProcess {
 
 fn kernel(a: &Point, b: &Point, parameters: Parameters, scale: f64) -> f64 {
     let square = |axis: usize| ((a[axis] - b[axis]) / LENGTHS[parameters.lengths[axis]]).powi(2);
-    let distance = (5.0 * (0..FEATURES).map(square).sum::<f64>()).sqrt();
+    // Most features are equal, and skipping them saves a division each.
+    let differing = (0..FEATURES).filter(|&axis| a[axis] != b[axis]);
+    let distance = (5.0 * differing.map(square).sum::<f64>()).sqrt();
     SIGNALS[parameters.signal] * scale * (1.0 + distance + distance * distance / 3.0) * (-distance).exp()
 }
 
@@ -146,7 +150,7 @@ fn most_likely(points: &[Point], values: &[f64], scale: f64, counting: f64) -> P
                 (*best, best_evidence) = (candidate, found);
             }
         };
-        for axis in 0..FEATURES {
+        for axis in (0..FEATURES).filter(|&axis| points.iter().any(|point| point[axis] != points[0][axis])) {
             for index in 0..LENGTHS.len() {
                 let mut candidate = best;
                 candidate.lengths[axis] = index;

@@ -3,7 +3,7 @@
 use super::{Planned, Readiness, Results, Stage};
 use crate::build::Build;
 use crate::explore::Findings;
-use imgcalc_shared::format::{Family, Format};
+use imgcalc_shared::format::{Family, Format, Quantisation};
 use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Task, TaskId};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -100,18 +100,18 @@ impl<'a> Draft<'a> {
     }
 
     /// The task that makes the columns of a family; added to the plan on first use. It makes the columns for
-    /// all quantisation factors, each with the largest keep in the space, because reading and transforming
+    /// all quantisation factors, each with the largest keeps in the space, because reading and transforming
     /// the images is most of the work.
     pub(super) fn columns(&mut self, family: Family) -> WantedTask<'a> {
         if let Some(&id) = self.columns.get(&family) {
             return self.wanted(id, self.planned[self.index[&id]].status, false);
         }
-        let mut stored: BTreeMap<u16, Format> = BTreeMap::new();
+        let mut stored: BTreeMap<Quantisation, Format> = BTreeMap::new();
         for &format in self.feasible.iter().filter(|format| format.family() == family) {
-            let largest = stored.entry(format.quant()).or_insert(format);
-            if largest.keep() < format.keep() {
-                *largest = format;
-            }
+            let largest = stored.entry(format.quant().division()).or_insert(format);
+            let keeps = std::array::from_fn(|channel| largest.keeps()[channel].max(format.keeps()[channel]));
+            let both = family.format_by_channel(keeps, format.quant());
+            *largest = both.expect("each keep belongs to a format of this family");
         }
         let task = Task::Columns(ColumnsTask {
             dataset: self.build.dataset,

@@ -19,7 +19,7 @@ pub use imgcalc_shared::made_up::outcome;
 
 /// A build over 96 formats of 32×32 images.
 pub fn build() -> Build {
-    let text = "name = \"t\"\nbase = \"b\"\ndataset = \"d\"\n[training]\npreset = \"small-images\"\n[space]\nblocks = [8]\n[buckets]\nsampled = 5\nformats_per_bucket = 3\n[profile]\nbaselines = ['jpeg-75', 'webp-75/2']";
+    let text = "name = \"t\"\nbase = \"b\"\ndataset = \"d\"\n[training]\npreset = \"small-images\"\n[space]\nblocks = [8]\n[buckets]\nsampled = 5\nformats_per_bucket = 3\n[baselines]\nfiles = ['jpeg-75', 'webp-75/2']\nown_training = false";
     Spec::parse(text).unwrap().resolve(&surroundings(32)).unwrap()
 }
 

@@ -90,7 +90,14 @@ fn a_build_runs_to_its_end_and_predicts_every_feasible_format() {
 
 #[test]
 fn baselines_share_trainings_and_a_net_that_reads_coefficients_has_its_own() {
-    let names = ["jpeg-75", "jpeg-dct-75", "png/2", "npz/2", "tfrecord-75"];
+    let names = [
+        "jpeg-75",
+        "jpeg-dct-75",
+        "jpeg-dct-75-top24",
+        "png/2",
+        "npz/2",
+        "tfrecord-75",
+    ];
     let build = Build {
         baselines: names.map(|name| name.parse().unwrap()).into(),
         ..build()
@@ -102,7 +109,8 @@ fn baselines_share_trainings_and_a_net_that_reads_coefficients_has_its_own() {
         .filter(|planned| planned.stage == Stage::Baseline)
         .map(|planned| planned.task.to_string())
         .collect();
-    let from_scratch = ["pixels", "jpeg-dct-75", "raw/2"].map(|input| format!("train {input} from scratch"));
+    let from_scratch = ["pixels", "jpeg-dct-75", "jpeg-dct-75-top24", "raw/2"]
+        .map(|input| format!("train {input} from scratch"));
     assert_eq!(inputs, from_scratch);
     let answer = done.answer(&build);
     let found = answer
@@ -113,6 +121,12 @@ fn baselines_share_trainings_and_a_net_that_reads_coefficients_has_its_own() {
     // One channel for each of the 64 frequencies of a grey image.
     let of_blocks = |planned: &Planned| planned.task.to_string() == "profile execute 64x4x4";
     assert!(done.tasks.iter().any(of_blocks));
+    let of_selected = |planned: &Planned| planned.task.to_string() == "profile execute 24x4x4";
+    assert!(done.tasks.iter().any(of_selected));
+    let gated = imgcalc_shared::training::Representation::Gated { selected: 24 };
+    let is_gated =
+        |planned: &Planned| matches!(&planned.task, Task::Train(task) if task.hyper.representation == gated);
+    assert!(done.tasks.iter().any(is_gated));
 }
 
 #[test]

@@ -128,6 +128,11 @@ pub enum Origin {
         /// others.
         log_ratio: f64,
     },
+    /// Chosen by a Gaussian process: the candidate with the highest upper confidence bound.
+    Promising {
+        /// Number of trials in the model.
+        results: u32,
+    },
 }
 
 impl Decision {
@@ -236,6 +241,10 @@ impl std::fmt::Display for Origin {
                 "a model fitted to {results} results at epoch {at} rates this point {:.3} times as likely among the best \
                  {good} as among the others",
                 log_ratio.exp()
+            ),
+            Origin::Promising { results } => write!(
+                f,
+                "a model fitted to {results} results rates this point as the most promising"
             ),
         }
     }

@@ -41,12 +41,17 @@ impl Draws {
         self.unit() < probability
     }
 
+    /// Standard normal distribution.
+    pub(super) fn normal(&mut self) -> f64 {
+        // Box and Muller, "A Note on the Generation of Random Normal Deviates" (1958); 1 − u is never 0.
+        let radius = (-2.0 * (1.0 - self.unit()).ln()).sqrt();
+        radius * (std::f64::consts::TAU * self.unit()).cos()
+    }
+
     /// Normal distribution, truncated to the unit interval by rejection sampling.
     pub(super) fn normal_in_unit(&mut self, mean: f64, deviation: f64) -> f64 {
         for _ in 0..INSIDE_TRIES_MAX {
-            // Box and Muller, "A Note on the Generation of Random Normal Deviates" (1958); 1 − u is never 0.
-            let radius = (-2.0 * (1.0 - self.unit()).ln()).sqrt();
-            let drawn = mean + deviation * radius * (std::f64::consts::TAU * self.unit()).cos();
+            let drawn = mean + deviation * self.normal();
             if (0.0..=1.0).contains(&drawn) {
                 return drawn;
             }

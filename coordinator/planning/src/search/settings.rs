@@ -42,6 +42,13 @@ pub enum Algorithm {
         #[serde(default)]
         halving: Halving,
     },
+    /// Chooses points using a Gaussian process, and stops trials by asynchronous successive halving. This is
+    /// the recommended algorithm.
+    Bayes {
+        /// At each rung, one in `eta` trials continues.
+        #[serde(default = "eta")]
+        eta: u32,
+    },
     /// Trains a population in which the worst members copy the weights of the best.
     Pbt {
         /// Number of trials in the population.
@@ -97,7 +104,7 @@ impl Algorithm {
     /// The factor `eta` and the kind of successive halving; `None` if the algorithm does not use it.
     pub fn halving(self) -> Option<(u32, Halving)> {
         match self {
-            Algorithm::Asha { eta } => Some((eta, Halving::Asha)),
+            Algorithm::Asha { eta } | Algorithm::Bayes { eta } => Some((eta, Halving::Asha)),
             Algorithm::Hyperband { eta } => Some((eta, Halving::Hyperband)),
             Algorithm::Bohb { eta, halving } => Some((eta, halving)),
             Algorithm::Random {} | Algorithm::Grid { .. } | Algorithm::Pbt { .. } => None,
@@ -212,6 +219,7 @@ impl std::fmt::Display for Algorithm {
             Algorithm::Asha { .. } => "ASHA",
             Algorithm::Hyperband { .. } => "Hyperband",
             Algorithm::Bohb { .. } => "BOHB",
+            Algorithm::Bayes { .. } => "Bayesian optimisation",
             Algorithm::Pbt { .. } => "PBT",
         })
     }

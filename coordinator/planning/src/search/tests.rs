@@ -40,6 +40,7 @@ fn all() -> Vec<Search> {
             eta: 3,
             halving: Halving::Asha,
         }),
+        with(Algorithm::Bayes { eta: 3 }),
         with(Algorithm::Pbt {
             population: 6,
             interval: 2,

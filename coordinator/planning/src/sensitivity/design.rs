@@ -18,6 +18,9 @@ use nalgebra::{Cholesky, DMatrix, DVector};
 const STARTS: u32 = 8;
 const PASSES_MAX: usize = 50;
 
+/// Maximum number of formats in a grid. The recommendation compares each with every other.
+const GRID_MAX: usize = 2048;
+
 /// Added to the diagonal of XᵀX, so that it has an inverse while a format is exchanged.
 const RIDGE: f64 = 1e-6;
 
@@ -36,6 +39,10 @@ pub enum BadDesign {
          apart; add more keeps or block sizes to [space]"
     )]
     Confounded,
+    #[error(
+        "{formats} combinations of the levels would be compared, but at most {GRID_MAX} are allowed; shorten some lists in [space]"
+    )]
+    TooMany { formats: usize },
     #[error("must be at least {least} to compare {levels}")]
     TooFew { least: usize, levels: String },
     #[error("is not one of the formats that are compared, which have these levels: {levels}")]
@@ -62,6 +69,11 @@ pub fn choose(
         .copied()
         .filter(|format| grid.holds(*format))
         .collect();
+    if candidates.len() > GRID_MAX {
+        return Err(BadDesign::TooMany {
+            formats: candidates.len(),
+        });
+    }
     let whole = Model::of(&candidates);
     let model = whole.without_interactions();
     if model.terms() == 1 {

@@ -1,10 +1,10 @@
 //! The primitives of a format and their levels.
 
-use imgcalc_shared::format::{BLOCK_MAX, Format, Sampling};
+use imgcalc_shared::format::{BLOCK_MAX, BlockShape, Format, Sampling};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of levels of a primitive. Each additional level would need more trainings.
+/// Maximum number of levels of a primitive that is a number. Each additional level would need more trainings.
 const LEVELS_MAX: usize = 4;
 
 /// The level for a kept share of 1, where the keep equals the block size: see [`Primitive::level`].
@@ -19,21 +19,32 @@ pub enum Primitive {
     /// Keep ÷ block size. Unlike the keep itself, it means the same for every block size.
     KeptShare,
     Quantisation,
+    Shape,
+    /// The keeps of Y, Cb and Cr as percentages of the largest.
+    Channels,
+    Growth,
+    DeadZone,
 }
 
+pub(super) const PRIMITIVES: usize = 8;
+
 /// The levels of a format, in the order of [`Primitive::ALL`].
-pub(super) type Levels = [u16; 4];
+pub(super) type Levels = [u16; PRIMITIVES];
 
 /// The levels of each primitive, ascending.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Grid(pub(super) [Vec<u16>; 4]);
+pub(super) struct Grid(pub(super) [Vec<u16>; PRIMITIVES]);
 
 impl Primitive {
-    pub const ALL: [Primitive; 4] = [
+    pub const ALL: [Primitive; PRIMITIVES] = [
         Primitive::Sampling,
         Primitive::BlockSize,
         Primitive::KeptShare,
         Primitive::Quantisation,
+        Primitive::Shape,
+        Primitive::Channels,
+        Primitive::Growth,
+        Primitive::DeadZone,
     ];
 
     pub fn words(self) -> &'static str {
@@ -42,17 +53,30 @@ impl Primitive {
             Primitive::BlockSize => "block size",
             Primitive::KeptShare => "kept share",
             Primitive::Quantisation => "quantisation",
+            Primitive::Shape => "shape",
+            Primitive::Channels => "channels",
+            Primitive::Growth => "growth",
+            Primitive::DeadZone => "dead zone",
         }
     }
 
-    /// The level of a format as an integer: the index of its sampling, its block size, the keep that it would
-    /// have with the largest blocks, or its quantisation factor.
+    /// Whether its levels are numbers, so that there can be others between them.
+    pub(super) fn is_number(self) -> bool {
+        !matches!(self, Primitive::Sampling | Primitive::Shape | Primitive::Channels)
+    }
+
+    /// The level of a format as an integer: the index of its sampling or shape, the keep that it would have with the
+    /// largest blocks, the result of [`of_channels`], or the number itself.
     pub(super) fn level(self, format: Format) -> u16 {
         match self {
             Primitive::Sampling => format.sampling() as u16,
             Primitive::BlockSize => format.block(),
-            Primitive::KeptShare => format.keep() * (BLOCK_MAX / format.block()),
-            Primitive::Quantisation => format.quant(),
+            Primitive::KeptShare => share(format.keep(), format.block()),
+            Primitive::Quantisation => format.quant().factor(),
+            Primitive::Shape => format.shape() as u16,
+            Primitive::Channels => of_channels(format.keeps().map(|keep| 100 * keep / format.keep())),
+            Primitive::Growth => format.quant().growth,
+            Primitive::DeadZone => format.quant().dead_zone,
         }
     }
 
@@ -60,7 +84,19 @@ impl Primitive {
     pub(super) fn text(self, level: u16) -> String {
         match self {
             Primitive::Sampling => Sampling::ALL[usize::from(level)].to_string(),
-            Primitive::BlockSize | Primitive::Quantisation => level.to_string(),
+            Primitive::BlockSize | Primitive::Quantisation | Primitive::Growth | Primitive::DeadZone => {
+                level.to_string()
+            }
+            Primitive::Shape => BlockShape::ALL[usize::from(level)].to_string(),
+            Primitive::Channels => {
+                let kept = ["Y", "Cb", "Cr"].into_iter().zip(percentages(level));
+                let words = kept.filter_map(|(name, share)| match share {
+                    0 => None,
+                    100 => Some(name.to_string()),
+                    _ => Some(format!("{share} % {name}")),
+                });
+                words.collect::<Vec<_>>().join(" + ")
+            }
             Primitive::KeptShare => {
                 let common = 1 << level.trailing_zeros().min(TRIANGLE.trailing_zeros());
                 match (level / common, TRIANGLE / common) {
@@ -72,7 +108,8 @@ impl Primitive {
     }
 
     /// The position of a level on a scale on which equal distances are expected to have similar effects: log₂ of
-    /// the level or, for a sampling, of the factor by which it reduces the number of pixels.
+    /// the level or, for a sampling, of the factor by which it reduces the number of pixels. Shapes are placed by how
+    /// much of the low frequencies they lack.
     pub(super) fn place(self, level: u16) -> f64 {
         match self {
             Primitive::Sampling => {
@@ -80,8 +117,36 @@ impl Primitive {
                 f64::from(sampling.row_step() * sampling.column_step()).log2()
             }
             Primitive::BlockSize | Primitive::KeptShare | Primitive::Quantisation => f64::from(level).log2(),
+            Primitive::Growth | Primitive::DeadZone => f64::from(100 + level).log2(),
+            Primitive::Channels => (300.0 / f64::from(percentages(level).iter().sum::<u16>())).log2(),
+            Primitive::Shape => match BlockShape::ALL[usize::from(level)] {
+                BlockShape::Square => 0.0,
+                BlockShape::UpperLeft | BlockShape::Wide | BlockShape::Tall => 1.0,
+                BlockShape::UpperRight | BlockShape::LowerLeft => 4.0,
+                BlockShape::LowerRight => 5.0,
+            },
         }
     }
+}
+
+/// The level of the kept share for this keep and block size, rounded down.
+pub(super) fn share(keep: u16, block: u16) -> u16 {
+    u16::try_from(u32::from(keep) * u32::from(TRIANGLE) / u32::from(block)).unwrap_or(u16::MAX)
+}
+
+/// The level for these percentages of the keep, one of which is 100. Its three digits in base 101 are the first
+/// channel that is kept in full, and what each of the next two lacks.
+pub(super) fn of_channels(mut shares: [u16; 3]) -> u16 {
+    let full = shares.iter().position(|&share| share == 100).unwrap_or(0);
+    shares.rotate_left(full);
+    (full as u16 * 101 + (100 - shares[1])) * 101 + (100 - shares[2])
+}
+
+/// The inverse of [`of_channels`].
+fn percentages(level: u16) -> [u16; 3] {
+    let mut shares = [100, 100 - level / 101 % 101, 100 - level % 101];
+    shares.rotate_right(usize::from(level / (101 * 101)));
+    shares
 }
 
 pub(super) fn levels(format: Format) -> Levels {
@@ -110,12 +175,17 @@ impl Grid {
         }))
     }
 
-    /// At most [`LEVELS_MAX`] levels of each primitive, spread over those of the formats. The kept shares are
+    /// At most [`LEVELS_MAX`] levels of each number, spread over those of the formats. The kept shares are
     /// those that as many block sizes as possible have in common, because otherwise the effects of share and block
     /// size could not be told apart.
     pub(super) fn spread_over(formats: &[Format]) -> Grid {
         let mut grid = Grid::of(formats);
-        for primitive in [Primitive::BlockSize, Primitive::Quantisation] {
+        for primitive in [
+            Primitive::BlockSize,
+            Primitive::Quantisation,
+            Primitive::Growth,
+            Primitive::DeadZone,
+        ] {
             grid.0[primitive as usize] = spread(primitive, grid.levels(primitive));
         }
         let mut blocks_of: BTreeMap<u16, BTreeSet<u16>> = BTreeMap::new();
@@ -188,7 +258,7 @@ mod tests {
             vec![32, 64, 128, 256],
             vec![20, 50, 100],
         ];
-        assert_eq!(small.0, expected);
+        assert_eq!(small.0[..4], expected);
         assert_eq!(
             grid("sigmod24", 256).levels(Primitive::BlockSize),
             [8, 32, 64, 256]
@@ -202,9 +272,12 @@ mod tests {
 
     #[test]
     fn levels_are_written_as_users_know_them() {
-        let format: Format = "2x2-r-b32-k4-q50".parse().unwrap();
+        let format: Format = "2x2-r-b32-wide-k2.4.0-q50-g200-z30".parse().unwrap();
         let texts = Primitive::ALL.map(|primitive| primitive.text(primitive.level(format)));
-        assert_eq!(texts, ["2x2-r", "32", "1/8", "50"]);
+        assert_eq!(
+            texts,
+            ["2x2-r", "32", "1/8", "50", "wide", "50 % Y + Cb", "200", "30"]
+        );
         assert_eq!(
             [96, 256, 480, 512].map(|level| Primitive::KeptShare.text(level)),
             ["3/8", "1", "15/8", "2"]

@@ -14,7 +14,7 @@
 //! between formats that differ in nothing else. Where possible, this mean leaves out combinations of levels that do
 //! not exist.
 
-use super::grid::{Grid, Levels, Primitive, levels};
+use super::grid::{Grid, Levels, PRIMITIVES, Primitive, levels};
 use imgcalc_shared::format::Format;
 use nalgebra::{Cholesky, DMatrix, DVector};
 use std::collections::BTreeSet;
@@ -32,7 +32,7 @@ const SPARE_MIN: usize = 5;
 pub(super) struct Model {
     pub(super) grid: Grid,
     /// The position of each level on a scale from −1 to 1.
-    places: [Vec<f64>; 4],
+    places: [Vec<f64>; PRIMITIVES],
     /// The combinations of levels that are formats.
     formats: BTreeSet<Levels>,
     /// The interactions.
@@ -123,7 +123,9 @@ impl Model {
         both.sort_by(|a, b| size(b).total_cmp(&size(a)));
         let mut ends = both.into_iter().find(is_there)?;
         for (primitive, ends) in primitives.into_iter().zip(&mut ends) {
-            if primitive == Primitive::KeptShare {
+            // Only a larger kept share is denser; all other places rise as formats get sparser.
+            let rises = self.place(primitive, ends[0]) < self.place(primitive, ends[1]);
+            if rises == (primitive == Primitive::KeptShare) {
                 ends.reverse();
             }
         }
@@ -341,7 +343,7 @@ mod tests {
         });
         let formats: Vec<Format> = formats.collect();
         let truth = |format: Format| {
-            let [sampling, block, share, _] = levels(format).map(f64::from);
+            let [sampling, block, share, ..] = levels(format).map(f64::from);
             0.9 - 0.1 * sampling / 3.0 - 0.05 * block / 8.0
                 + 0.02 * (sampling / 1.5 - 1.0) * (share / 64.0 - 3.0)
         };

@@ -5,12 +5,13 @@
 //! is added beyond the edge of the space if the outermost level is more accurate than its neighbour, or cheaper and no
 //! less accurate. Both changes need evidence: if the trainings are inconclusive, the space stays as it is.
 
-use super::grid::{Grid, Primitive, TRIANGLE};
+use super::grid::{Grid, Primitive, TRIANGLE, of_channels, share};
 use super::model::{Fit, student};
 use super::{Cost, RISK, Sensitivity};
-use imgcalc_shared::format::{BLOCK_MAX, Family, Format, QUANT_MAX, Sampling, Size};
+use imgcalc_shared::format::{BLOCK_MAX, BlockShape, Family, Format, QUANT_MAX, Sampling, Size};
 use imgcalc_shared::space::{Keeps, Space, feasibility};
 use serde::{Deserialize, Serialize};
+use toml::Value;
 
 /// Times and sizes count as equal if they are within this factor of each other.
 const SLACK: f64 = 1.05;
@@ -83,12 +84,19 @@ impl Evidence<'_> {
             let level = *sampling as u16;
             kept.levels(Primitive::Sampling).contains(&level) || added(Primitive::Sampling).contains(&level)
         };
+        let shape = |shape: &BlockShape| kept.levels(Primitive::Shape).contains(&(*shape as u16));
+        let channels = |shares: &[u16; 3]| kept.levels(Primitive::Channels).contains(&of_channels(*shares));
         Recommended {
             space: Space {
                 samplings: Sampling::ALL.into_iter().filter(sampling).collect(),
                 keeps: keeps(&space.keeps, &blocks, grid.levels(Primitive::KeptShare), shares),
                 quants: values(Primitive::Quantisation, &space.quants),
                 blocks,
+                shapes: space.shapes.iter().copied().filter(shape).collect(),
+                channel_keeps: space.channel_keeps.iter().copied().filter(channels).collect(),
+                channel_quants: space.channel_quants.clone(),
+                growths: values(Primitive::Growth, &space.growths),
+                dead_zones: values(Primitive::DeadZone, &space.dead_zones),
             },
             changes,
         }
@@ -147,7 +155,7 @@ impl Evidence<'_> {
             let levels = kept.levels(primitive);
             let last = levels.len() - 1;
             for (at, &level) in levels.iter().enumerate() {
-                let is_open = primitive == Primitive::Sampling || at == 0 || at == last;
+                let is_open = !primitive.is_number() || at == 0 || at == last;
                 if last == 0 || !is_open {
                     continue;
                 }
@@ -231,6 +239,7 @@ fn beyond(primitive: Primitive, level: u16, up: bool) -> Option<u16> {
         Primitive::BlockSize => BLOCK_MAX,
         Primitive::KeptShare => 2 * TRIANGLE,
         Primitive::Quantisation => QUANT_MAX,
+        Primitive::Shape | Primitive::Channels | Primitive::Growth | Primitive::DeadZone => return None,
     };
     let next = if up { level.checked_mul(2)? } else { level / 2 };
     (1..=most).contains(&next).then_some(next)
@@ -254,12 +263,15 @@ fn is_possible(kept: &Grid, primitive: Primitive, level: u16, size: Size) -> boo
         Primitive::Sampling => vec![level],
         _ => kept.levels(Primitive::Sampling).to_vec(),
     };
-    let has_keep = |block: u16| primitive != Primitive::KeptShare || keep(level, block).is_some();
+    let is_triangle = |&shape: &u16| BlockShape::ALL[usize::from(shape)].strides().is_none();
+    let has_share = level <= TRIANGLE || kept.levels(Primitive::Shape).iter().any(is_triangle);
+    let has_keep =
+        |block: u16| primitive != Primitive::KeptShare || has_share && keep(level, block).is_some();
     samplings.iter().any(|&sampling| {
         let sampling = Sampling::ALL[usize::from(sampling)];
         let fits = |block: u16| {
             Format::new(sampling, block, 1, 1).is_ok()
-                && feasibility(Family { sampling, block }, size).is_ok()
+                && feasibility(Family::new(sampling, block), size).is_ok()
         };
         blocks.iter().any(|&block| fits(block) && has_keep(block))
     })
@@ -267,8 +279,8 @@ fn is_possible(kept: &Grid, primitive: Primitive, level: u16, size: Size) -> boo
 
 /// The keep that corresponds to a kept share at this block size, if it is a whole number.
 fn keep(share: u16, block: u16) -> Option<u16> {
-    let scale = BLOCK_MAX / block;
-    (share >= scale && share.is_multiple_of(scale)).then_some((share / scale).min(2 * block - 1))
+    let keep = (1..=2 * block).find(|&keep| self::share(keep, block) == share)?;
+    Some(keep.min(2 * block - 1))
 }
 
 /// The range from the first kept level to the last. If an outermost level is kept, the range is unbounded on that side.
@@ -288,10 +300,7 @@ fn keeps(before: &Keeps, blocks: &[u16], all: &[u16], (kept, added): (&[u16], Ve
     let percent = |share: u16| 100.0 * f64::from(share) / f64::from(TRIANGLE);
     let most = match before {
         Keeps::List(list) => {
-            let is_inside = |keep: &u16| {
-                let share = |block: &u16| keep.saturating_mul(BLOCK_MAX / block);
-                blocks.iter().any(|block| range.contains(&share(block)))
-            };
+            let is_inside = |keep: &u16| blocks.iter().any(|&block| range.contains(&share(*keep, block)));
             let new = added
                 .iter()
                 .flat_map(|&share| blocks.iter().filter_map(move |&block| keep(share, block)));
@@ -314,7 +323,12 @@ fn keeps(before: &Keeps, blocks: &[u16], all: &[u16], (kept, added): (&[u16], Ve
     let to = high.or(Some(*range.end()).filter(|end| *end < u16::MAX));
     Keeps::Percent([
         from.map_or(least, |share| percent(share).floor() as u16),
-        to.map_or(most, |share| percent(share).ceil() as u16),
+        to.map_or(most, |share| {
+            // A share is rounded down, so its keeps can be slightly above it.
+            let of_block = |&block: &u16| Some((100 * keep(share, block)?).div_ceil(block));
+            let largest = blocks.iter().filter_map(of_block).max().unwrap_or(0);
+            largest.max(percent(share).ceil() as u16)
+        }),
     ])
 }
 
@@ -329,7 +343,13 @@ impl Recommended {
             let levels = levels.join(", ");
             let named = match primitive {
                 Primitive::KeptShare => format!("a kept share of {levels}"),
-                Primitive::Sampling | Primitive::BlockSize | Primitive::Quantisation => levels.clone(),
+                Primitive::Sampling
+                | Primitive::BlockSize
+                | Primitive::Quantisation
+                | Primitive::Shape
+                | Primitive::Channels
+                | Primitive::Growth
+                | Primitive::DeadZone => levels.clone(),
             };
             (!levels.is_empty()).then(|| why.words(&named))
         });
@@ -338,23 +358,58 @@ impl Recommended {
 
     /// The space as a table for a spec, with the reason for each change.
     pub fn toml(&self) -> String {
+        let space = &self.space;
         let fields = [
-            ("samplings", Primitive::Sampling),
-            ("blocks", Primitive::BlockSize),
-            ("keeps", Primitive::KeptShare),
-            ("quants", Primitive::Quantisation),
+            (
+                "samplings",
+                Some(Primitive::Sampling),
+                Value::try_from(&space.samplings),
+            ),
+            (
+                "blocks",
+                Some(Primitive::BlockSize),
+                Value::try_from(&space.blocks),
+            ),
+            ("keeps", Some(Primitive::KeptShare), Value::try_from(&space.keeps)),
+            (
+                "quants",
+                Some(Primitive::Quantisation),
+                Value::try_from(&space.quants),
+            ),
+            ("shapes", Some(Primitive::Shape), Value::try_from(&space.shapes)),
+            (
+                "channel_keeps",
+                Some(Primitive::Channels),
+                Value::try_from(&space.channel_keeps),
+            ),
+            ("channel_quants", None, Value::try_from(&space.channel_quants)),
+            (
+                "growths",
+                Some(Primitive::Growth),
+                Value::try_from(&space.growths),
+            ),
+            (
+                "dead_zones",
+                Some(Primitive::DeadZone),
+                Value::try_from(&space.dead_zones),
+            ),
         ];
-        // A space can always be written as a table.
-        let table = toml::Table::try_from(&self.space).unwrap_or_default();
-        let lines = fields.into_iter().filter_map(|(field, primitive)| {
-            let changes = self.reasons(primitive);
-            let line = format!("{field} = {}", table.get(field)?);
+        // A space can always be written as a table. Fields that the published space does not vary are absent while
+        // they have its value.
+        let table = toml::Table::try_from(space).unwrap_or_default();
+        let lines = fields.into_iter().filter_map(|(field, primitive, value)| {
+            let changes = primitive.map_or(Vec::new(), |primitive| self.reasons(primitive));
+            let value = value
+                .ok()
+                .filter(|_| table.contains_key(field) || !changes.is_empty())?;
+            let line = format!("{field} = {value}");
             Some(match changes.is_empty() {
                 true => line,
                 false => format!("{line} # {}", changes.join("; ")),
             })
         });
-        std::iter::once("[space]".to_string())
+        // Without the preset, the absent fields would take other values in a spec for a pretrained net.
+        std::iter::once("[space]\npreset = \"sigmod24\"".to_string())
             .chain(lines)
             .collect::<Vec<_>>()
             .join("\n")

@@ -3,8 +3,8 @@
 use super::grid::{Grid, Levels, levels};
 use super::*;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::format::Size;
-use imgcalc_shared::space::Space;
+use imgcalc_shared::format::{BlockShape, Sampling, Size};
+use imgcalc_shared::space::{ALIKE, Keeps, Space};
 
 const SIZE: Size = Size {
     height: 32,
@@ -28,7 +28,7 @@ fn factorial(trainings: usize, seed: u64) -> Sensitivity {
 
 /// Accuracy without noise. Quantisation factors 20 and 50 are equally good. Large blocks are a little worse, and small
 /// kept shares much worse, especially with fewer pixels.
-fn truth([sampling, block, share, quant]: Levels) -> f64 {
+fn truth([sampling, block, share, quant, ..]: Levels) -> f64 {
     let dropped = Primitive::Sampling.place(sampling);
     let kept = Primitive::KeptShare.place(share) - 8.0;
     0.9 - 0.02 * dropped
@@ -53,7 +53,7 @@ fn costs() -> Vec<Cost> {
         Cost {
             format,
             time_us: 5.0 + 0.1 * f64::from(plane.height * plane.width),
-            bytes: format.values(SIZE) as f64 / f64::from(format.quant()).sqrt(),
+            bytes: format.values(SIZE) as f64 / f64::from(format.quant().factor()).sqrt(),
         }
     };
     space().split(SIZE).0.into_iter().map(cost).collect()
@@ -73,7 +73,16 @@ fn mean(grid: &Grid, primitive: Primitive, level: &str) -> f64 {
         for &block in &grid.0[1] {
             for &share in &grid.0[2] {
                 for &quant in &grid.0[3] {
-                    let levels = [sampling, block, share, quant];
+                    let levels = [
+                        sampling,
+                        block,
+                        share,
+                        quant,
+                        BlockShape::UpperLeft as u16,
+                        0,
+                        0,
+                        0,
+                    ];
                     let is_varied = match primitive {
                         Primitive::Sampling => block < 32,
                         Primitive::BlockSize => sampling == 0,
@@ -216,6 +225,64 @@ fn the_recommended_space_is_smaller_and_contains_the_best_format_of_every_budget
         coarser > 10,
         "the quantisation factors 20 and 50 are equally good: {coarser}"
     );
+}
+
+#[test]
+fn shapes_channels_and_growth_have_effects_interactions_and_a_recommendation() {
+    let space = Space {
+        samplings: vec![Sampling::Full],
+        blocks: vec![8],
+        keeps: Keeps::List(vec![4]),
+        quants: vec![50],
+        shapes: vec![BlockShape::UpperLeft, BlockShape::LowerRight],
+        channel_keeps: vec![ALIKE, [100, 0, 0], [0, 100, 0]],
+        growths: vec![0, 200],
+        ..space()
+    };
+    let truth = |format: Format| {
+        let (is_mirrored, has_luma) = (format.shape().is_mirrored(), format.keeps()[0] > 0);
+        let grows = format.quant().growth > 0;
+        0.9 - 0.4 * f64::from(is_mirrored)
+            - 0.3 * f64::from(!has_luma)
+            - 0.04 * f64::from(is_mirrored && grows)
+    };
+    let feasible = space.split(SIZE).0;
+    let cost = |&format: &Format| Cost {
+        format,
+        time_us: 10.0,
+        bytes: f64::from(format.keeps().iter().sum::<u16>()),
+    };
+    let costs: Vec<Cost> = feasible.iter().map(cost).collect();
+    for design in [Design::Factorial, Design::OneAtATime] {
+        let sensitivity = Sensitivity {
+            design,
+            formats: choose(design, &feasible, 24, None, 0).unwrap(),
+            difference: 0.01,
+            loss: 0.1,
+        };
+        let measured = |(at, &format): (usize, &Format)| (format, truth(format) + 0.001 * noise(0, at));
+        let trained: Vec<_> = sensitivity.formats.iter().enumerate().map(measured).collect();
+        let facts = analyse(&sensitivity, (&space, SIZE), &trained, &costs);
+        let order: Vec<Primitive> = facts.primitives.iter().map(|facts| facts.primitive).collect();
+        assert_eq!(order, [Primitive::Shape, Primitive::Channels, Primitive::Growth]);
+        let channels = &facts.primitives[1].accuracy;
+        assert!(
+            (channels.size.value - 0.3).abs() < 0.01 && channels.worst == "Cb",
+            "{channels:?}"
+        );
+        if design == Design::Factorial {
+            let strongest = &facts.interactions[0];
+            assert_eq!(strongest.between, [Primitive::Shape, Primitive::Growth]);
+            assert!((strongest.accuracy.value + 0.04).abs() < 0.01, "{strongest:?}");
+        }
+        let text = facts.recommended.unwrap().toml();
+        for expected in [
+            "shapes = [\"upper-left\"] # without lower-right: too inaccurate",
+            "channel_keeps = [[100, 0, 0]] # without Cb: too inaccurate; without Y + Cb + Cr: other formats",
+        ] {
+            assert!(text.contains(expected), "no {expected:?} in {text}");
+        }
+    }
 }
 
 #[test]

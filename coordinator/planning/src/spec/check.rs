@@ -5,8 +5,6 @@ pub(super) mod training;
 use super::Spec;
 use imgcalc_shared::dataset::{NAME_RULE, is_name};
 use imgcalc_shared::field::{FieldError, ensure, within};
-use imgcalc_shared::format::{Format, Sampling};
-use imgcalc_shared::space::{Keeps, PRESETS, Space};
 
 const WORKERS_MAX: u16 = 1024;
 const SEGMENTS_MAX: u16 = WORKERS_MAX;
@@ -16,7 +14,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     ensure(is_name(&spec.dataset), "dataset", &spec.dataset, NAME_RULE)?;
     let allowed = "use a URL like file:///data or s3://bucket/prefix, or a path";
     ensure(!spec.base.is_empty(), "base", "\"\"", allowed)?;
-    space(spec)?;
+    super::space::check(spec)?;
     training::net(&spec.net)?;
     training::training(&spec.training)?;
     buckets(spec)?;
@@ -36,53 +34,6 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
 fn positive(field: &str, value: f64, below: f64) -> Result<(), FieldError> {
     let holds = value.is_finite() && value > 0.0 && value < below;
     ensure(holds, field, value, format!("must be above 0 and below {below}"))
-}
-
-fn not_empty<T>(field: &str, list: &Option<Vec<T>>) -> Result<(), FieldError> {
-    let holds = list.as_ref().is_none_or(|list| !list.is_empty());
-    ensure(holds, field, "[]", "name at least one")
-}
-
-fn space(spec: &Spec) -> Result<(), FieldError> {
-    let space = &spec.space;
-    let presets: Vec<&str> = PRESETS.iter().map(|(name, _)| *name).collect();
-    let preset = spec.space_preset();
-    let known = Space::preset(preset).is_some();
-    let allowed = format!("must be one of {}", presets.join(", "));
-    ensure(known, "space.preset", format!("{preset:?}"), allowed)?;
-    not_empty("space.samplings", &space.samplings)?;
-    not_empty("space.blocks", &space.blocks)?;
-    not_empty("space.quants", &space.quants)?;
-    for &block in space.blocks.iter().flatten() {
-        let known = Format::new(Sampling::Full, block, 1, 1).is_ok();
-        ensure(
-            known,
-            "space.blocks",
-            block,
-            "must be one of 8, 16, 32, 64, 128, 256",
-        )?;
-    }
-    for &quant in space.quants.iter().flatten() {
-        within("space.quants", quant, 1..=imgcalc_shared::format::QUANT_MAX)?;
-    }
-    match &space.keeps {
-        Some(Keeps::List(keeps)) => {
-            ensure(!keeps.is_empty(), "space.keeps", "[]", "name at least one")?;
-            for &keep in keeps {
-                within("space.keeps", keep, 1..=2 * imgcalc_shared::format::BLOCK_MAX - 1)?;
-            }
-        }
-        Some(keeps @ Keeps::Percent([from, to])) => {
-            for block in spec.design_space().blocks {
-                let value = format!("[{from}, {to}]");
-                let allowed =
-                    format!("blocks of {block} have no keep between {from} and {to} percent of their side");
-                ensure(!keeps.of(block).is_empty(), "space.keeps.percent", value, allowed)?;
-            }
-        }
-        Some(Keeps::Triangle | Keeps::Whole) | None => {}
-    }
-    Ok(())
 }
 
 fn buckets(spec: &Spec) -> Result<(), FieldError> {
@@ -180,7 +131,7 @@ mod tests {
             ),
             ("[training]\ntrain_images = 0", "training.train_images = 0"),
             ("[space]\npreset = \"sigmod\"", "space.preset = \"sigmod\""),
-            ("[space]\nblocks = [12]", "space.blocks = 12"),
+            ("[space]\nblocks = [1]", "space.blocks = 1"),
             ("[space]\nquants = []", "space.quants = []"),
             ("[space]\nkeeps = { list = [0] }", "space.keeps = 0"),
             (

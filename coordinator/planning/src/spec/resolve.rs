@@ -1,20 +1,22 @@
 //! Resolves a spec to a build, using facts that only the dataset, the files in the base and the hardware
 //! provide.
 
+mod detector;
 mod net;
+mod start;
 
-use super::{InputSpec, Spec, StartSpec};
+use super::{Spec, StartSpec};
 use crate::build::Build;
 use crate::chain::Strategy;
 use crate::search::{HyperSearch, NetSearch};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::{ScriptFacts, WeightsFacts, side_min};
 use imgcalc_shared::space::{Space, feasibility};
-use imgcalc_shared::task::{Codec, Encoding, Files, Start};
-use imgcalc_shared::training::{Augment, InputShape, Net, Normalisation, Representation};
+use imgcalc_shared::task::{Codec, Encoding, Files};
+use imgcalc_shared::training::{Augment, InputShape, Net};
 
 /// Number of images in a batch when times are measured, if the dataset has that many.
 const PROFILE_BATCH: u32 = 64;
@@ -32,6 +34,8 @@ pub struct DatasetFacts {
     pub splits: Splits,
     /// Whether the original JPEG source files are stored with the dataset.
     pub has_jpeg_files: bool,
+    /// Whether the images have classes, boxes or masks.
+    pub truth: Truth,
 }
 
 /// The facts from outside the spec that a build depends on.
@@ -58,6 +62,7 @@ impl From<&Manifest> for DatasetFacts {
             classes: manifest.classes.len() as u32,
             splits: manifest.splits,
             has_jpeg_files: manifest.jpeg_files.is_some(),
+            truth: manifest.truth(),
         }
     }
 }
@@ -78,14 +83,27 @@ impl Spec {
             blocks: self.space.blocks.clone().unwrap_or(preset.blocks),
             keeps: self.space.keeps.clone().unwrap_or(preset.keeps),
             quants: self.space.quants.clone().unwrap_or(preset.quants),
+            shapes: self.space.shapes.clone().unwrap_or(preset.shapes),
+            channel_keeps: self.space.channel_keeps.clone().unwrap_or(preset.channel_keeps),
+            channel_quants: self.space.channel_quants.clone().unwrap_or(preset.channel_quants),
+            growths: self.space.growths.clone().unwrap_or(preset.growths),
+            dead_zones: self.space.dead_zones.clone().unwrap_or(preset.dead_zones),
         }
     }
 
     /// Resolves the spec to a build. Fails with the first field that does not fit the dataset or the files in
     /// the base.
     pub fn resolve(&self, surroundings: &Surroundings) -> Result<Build, FieldError> {
+        let spec = self.for_script(surroundings.script.as_ref());
+        // Other presets have other epochs and blocks, which some fields must fit.
+        super::check::check(&spec)?;
+        spec.build(surroundings)
+    }
+
+    fn build(&self, surroundings: &Surroundings) -> Result<Build, FieldError> {
         let dataset = &surroundings.dataset;
-        let space = self.design_space();
+        detector::check(self, dataset.truth)?;
+        let space = self.space_for(dataset.channels)?;
         let (feasible, infeasible) = space.split(dataset.size);
         if feasible.is_empty() {
             let why = infeasible
@@ -127,6 +145,7 @@ impl Spec {
         let (mut scratch, mut transfer) = training.hypers();
         let representation = self.representation(surroundings);
         (scratch.representation, transfer.representation) = (representation, representation);
+        super::space::check_input(&space, representation)?;
         let shapes = net::Shapes {
             space: &space,
             feasible: &feasible,
@@ -137,7 +156,7 @@ impl Spec {
         shapes.check_augment(&scratch.augment)?;
         let start = self.start_of(surroundings, &net)?;
         let baselines = self.baselines(surroundings, &scratch.augment)?;
-        let sensitivity = self.sensitivity_of(&feasible)?;
+        let sensitivity = self.sensitivity_of(&space, &feasible)?;
         let build = Build {
             name: self.name.clone(),
             base: surroundings.base.clone(),
@@ -174,6 +193,8 @@ impl Spec {
                 .clone()
                 .unwrap_or_else(|| surroundings.hardware.clone()),
             baselines,
+            baselines_own_training: (self.baselines.own_training)
+                .unwrap_or(self.baselines.files.is_some() || !self.baselines.jpeg_qualities.is_empty()),
             threads: self.workers.threads,
             times: self.answer.times.clone(),
             spaces: self.answer.spaces.clone(),
@@ -184,7 +205,7 @@ impl Spec {
         });
         match unmeasured {
             Some((field, time)) => {
-                let allowed = "no JPEG files of full-size images are measured; add \"jpeg-75\" to profile.baselines, or \
+                let allowed = "no JPEG files of full-size images are measured; add \"jpeg-75\" to baselines.files, or \
                                write the budget as a multiple of `fastest`";
                 Err(FieldError::new(field, time, allowed))
             }
@@ -234,19 +255,23 @@ impl Spec {
         Ok(Some(spec.search(scratch.epochs)))
     }
 
-    /// The files to compare formats with, largest images first. Files that are not named in the spec are left out if
-    /// the net cannot be trained on images of their size.
+    /// The files to compare formats with, as [`Build::baselines`] orders them. Files that are not named in the spec are left
+    /// out if the net cannot be trained on images of their size.
     fn baselines(&self, surroundings: &Surroundings, augment: &Augment) -> Result<Vec<Files>, FieldError> {
         let refused = |files: Files| self.refused(surroundings, augment, files);
-        let named = self.profile.baselines.iter().flatten();
-        if let Some((files, allowed)) = named.filter_map(|&files| Some((files, refused(files)?))).next() {
-            return Err(FieldError::new(
-                "profile.baselines",
-                format!("\"{files}\""),
-                allowed,
-            ));
+        let swept = self.swept()?;
+        let named = self
+            .baselines
+            .files
+            .iter()
+            .flatten()
+            .map(|&files| ("baselines.files", files));
+        for (field, files) in named.chain(swept.iter().map(|&files| ("baselines.jpeg_divisors", files))) {
+            if let Some(allowed) = refused(files) {
+                return Err(FieldError::new(field, format!("\"{files}\""), allowed));
+            }
         }
-        let mut baselines = self.profile.baselines.clone().unwrap_or_else(|| {
+        let mut baselines = self.baselines.files.clone().unwrap_or_else(|| {
             let encoded = |divisor, codec| Files::Encoded(Encoding { divisor, codec });
             let whole = match surroundings.dataset.has_jpeg_files {
                 true => vec![Files::Source, Files::SourceScaled],
@@ -260,9 +285,54 @@ impl Spec {
                 .chain(small.filter(|files| refused(*files).is_none()))
                 .collect()
         });
+        baselines.extend(swept);
         baselines.sort_unstable();
         baselines.dedup();
+        // The reference is the source or else the most usual quality, not the worst one of a sweep.
+        let unusual = |files: &Files| match files {
+            Files::Encoded(Encoding {
+                codec: Codec::Jpeg(quality),
+                ..
+            }) => quality.abs_diff(75),
+            _ => 0,
+        };
+        let whole = baselines.iter().copied().filter(|files| files.is_whole_jpeg());
+        let reference = whole.min_by_key(unusual);
+        baselines.sort_by_key(|files| Some(*files) != reference);
         Ok(baselines)
+    }
+
+    /// The JPEG files of every quality and divisor that the spec lists.
+    fn swept(&self) -> Result<Vec<Files>, FieldError> {
+        let qualities = &self.baselines.jpeg_qualities;
+        let divisors = self.baselines.jpeg_divisors.as_deref();
+        ensure(
+            divisors.is_none_or(|divisors| !divisors.is_empty() && !qualities.is_empty()),
+            "baselines.jpeg_divisors",
+            format!("{:?}", divisors.unwrap_or_default()),
+            "list at least one divisor and one quality in baselines.jpeg_qualities, or leave the field out",
+        )?;
+        let mut swept = Vec::new();
+        for &divisor in divisors.unwrap_or(&[1]) {
+            let is_allowed = [1, 2, 4, 8].contains(&divisor);
+            ensure(
+                is_allowed,
+                "baselines.jpeg_divisors",
+                divisor,
+                "must be 1, 2, 4 or 8",
+            )?;
+            for &quality in qualities {
+                ensure(
+                    quality <= 100,
+                    "baselines.jpeg_qualities",
+                    quality,
+                    "must be from 0 to 100",
+                )?;
+                let codec = Codec::Jpeg(quality);
+                swept.push(Files::Encoded(Encoding { divisor, codec }));
+            }
+        }
+        Ok(swept)
     }
 
     /// Why these files cannot be a baseline.
@@ -277,6 +347,12 @@ impl Spec {
             }
             Files::Encoded(encoding) => encoding,
         };
+        let all = 64 * dataset.channels;
+        if encoding.selected().is_some_and(|selected| selected >= all) {
+            return Some(format!(
+                "these images have {all} channels of coefficients; select fewer than that"
+            ));
+        }
         if let Some(format) = encoding.coefficients() {
             return self.refused_coefficients(dataset, augment, format);
         }
@@ -328,6 +404,9 @@ impl Spec {
         if let Net::Torchscript { .. } = self.net {
             return Some("only a built-in net can be changed to read coefficients, not a script".into());
         }
+        if self.net.detector().is_some() {
+            return Some("only a classifier can be changed to read coefficients, not a detector".into());
+        }
         if self.training.start != StartSpec::Scratch {
             return Some(
                 "it needs a net changed to read coefficients, and `training.start` names weights for the unchanged net"
@@ -336,42 +415,6 @@ impl Spec {
         }
         let augmented = augment.check(format, dataset.size, dataset.channels);
         augmented.err().map(|error| error.to_string())
-    }
-
-    /// The form in which the net receives images: as set in the spec, or else the form that the weights were trained on.
-    fn representation(&self, surroundings: &Surroundings) -> Representation {
-        let trained_on = surroundings.weights.as_ref().map(|facts| facts.representation);
-        match (self.training.input, trained_on) {
-            (Some(InputSpec::Coefficients), _) => Representation::Coefficients,
-            (Some(InputSpec::Picture), Some(Representation::Picture(normalisation))) => {
-                Representation::Picture(normalisation)
-            }
-            (Some(InputSpec::Picture), _) => Representation::Picture(Normalisation::default()),
-            (None, trained_on) => trained_on.unwrap_or_default(),
-        }
-    }
-
-    /// The weights from which trainings "from scratch" start.
-    fn start_of(&self, surroundings: &Surroundings, net: &Net) -> Result<Start, FieldError> {
-        let name = match &self.training.start {
-            StartSpec::Scratch => return Ok(Start::Scratch),
-            StartSpec::Task(task) => return Ok(Start::Weights(*task)),
-            StartSpec::Weights(name) => name,
-        };
-        let refused =
-            |allowed: String| FieldError::new("training.start.weights", format!("{name:?}"), allowed);
-        let missing = || {
-            refused(format!(
-                "the base {} has no weights of that name",
-                surroundings.base
-            ))
-        };
-        let facts = surroundings.weights.as_ref().ok_or_else(missing)?;
-        let dataset = &surroundings.dataset;
-        let classes = u16::try_from(dataset.classes).unwrap_or(u16::MAX);
-        let served = facts.serves(net, dataset.channels, classes);
-        served.map_err(|error| refused(error.to_string()))?;
-        Ok(Start::File(facts.digest))
     }
 }
 

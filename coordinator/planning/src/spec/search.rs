@@ -91,7 +91,7 @@ pub struct HyperSearchSpec {
     pub format: Option<Format>,
     /// Maximum inference time of the format.
     pub time: Option<TimeBudget>,
-    /// `{ name = "asha" }`, `hyperband`, `bohb`, `pbt`, `random` or `grid`, with its settings.
+    /// `{ name = "bayes" }`, `asha`, `hyperband`, `bohb`, `pbt`, `random` or `grid`, with its settings.
     pub algorithm: Algorithm,
     /// Minimum and maximum epochs per trial, for example `{ min = 1, max = 27 }`. Default: from 1 to
     /// `training.epochs`.

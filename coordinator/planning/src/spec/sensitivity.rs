@@ -5,6 +5,7 @@ use crate::chain::Strategy;
 use crate::sensitivity::{BadDesign, Design, Sensitivity, choose};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::Format;
+use imgcalc_shared::space::Space;
 use serde::{Deserialize, Serialize};
 
 const TRAININGS_MAX: u16 = 1024;
@@ -44,18 +45,37 @@ impl Default for SensitivitySpec {
 impl Spec {
     /// The sensitivity analysis over the formats that fit the images, densest first; `None` if the spec uses
     /// another method.
-    pub(super) fn sensitivity_of(&self, feasible: &[Format]) -> Result<Option<Sensitivity>, FieldError> {
+    pub(super) fn sensitivity_of(
+        &self,
+        space: &Space,
+        feasible: &[Format],
+    ) -> Result<Option<Sensitivity>, FieldError> {
         if self.method != Method::Sensitivity {
             return Ok(None);
         }
         let spec = &self.sensitivity;
-        let formats = choose(
-            spec.design,
-            feasible,
-            spec.trainings.into(),
-            spec.around,
-            spec.seed,
-        );
+        let holds = matches!(space.channel_quants[..], [[100, _, _]]);
+        let allowed = "a sensitivity analysis cannot vary the factors by channel; give a single entry whose first number is 100";
+        ensure(
+            holds,
+            "space.channel_quants",
+            format!("{:?}", space.channel_quants),
+            allowed,
+        )?;
+        // Rounding would make a percentage mean something different at each keep.
+        let is_exact = |format: &Format| {
+            let mut shares = space.channel_keeps.iter().flatten();
+            shares.all(|&share| (u32::from(format.keep()) * u32::from(share)).is_multiple_of(100))
+        };
+        let exact: Vec<Format> = feasible.iter().copied().filter(is_exact).collect();
+        let allowed = "a sensitivity analysis needs keeps for which these percentages give whole numbers; use 50 with even keeps, for example";
+        ensure(
+            !exact.is_empty(),
+            "space.channel_keeps",
+            format!("{:?}", space.channel_keeps),
+            allowed,
+        )?;
+        let formats = choose(spec.design, &exact, spec.trainings.into(), spec.around, spec.seed);
         let refused = |error: BadDesign| {
             let (field, value) = match (&error, spec.around) {
                 (BadDesign::TooFew { .. }, _) => ("sensitivity.trainings", spec.trainings.to_string()),

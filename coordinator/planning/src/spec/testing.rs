@@ -1,7 +1,7 @@
 //! The dataset and workers of a small build, for tests.
 
 use super::{DatasetFacts, Surroundings};
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::{Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 
@@ -21,6 +21,7 @@ pub(crate) fn surroundings(side: u32) -> Surroundings {
             test: 0,
         },
         has_jpeg_files: false,
+        truth: Truth::Classes,
     };
     Surroundings {
         base: "file:///b".into(),

@@ -27,7 +27,7 @@ pub struct TrainingSpec {
     /// The weights from which trainings "from scratch" start.
     pub start: StartSpec,
     /// The form in which the net receives images: `coefficients`, or `picture` for a small picture made from them.
-    /// Default: what the weights in `start` were trained on, otherwise `coefficients`.
+    /// Default: what the weights in `start` or in a pretrained script were trained on, otherwise `coefficients`.
     pub input: Option<InputSpec>,
     /// Peak learning rate of a training from scratch.
     pub learning_rate: Option<f64>,
@@ -35,7 +35,7 @@ pub struct TrainingSpec {
     /// from scratch.
     pub learning_rate_transfer: Option<f64>,
     /// `sgd` or `adamw`.
-    pub optimizer: Optimizer,
+    pub optimizer: Option<Optimizer>,
     /// Momentum for SGD, or β₁ for AdamW.
     pub momentum: Option<f64>,
     /// L2 penalty for SGD, or decoupled weight decay for AdamW.
@@ -57,6 +57,8 @@ pub struct TrainingSpec {
     pub batch_size: Option<BatchSize>,
     /// Seed for the initial weights, the image order and the augmentation.
     pub seed: u64,
+    /// MiB of images that are in memory and shuffled together. Default: 1,024.
+    pub window_mib: Option<u32>,
     /// Number of training images used. Default: all.
     pub train_images: Option<u32>,
     /// Number of validation images used. Default: all.
@@ -83,8 +85,8 @@ pub enum TrainingPreset {
     /// For small images and nets, which need few epochs: SGD with learning rate 0.1, momentum 0.9, L2 penalty
     /// 5e-4 and a cosine schedule; 20 epochs from scratch, 2 from another format's weights.
     SmallImages,
-    /// For pretrained weights, which need few epochs: SGD with learning rate 0.04, momentum 0.9, L2 penalty
-    /// 1e-4 and a cosine schedule; 8 epochs from the given weights, 4 from another format's.
+    /// For pretrained weights, which need few epochs: AdamW with learning rate 0.001, weight decay 0.01
+    /// and a cosine schedule; 8 epochs from the given weights, 4 from another format's.
     FineTuning,
 }
 
@@ -142,8 +144,9 @@ impl TrainingPreset {
                 ..published
             },
             TrainingPreset::FineTuning => Hyper {
-                learning_rate: 0.04,
-                weight_decay: 1e-4,
+                optimizer: Optimizer::AdamW,
+                learning_rate: 1e-3,
+                weight_decay: 0.01,
                 epochs: 8,
                 ..published
             },
@@ -185,7 +188,7 @@ impl TrainingSpec {
             epochs: self.epochs.unwrap_or(preset.epochs),
             seed: self.seed,
             batch_auto,
-            optimizer: self.optimizer,
+            optimizer: self.optimizer.unwrap_or(preset.optimizer),
             schedule: self.schedule,
             warmup_epochs: self.warmup_epochs,
             label_smoothing: self.label_smoothing,
@@ -193,9 +196,11 @@ impl TrainingSpec {
             deterministic: self.deterministic,
             augment: self.augment,
             representation: Representation::default(),
+            window_mib: self.window_mib,
         };
         let epochs = match (self.epochs_transfer, self.epochs) {
             (Some(epochs), _) => epochs,
+            (None, Some(epochs)) if self.preset() == TrainingPreset::FineTuning => epochs.div_ceil(2),
             (None, Some(epochs)) => epochs.div_ceil(10),
             (None, None) => self.preset().epochs_transfer(),
         };

@@ -17,8 +17,9 @@ const SHOWN_MAX: usize = 5;
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Folder with one subfolder of image files per class, optionally grouped under folders such as train, val and
-    /// test; or a folder with images and a labels.csv table (file, class); or a folder with IDX files of the MNIST
-    /// family (train-images-idx3-ubyte and so on, plain or .gz).
+    /// test; or a folder with images and a labels.csv table (file, class); or a folder with images and annotations
+    /// in COCO format; or a folder with IDX files of the MNIST family
+    /// (train-images-idx3-ubyte and so on, plain or .gz).
     source: PathBuf,
     /// Base to write the dataset to: a folder or s3://bucket/prefix.
     #[arg(long)]
@@ -112,6 +113,8 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         "pixel_bytes": pixel_bytes,
         "bytes": pixel_bytes + manifest.labels.bytes,
         "jpeg_files_bytes": manifest.jpeg_files.as_ref().map_or(0, length),
+        "boxes": manifest.annotations.as_ref().map(|annotations| annotations.instances),
+        "masks": manifest.annotations.as_ref().map(|annotations| annotations.masks),
         "skipped_count": manifest.skipped_count,
         "skipped": manifest.skipped,
         "notes": manifest.notes,
@@ -150,6 +153,12 @@ fn text(imported: &Imported, url: &str) -> String {
         ("source files", units::bytes(manifest.source_bytes as f64)),
         ("stored", units::bytes(stored)),
     ];
+    if let Some(annotations) = &manifest.annotations {
+        facts.push((
+            "boxes",
+            format!("{} ({} with masks)", annotations.instances, annotations.masks),
+        ));
+    }
     if imported.resumed > 0 {
         facts.push(("not decoded again", format!("{} images", imported.resumed)));
     }

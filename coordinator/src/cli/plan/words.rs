@@ -144,16 +144,18 @@ pub(super) fn strategy(build: &Build, start: &StartSpec) -> String {
     words
 }
 
-/// The form in which the nets receive images, and the reason for it.
-pub(super) fn input(build: &Build, spec: &TrainingSpec) -> String {
+/// The form in which the nets receive images, and the reason for it. `is_pretrained` is set for a pretrained script.
+pub(super) fn input(build: &Build, spec: &TrainingSpec, is_pretrained: bool) -> String {
     let what = match build.scratch.representation {
         Representation::Coefficients => "coefficients",
         Representation::Picture(_) => "a small picture made from the coefficients",
         Representation::Channels => "coefficients, with a channel for each frequency",
+        Representation::Gated { .. } => "coefficients, with a channel for each selected frequency",
     };
     let why = match (spec.input, &spec.start) {
         (Some(_), _) => "as set in training.input".to_string(),
         (None, StartSpec::Weights(name)) => format!("because the weights {name:?} were trained that way"),
+        (None, _) if is_pretrained => "because the script is pretrained on pictures".to_string(),
         (None, StartSpec::Scratch) => "the default for nets that are trained from scratch".to_string(),
         (None, StartSpec::Task(_)) => {
             "the default; if the training in training.start used pictures, set training.input".to_string()
@@ -184,9 +186,10 @@ mod tests {
         assert_eq!(augment(&build.scratch.augment), None);
         assert_eq!(strategy(&build, &spec.start), "dense to sparse");
         assert_eq!(
-            input(&build, &spec),
+            input(&build, &spec, false),
             "coefficients, the default for nets that are trained from scratch"
         );
+        assert!(input(&build, &spec, true).ends_with("because the script is pretrained on pictures"));
         build.scratch.augment.crop = 0.2;
         build.scratch.precision = Precision::Bf16;
         build.scratch.batch_auto = true;
@@ -200,8 +203,10 @@ mod tests {
              all from the sparsest"
         );
         build.scratch.representation = Representation::Picture(Normalisation::default());
-        assert!(input(&build, &spec).ends_with("because the weights \"imagenet\" were trained that way"));
+        assert!(
+            input(&build, &spec, true).ends_with("because the weights \"imagenet\" were trained that way")
+        );
         spec.input = Some(InputSpec::Picture);
-        assert!(input(&build, &spec).ends_with("as set in training.input"));
+        assert!(input(&build, &spec, true).ends_with("as set in training.input"));
     }
 }

@@ -23,8 +23,7 @@ use tokio::task::block_in_place;
 const SHOWN_MAX: usize = 16;
 
 /// The report contains a script and styles. A sandbox isolates them from the rest of the site.
-const REPORT_POLICY: &str =
-    "sandbox allow-scripts; default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
+const REPORT_POLICY: &str = "sandbox allow-scripts; default-src 'none'; img-src data:; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 pub(super) fn router() -> Router<Arc<Gateway>> {
     Router::new()
@@ -106,7 +105,7 @@ async fn explore(Found(seen): Found, Query(budgets): Query<Budgets>) -> Answer {
         time: parsed(budgets.time, str::parse)?,
         space: parsed(budgets.space, units::parse_bytes)?,
         energy: parsed(budgets.energy, units::parse_energy)?,
-        min_accuracy: parsed(budgets.min_accuracy, units::parse_share)?,
+        min_accuracy: parsed(budgets.min_accuracy, str::parse)?,
     };
     let query = limits.query(&seen.answer)?;
     let found = seen.answer.within(query);

@@ -66,6 +66,7 @@ fn value(
         "hyper": task.hyper,
         "parent": task.start.parent().filter(|_| trial.is_none()),
         "accuracy": trained.accuracy,
+        "top5_accuracy": trained.top5_accuracy,
         "test_accuracy": trained.test_accuracy,
         "seconds": legs().map(|leg| leg.seconds).sum::<f64>(),
         "bytes_read": legs().map(|leg| leg.bytes_read).sum::<u64>(),

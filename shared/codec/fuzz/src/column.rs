@@ -24,10 +24,7 @@ pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let (first, second) = (input.byte(), input.byte());
     let images = 1 + usize::from(input.byte());
-    let family = Family {
-        sampling: Sampling::ALL[usize::from(first & 3)],
-        block: 8 << ((first >> 3 & 7) % 6),
-    };
+    let family = Family::new(Sampling::ALL[usize::from(first & 3)], 8 << ((first >> 3 & 7) % 6));
     let block = u32::from(family.block);
     let size = Size {
         height: (1 + u32::from(second & 7)) * block * family.sampling.row_step(),

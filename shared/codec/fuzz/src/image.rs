@@ -12,6 +12,7 @@ use super::memory::{VALUES_MAX, assert_readable, decoding_bytes_max, within};
 use super::sealed;
 use imgcalc_codec::coding::{self, Shape};
 use imgcalc_codec::encoded::{Encoded, decode_picture, decode_values};
+use imgcalc_codec::sealed::Fields;
 use imgcalc_codec::{LAYOUT_BYTES, Layout};
 
 const MAGIC: &[u8; 16] = b"imgcalc-image\0\x01\0";
@@ -40,13 +41,18 @@ pub fn check(input: &[u8]) {
 
 /// The number of values according to a header, if the header is valid.
 fn stated_values(head: &[u8]) -> Option<usize> {
-    let layout = Layout::from_bytes(*head.first_chunk()?).ok()?;
-    let &[keep_low, keep_high, quant_low, quant_high] = head.get(LAYOUT_BYTES..)?.first_chunk()?;
-    let keep = u16::from_le_bytes([keep_low, keep_high]);
+    stated(head).map(|(values, _)| values)
+}
+
+/// The same, and the length of the header in bytes.
+fn stated(head: &[u8]) -> Option<(usize, usize)> {
+    let mut fields = Fields(head);
+    let layout = Layout::from_bytes(fields.array().ok()?).ok()?;
     let format = layout
-        .format(keep, u16::from_le_bytes([quant_low, quant_high]))
+        .format(fields.u16().ok()?, fields.quantisation().ok()?)
         .ok()?;
-    Some(layout.values(format.keep()))
+    fields.array::<8>().ok()?;
+    Some((layout.values(format.keep()), head.len() - fields.0.len()))
 }
 
 /// Panics if reading this file reveals a bug.
@@ -78,7 +84,8 @@ fn inspect(bytes: &[u8]) {
         Ok(encoded) => {
             assert_eq!(encoded.values.len(), values);
             if values <= VALUES_WRITTEN_MAX {
-                assert_round_trip(&head[..HEAD_BYTES], encoded);
+                let (_, length) = stated(head).expect("the file was decoded");
+                assert_round_trip(&head[..length], encoded);
             }
         }
         Err(error) => assert_readable(&error),

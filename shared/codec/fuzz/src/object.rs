@@ -14,6 +14,7 @@ use super::memory::{
 use imgcalc_codec::column::{self, ColumnError, Decoding, Footer, Header, OBJECT_VALUES_MAX, TAIL_BYTES};
 use imgcalc_codec::place;
 use imgcalc_codec::sealed::BadBytes;
+use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
 use twox_hash::XxHash3_64;
 
@@ -92,7 +93,7 @@ pub fn inspect(object: &[u8], write: bool) {
         return;
     }
     let quant = match header.quant {
-        1 => 1 + header.first_image as u16 % 4096,
+        Quantisation::NONE => Quantisation::by(1 + header.first_image as u16 % 4096),
         stored => stored,
     };
     let (prefix, keep) = (footer.prefix(header.keep), header.keep.div_ceil(2));
@@ -118,7 +119,7 @@ fn chunks(
     footer: &Footer,
     prefix: &[u8],
     keep: u16,
-    quant: u16,
+    quant: Quantisation,
     buffers: &mut Decoding,
 ) -> Result<Vec<i16>, ColumnError> {
     let mut values = vec![0; footer.layout().values(keep) * footer.header().images as usize];
@@ -127,7 +128,7 @@ fn chunks(
 }
 
 /// The values of all chunks, or `None` if they cannot be decoded. Panics unless all ways of decoding agree.
-fn decoded(footer: &Footer, prefix: &[u8], quant: u16) -> Option<Vec<i16>> {
+fn decoded(footer: &Footer, prefix: &[u8], quant: Quantisation) -> Option<Vec<i16>> {
     let Header { keep, images, .. } = *footer.header();
     let layout = footer.layout();
     let (image_values, image_plane_values) = (layout.values(keep), layout.plane_values(keep));

@@ -92,6 +92,7 @@ fn objects_of_pictures() -> Vec<(Header, Vec<u8>)> {
         ("4x4-b8-k15-q20", 3, 1),
         ("2x2-r-b16-k5-q1", 3, 3),
         ("1x1-b32-k2-q50", 1, 9),
+        ("1x1-b6-square-k4.2.0-q9.20.9-g200-z30", 3, 2),
     ];
     let objects = formats.map(|(format, channels, images)| {
         let format: Format = format.parse().expect("a format");
@@ -125,14 +126,14 @@ pub fn columns() -> Vec<Vec<u8>> {
         let (layout, family) = (footer.layout(), header.family);
         let code = layout.to_bytes()[0] | u8::from(header.channels == 3) << 2;
         let grid = layout.grid();
-        let divided = u8::from(header.quant > 1) << 6;
+        let divided = u8::from(header.quant.factor() > 1) << 6;
         let mut seed = vec![
             code | (family.block.ilog2() as u8 - 3) << 3,
             (grid.height - 1) as u8 | ((grid.width - 1) as u8) << 3 | divided | 128,
             (header.images - 1) as u8,
         ];
         seed.extend_from_slice(&(header.keep - 1).to_le_bytes());
-        seed.extend_from_slice(&(header.quant - 1).to_le_bytes());
+        seed.extend_from_slice(&(header.quant.factor() - 1).to_le_bytes());
         for chunk in footer.chunk_facts(&object).expect("intact chunks") {
             put_piece(
                 &unnumbered(&object[chunk.bytes.start as usize..chunk.bytes.end as usize]),
@@ -141,7 +142,12 @@ pub fn columns() -> Vec<Vec<u8>> {
         }
         seed
     };
-    objects_of_pictures().into_iter().map(seed).collect()
+    // A recipe can describe only a single factor.
+    let objects = objects_of_pictures().into_iter();
+    objects
+        .filter(|(header, _)| header.quant.is_plain())
+        .map(seed)
+        .collect()
 }
 
 /// Small column objects.
@@ -168,7 +174,12 @@ pub fn images() -> Vec<Vec<u8>> {
         let run = unnumbered(&file[44..file.len() - 8]);
         [[&[0], &file[16..44], &run].concat(), [&[1], &file[..]].concat()]
     });
-    seeds.concat()
+    // With a long header, whose end is passed as the start of the run.
+    let format = "1x1-b6-wide-k5.3.0-q9.20.9-g200-z30".parse().expect("a format");
+    let file = encoded::encode(&picture(12, 10, 3), format).expect("a picture of any size");
+    let mut seeds = seeds.concat();
+    seeds.push([&[2], &file[16..file.len() - 8]].concat());
+    seeds
 }
 
 /// A manifest and a name, with and without their envelopes.
@@ -195,6 +206,7 @@ pub fn manifests() -> Vec<Vec<u8>> {
         row_group: 4,
         images: vec![object("a", 1), object("b", 1), object("c", 1)],
         labels: object("labels", 22),
+        annotations: None,
         jpeg_files: Some(object("jpeg", 9)),
         skipped: vec![Skipped {
             name: "d.png".into(),

@@ -29,16 +29,53 @@ impl PyFormat {
         self.0.block()
     }
 
-    /// Coefficient (i, j) of a block is kept if i + j < keep.
+    /// Which coefficients of a block are kept first, such as `upper-left` or `square`.
+    #[getter]
+    fn block_shape(&self) -> String {
+        self.0.shape().to_string()
+    }
+
+    /// Whether the planes hold high frequencies in place of low ones, so that they do not make a picture.
+    #[getter]
+    fn is_mirrored(&self) -> bool {
+        self.0.shape().is_mirrored()
+    }
+
+    /// The keeps of Y, Cb and Cr.
+    #[getter]
+    fn keeps(&self) -> (u16, u16, u16) {
+        self.0.keeps().into()
+    }
+
+    /// The factor of every coefficient in the square of a block: 3 × side × side.
+    fn factors(&self) -> Vec<Vec<Vec<u16>>> {
+        let (family, quant, side) = (self.0.family(), self.0.quant(), self.0.side());
+        let row = |channel: usize, i: u16| -> Vec<u16> {
+            (0..side)
+                .map(|j| quant.step(family, channel, (i, j)).factor)
+                .collect()
+        };
+        (0..3)
+            .map(|channel| (0..side).map(|i| row(channel, i)).collect())
+            .collect()
+    }
+
+    /// The format whose values are the first `keep` rings of this one's.
+    fn prefix(&self, keep: u16) -> PyResult<PyFormat> {
+        let refused = || data_error(format!("keep {keep} is not between 1 and that of {}", self.0));
+        self.0.prefix(keep).map(PyFormat).ok_or_else(refused)
+    }
+
+    /// The largest keep of any channel. In a triangle, coefficient (i, j) of a block is kept if i + j < keep.
     #[getter]
     fn keep(&self) -> u16 {
         self.0.keep()
     }
 
-    /// The factor by which every rounded coefficient is divided.
+    /// The factor by which the mean of a block of luma is divided; see `factors` for all others.
     #[getter]
     fn quant(&self) -> u16 {
-        self.0.quant()
+        self.0.quant().factor()
     }
 
     /// Side length of the square that a block occupies in the planes: the smaller of keep and block.
@@ -47,7 +84,7 @@ impl PyFormat {
         self.0.side()
     }
 
-    /// Sampling and block size. Formats with the same family and factor share their columns.
+    /// Sampling, block size and shape. Formats with the same family and factor share their columns.
     #[getter]
     fn family(&self) -> String {
         self.0.family().to_string()

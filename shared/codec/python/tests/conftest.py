@@ -90,7 +90,8 @@ SPEC = {
     "net": {"name": "small_resnet", "width": 2, "blocks": [1]},
     "training": {"preset": "small-images", "epochs": 2, "epochs_transfer": 1, "train_images": 256, "validation_images": 64},
     "buckets": {"count": 1, "sampled": 1, "formats_per_bucket": 1},
-    "profile": {"batch": 16, "baselines": ["jpeg-75"]},
+    "profile": {"batch": 16},
+    "baselines": {"files": ["jpeg-75"], "own_training": False},
     "search": {
         "nets": {
             "algorithm": {"name": "random"},

@@ -35,7 +35,7 @@ def test_a_format_computes_the_shape_of_planes():
 
 
 @pytest.mark.parametrize(
-    "text", ["", "1x1", "3x3-b8-k1-q1", "1x1-b12-k1-q1", "1x1-b8-k16-q1", "1x1-b8-k1-q0", "é" * 999]
+    "text", ["", "1x1", "3x3-b8-k1-q1", "1x1-b1-k1-q1", "1x1-b8-k16-q1", "1x1-b8-k1-q0", "é" * 999]
 )
 def test_invalid_formats_are_rejected(text):
     with pytest.raises(imgcalc.DataError):

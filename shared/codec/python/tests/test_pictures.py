@@ -21,3 +21,13 @@ def test_a_picture_shows_the_image(text, channels):
     expected = (blocks.mean(axis=(1, 3)).transpose(2, 0, 1) / 255 - 0.5) / 0.25
     # One grey level is 0.016.
     assert np.abs(found - expected).max() < 0.06
+
+
+def test_factors_by_channel_and_frequency_are_undone():
+    image = np.random.default_rng(0).integers(0, 256, (28, 28, 3), np.uint8)
+    text = "1x1-b14-square-k14-q1.2.3-g100"
+    found = imgcalc.Pictures(text, mean=[0] * 3, std=[1 / 255] * 3)(imgcalc.decode(imgcalc.encode(image, text)).planes)
+    assert np.abs(found - image.transpose(2, 0, 1)).mean() < 3
+    assert str(imgcalc.Format("1x1-b8-k8.4.4-q50-z30").prefix(4)) == "1x1-b8-k4-q50-z30"
+    with pytest.raises(imgcalc.DataError, match="do not make a picture"):
+        imgcalc.Pictures("1x1-b8-lower-right-k4-q1")

@@ -2,7 +2,7 @@
 
 use super::parse_key;
 use imgcalc_shared::dataset::Manifest;
-use imgcalc_shared::format::Format;
+use imgcalc_shared::format::{Format, Quantisation};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -49,8 +49,12 @@ impl Choice {
             choice
         });
         choices.max_by_key(|choice| {
-            let divided = choice.stored.quant() == format.quant();
-            (choice.images, divided, Reverse(choice.stored.keep()))
+            let divided = choice.stored.quant().division() != Quantisation::NONE;
+            (
+                choice.images,
+                divided,
+                Reverse(choice.stored.keeps().iter().sum::<u16>()),
+            )
         })
     }
 

@@ -8,6 +8,7 @@ use super::{ColumnError, Footer, MAGIC};
 use crate::coding::{Coding, CodingError, RunDecoder, Shape, Workspace};
 use crate::sealed::{BadBytes, Fields, checksum};
 use crate::{CodecError, Places, Quantiser};
+use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
 
 /// Default limit on the number of values in the buffers (64 MiB).
@@ -72,11 +73,11 @@ impl Footer {
         &self,
         prefix: &[u8],
         keep: u16,
-        quant: u16,
+        quant: impl Into<Quantisation>,
         out: &mut [i16],
         buffers: &mut Decoding,
     ) -> Result<(), ColumnError> {
-        let quantiser = Quantiser::new(self.divisor(keep, quant)?);
+        let quantiser = self.quantiser(keep, quant.into())?;
         let chunks = self.verified(prefix, keep)?;
         let expected = self.layout.values(keep) * self.header.images as usize;
         if out.len() != expected {
@@ -100,12 +101,18 @@ impl Footer {
     /// Decodes the values of all images for this keep and factor, image after image, each in storage order.
     ///
     /// `prefix` is the range returned by [`Footer::prefix`], or a longer prefix of the same object.
-    pub fn decode(&self, prefix: &[u8], keep: u16, quant: u16) -> Result<Vec<i16>, ColumnError> {
+    pub fn decode(
+        &self,
+        prefix: &[u8],
+        keep: u16,
+        quant: impl Into<Quantisation>,
+    ) -> Result<Vec<i16>, ColumnError> {
+        let quantiser = self.quantiser(keep, quant.into())?;
         let image_values = self.layout.values(keep.min(self.header.keep));
         let mut values = vec![0; image_values * self.header.images as usize];
         let mut images = values.chunks_exact_mut(image_values.max(1));
         let all = 0..self.header.images;
-        self.each_image(prefix, keep, quant, all, &mut Decoding::default(), |runs| {
+        self.each_image(prefix, keep, quantiser, all, &mut Decoding::default(), |runs| {
             if let Some(image) = images.next() {
                 let mut at = 0;
                 for run in runs {
@@ -117,11 +124,17 @@ impl Footer {
         Ok(values)
     }
 
-    /// Decodes all images into input for a net: images × channels × height × width, with zeros outside the triangle.
+    /// Decodes all images into input for a net: images × channels × height × width, with zeros where nothing is kept.
     ///
     /// `prefix` is the range returned by [`Footer::prefix`], or a longer prefix of the same object.
-    pub fn planes(&self, prefix: &[u8], keep: u16, quant: u16) -> Result<Vec<i16>, ColumnError> {
-        self.checked(keep, quant)?;
+    pub fn planes(
+        &self,
+        prefix: &[u8],
+        keep: u16,
+        quant: impl Into<Quantisation>,
+    ) -> Result<Vec<i16>, ColumnError> {
+        let quant: Quantisation = quant.into();
+        self.quantiser(keep, quant)?;
         let image_values = self.layout.plane_values(keep);
         let mut planes = vec![0; image_values * self.header.images as usize];
         let all = 0..self.header.images;
@@ -135,12 +148,12 @@ impl Footer {
         &self,
         prefix: &[u8],
         keep: u16,
-        quant: u16,
+        quant: impl Into<Quantisation>,
         images: Range<u32>,
         out: &mut [i16],
         buffers: &mut Decoding,
     ) -> Result<(), ColumnError> {
-        self.checked(keep, quant)?;
+        let quantiser = self.quantiser(keep, quant.into())?;
         let (end, stored) = (images.end, self.header.images);
         if end > stored {
             return Err(ColumnError::Range { end, images: stored });
@@ -152,7 +165,7 @@ impl Footer {
         }
         let places = Places::new(self.layout, keep);
         let mut planes = out.chunks_exact_mut(image_values);
-        self.each_image(prefix, keep, quant, images, buffers, |runs| {
+        self.each_image(prefix, keep, quantiser, images, buffers, |runs| {
             if let Some(planes) = planes.next() {
                 places.fill(runs, planes);
             }
@@ -207,22 +220,17 @@ impl Footer {
         chunks.collect()
     }
 
-    fn checked(&self, keep: u16, quant: u16) -> Result<(), ColumnError> {
-        self.divisor(keep, quant)?;
-        self.prefix(keep)?;
-        Ok(())
-    }
-
-    /// The factor by which the stored values still have to be divided.
-    fn divisor(&self, keep: u16, quant: u16) -> Result<u16, ColumnError> {
-        self.layout.format(keep, quant)?;
-        match self.header.quant {
-            1 => Ok(quant),
-            stored if stored == quant => Ok(1),
-            stored => Err(ColumnError::Quant {
-                requested: quant,
-                stored,
-            }),
+    /// What still has to be done to the stored values. Fails if they do not contain those of this keep and factor.
+    fn quantiser(&self, keep: u16, quant: Quantisation) -> Result<Quantiser, ColumnError> {
+        let (wanted, stored) = (self.layout.format(keep, quant)?, self.header.quant);
+        let requested = wanted.quant();
+        let rest = stored
+            .rest(requested)
+            .ok_or(ColumnError::Quant { requested, stored })?;
+        let mut keeps = wanted.keeps().into_iter().zip(stored.keeps(self.header.keep));
+        match keeps.find(|(requested, stored)| requested > stored) {
+            Some((requested, stored)) => Err(ColumnError::Keep { requested, stored }),
+            None => Ok(Quantiser::new(self.layout, rest)),
         }
     }
 }
@@ -258,7 +266,7 @@ impl VerifiedChunk<'_> {
             }
         });
         decoded.map_err(|error| self.damaged(error))?;
-        quantiser.apply(out);
+        quantiser.apply(self.diagonal, self.channel, out);
         Ok(())
     }
 

@@ -69,7 +69,7 @@ impl Footer {
             family: layout.family(),
             size: layout.size(),
             channels: layout.channels(),
-            quant: fields.u16()?,
+            quant: fields.quantisation()?,
             keep: fields.u16()?,
             first_image: fields.u32()?,
             images: fields.u32()?,

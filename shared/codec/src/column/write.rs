@@ -9,7 +9,7 @@
 //!                   for each coefficient (i, j) of d, i ascending
 //!                     for each block, row-major
 //! footer    layout (codec::Layout)                  16
-//!           u16 quant, u16 keep                      4
+//!           quantisation (module quantiser), u16 keep   4 or 20
 //!           u32 first image, u32 images              8
 //!           u32 chunks                               4
 //!           for each chunk, in the order above      12
@@ -25,20 +25,21 @@
 use super::{ColumnError, Header, MAGIC};
 use crate::coding;
 use crate::sealed::checksum;
-use crate::{CodecError, Quantiser};
+use crate::{CodecError, Quantiser, quantiser};
+use imgcalc_shared::format::Quantisation;
 
 /// Creates the object for these images. Each image is given as its values in storage order, for the header's
 /// keep or a larger one, already divided by the header's factor.
 pub fn write(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_runs(header, images, Quantiser::new(1))
+    write_runs(header, images, Quantisation::NONE)
 }
 
 /// Like [`write()`], but takes undivided coefficients and divides them by the header's factor.
 pub fn write_coefficients(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_runs(header, images, Quantiser::new(header.quant))
+    write_runs(header, images, header.quant)
 }
 
-fn write_runs(header: &Header, images: &[Vec<i16>], quantiser: Quantiser) -> Result<Vec<u8>, ColumnError> {
+fn write_runs(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Result<Vec<u8>, ColumnError> {
     let layout = header.checked_layout()?;
     if images.len() != header.images as usize {
         return Err(ColumnError::Given {
@@ -60,7 +61,7 @@ fn write_runs(header: &Header, images: &[Vec<i16>], quantiser: Quantiser) -> Res
             .flat_map(|image| &image[start..start + length])
             .copied()
             .collect();
-        quantiser.apply(&mut values);
+        Quantiser::new(layout, quant).apply(diagonal, channel, &mut values);
         let chunk = coding::encode(&values, layout.shape()).map_err(ColumnError::Run)?;
         // Cannot overflow: a run has at most 2²⁸ values, and the coding adds less than 1 % to incompressible data.
         table.extend((chunk.len() as u32).to_le_bytes());
@@ -70,7 +71,7 @@ fn write_runs(header: &Header, images: &[Vec<i16>], quantiser: Quantiser) -> Res
 
     let chunks = u32::from(header.keep) * u32::from(header.channels);
     let mut footer = layout.to_bytes().to_vec();
-    footer.extend(header.quant.to_le_bytes());
+    footer.extend(quantiser::to_bytes(header.quant));
     footer.extend(header.keep.to_le_bytes());
     footer.extend(header.first_image.to_le_bytes());
     footer.extend(header.images.to_le_bytes());

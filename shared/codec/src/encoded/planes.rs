@@ -28,7 +28,7 @@ pub struct Planes<'d> {
     pub channels: u16,
     /// Rows and columns of a plane.
     pub plane: Size,
-    /// Channels × rows × columns, with zeros outside each block's triangle of kept coefficients.
+    /// Channels × rows × columns, with zeros in place of the coefficients that are not kept.
     pub values: &'d [i16],
 }
 

@@ -2,7 +2,7 @@
 #![allow(dead_code, reason = "no test program uses all of them")]
 
 use imgcalc_codec::Picture;
-use imgcalc_shared::format::{Format, Size, diagonal_positions};
+use imgcalc_shared::format::{Format, Size};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -54,7 +54,7 @@ pub fn placed_by_definition(values: &[i16], format: Format, size: Size, channels
     let mut values = values.iter();
     for diagonal in 0..format.keep() {
         for channel in 0..usize::from(channels) {
-            for (i, j) in diagonal_positions(format.block(), diagonal) {
+            for (i, j) in format.family().cells(diagonal) {
                 for u in 0..rows {
                     for v in 0..columns {
                         let row = channel * rows * side + u * side + usize::from(i);

@@ -178,14 +178,26 @@ def run(data, count, row, plane):
 
 
 def layout(bytes_):
-    sampling, block, channels, _, height, width = bytes_.fields("4H2I")
+    sampling, block, channels, shape, height, width = bytes_.fields("4H2I")
     rows = (height + 1) // 2 if sampling in (1, 3) else height
     columns = (width + 1) // 2 if sampling in (2, 3) else width
-    return block, channels, rows // block, columns // block
+    return (block, shape), channels, rows // block, columns // block
 
 
-def diagonal_length(block, diagonal):
-    return min(diagonal + 1, 2 * block - 1 - diagonal)
+def quantisation(bytes_):
+    (factor,) = bytes_.fields("H")
+    return factor or bytes_.fields("8H")
+
+
+def ring_length(family, ring):
+    block, shape = family
+    assert shape <= 6
+
+    def ring_of(i, j):
+        return {1: max(i, j), 2: max(2 * i, j), 3: max(i, 2 * j)}.get(shape, i + j)
+
+    cells = range(min(block, ring + 1))
+    return sum(ring_of(i, j) == ring for i in cells for j in cells)
 
 
 # Section 3
@@ -194,13 +206,14 @@ def column(data):
     assert data[:16] == magic and data[-16:] == magic
     length, checksum = struct.unpack("<IQ", data[-28:-16])
     footer = Bytes(checked(data[-28 - length : -28], checksum))
-    block, channels, rows, columns = layout(footer)
-    _, keep, _, images, chunks = footer.fields("2H3I")
+    family, channels, rows, columns = layout(footer)
+    quantisation(footer)
+    keep, _, images, chunks = footer.fields("H3I")
     assert chunks == keep * channels
     body, values = Bytes(data[16 : -28 - length]), []
     for chunk in range(chunks):
         size, checksum = footer.fields("IQ")
-        count = images * rows * columns * diagonal_length(block, chunk // channels)
+        count = images * rows * columns * ring_length(family, chunk // channels)
         values += run(checked(body.take(size), checksum), count, columns, rows * columns)
     assert footer.is_empty() and body.is_empty()
     return values
@@ -210,9 +223,11 @@ def column(data):
 def image(data):
     bytes_ = Bytes(checked(data[:-8], struct.unpack("<Q", data[-8:])[0]))
     assert bytes_.take(16) == b"imgcalc-image\0" + struct.pack("<H", 1)
-    block, channels, rows, columns = layout(bytes_)
-    keep, _, _, _ = bytes_.fields("2H2I")
-    kept = sum(diagonal_length(block, diagonal) for diagonal in range(keep))
+    family, channels, rows, columns = layout(bytes_)
+    (keep,) = bytes_.fields("H")
+    quantisation(bytes_)
+    bytes_.fields("2I")
+    kept = sum(ring_length(family, ring) for ring in range(keep))
     return run(bytes_.take(len(bytes_.data) - bytes_.at), channels * rows * columns * kept, 1, 1)
 
 

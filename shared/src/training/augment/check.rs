@@ -2,7 +2,7 @@
 
 use super::{Augment, Grid};
 use crate::field::{FieldError, ensure};
-use crate::format::{Format, Sampling, Size};
+use crate::format::{BlockShape, Format, Sampling, Size};
 
 /// The image properties that the checks need.
 struct Images {
@@ -16,6 +16,16 @@ struct Images {
     even: bool,
     /// Used in messages: how to avoid images that consist of a single cell.
     larger: String,
+}
+
+/// Whether a step can be done on blocks of this shape. Most steps rely on the frequencies being in their usual order, and
+/// a quarter turn would make a wide rectangle tall.
+fn suits(field: &str, shape: BlockShape) -> bool {
+    match field {
+        "translation" | "cutout" | "chroma" => true,
+        "rotation" => !shape.is_mirrored() && shape.strides().is_none_or(|(down, across)| down == across),
+        _ => !shape.is_mirrored(),
+    }
 }
 
 impl Augment {
@@ -37,6 +47,7 @@ impl Augment {
     pub fn check(&self, format: Format, size: Size, channels: u16) -> Result<(), FieldError> {
         let (plane, side) = (format.plane(size), u32::from(format.side()));
         let sampling = format.sampling();
+        self.check_shape(format)?;
         self.check_images(&Images {
             what: format!("format {format}"),
             grid: Grid {
@@ -66,7 +77,8 @@ impl Augment {
         })
     }
 
-    /// The effective augmentation in this format: strengths that amount to less than one block become 0.
+    /// The effective augmentation in this format: strengths that amount to less than one block, or that do not suit its
+    /// shape, become 0.
     pub fn in_format(self, format: Format, size: Size) -> Augment {
         let (plane, side) = (format.plane(size), u32::from(format.side()));
         let grid = Grid {
@@ -76,8 +88,14 @@ impl Augment {
         let still = Grid { rows: 0, columns: 0 };
         let cutout = self.cutout_size(grid);
         let unless = |is_nothing: bool, strength: f64| if is_nothing { 0.0 } else { strength };
+        let if_suited = |field: &str, strength: f64| unless(!suits(field, format.shape()), strength);
         Augment {
-            crop: unless(self.crop_sizes(grid).len() < 2, self.crop),
+            horizontal_flip: if_suited("horizontal_flip", self.horizontal_flip),
+            vertical_flip: if_suited("vertical_flip", self.vertical_flip),
+            rotation: if_suited("rotation", self.rotation),
+            brightness: if_suited("brightness", self.brightness),
+            contrast: if_suited("contrast", self.contrast),
+            crop: if_suited("crop", unless(self.crop_sizes(grid).len() < 2, self.crop)),
             translation: unless(self.translation_max(grid) == still, self.translation),
             cutout: unless(cutout.rows == 0 || cutout.columns == 0, self.cutout),
             ..self
@@ -95,6 +113,19 @@ impl Augment {
             even: true,
             larger: "use smaller blocks".into(),
         })
+    }
+
+    fn check_shape(&self, format: Format) -> Result<(), FieldError> {
+        let shape = format.shape();
+        for (field, strength) in self.strengths() {
+            if strength != 0.0 && !suits(field, shape) {
+                let allowed = format!(
+                    "this cannot be done on the coefficients of format {format}; set it to 0 or leave `{shape}` out of `space.shapes`"
+                );
+                return Err(FieldError::new(field, strength, allowed));
+            }
+        }
+        Ok(())
     }
 
     fn check_images(&self, images: &Images) -> Result<(), FieldError> {

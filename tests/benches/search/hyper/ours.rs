@@ -1,18 +1,21 @@
-//! Our searches on the recorded grid, in virtual time.
+//! Our searches in virtual time.
 //!
 //! In population-based training, a trial takes over the weights of another one and continues with a new point.
 //! Such trainings were not recorded, so they are modelled: the trial continues on the curve of the new point,
 //! from where the curve first reaches the score of the weights, or from its end if it never does.
 
-use super::Score;
-use super::surrogate::Surrogate;
-use imgcalc_planning::search::{Algorithm, Budget, Event, History, Leg, Search, TrialId};
+use super::{Curve, EPOCHS, Problem, SPENT, Score};
+use imgcalc_planning::search::{
+    Algorithm, Budget, Decided, Event, History, Leg, Origin, Search, TrialId, Why,
+};
 use std::collections::BTreeMap;
 
 /// A search and its running trials.
 struct Simulation<'a> {
-    surrogate: &'a Surrogate,
+    problem: &'a dyn Problem,
     search: Search,
+    /// Whether a point that BOHB would draw without its model is chosen again, with another seed.
+    always_models: bool,
     history: History,
     now: u32,
     /// Running legs, keyed by their end time.
@@ -24,24 +27,25 @@ struct Simulation<'a> {
     scores: Vec<Score>,
 }
 
-/// Runs a search until it has spent this many epochs.
+/// Runs a search until it has spent the largest budget.
 pub(super) fn search(
-    surrogate: &Surrogate,
+    problem: &dyn Problem,
     algorithm: Algorithm,
+    always_models: bool,
     slots: usize,
     seed: u64,
-    epochs: u32,
 ) -> Vec<Score> {
     let search = Search {
-        parameters: surrogate.parameters.clone(),
+        parameters: problem.parameters().clone(),
         algorithm,
-        epochs: surrogate.epochs,
+        epochs: EPOCHS,
         budget: Budget::default(),
         seed,
     };
     let mut simulation = Simulation {
-        surrogate,
+        problem,
         search,
+        always_models,
         history: History::default(),
         now: 0,
         running: BTreeMap::new(),
@@ -49,7 +53,7 @@ pub(super) fn search(
         spent: 0,
         scores: Vec::new(),
     };
-    while simulation.spent <= epochs {
+    while simulation.spent <= SPENT {
         simulation.decide(slots - simulation.running.len());
         match simulation.running.pop_first() {
             Some(((end, trial), leg)) => simulation.end(end, trial, &leg),
@@ -61,14 +65,34 @@ pub(super) fn search(
 
 impl Simulation<'_> {
     fn decide(&mut self, free: usize) {
-        for decided in self.search.decide(&self.history, free) {
-            self.push(&Event::Decided(decided.decision.clone()));
-            let trial = decided.decision.trial();
+        for Decided { decision, .. } in self.decisions(free) {
+            self.push(&Event::Decided(decision.clone()));
+            let trial = decision.trial();
             let leg = self.history.trial(trial).and_then(|trial| trial.legs().last());
-            if let (Some(leg), Some(until)) = (leg, decided.decision.until()) {
+            if let (Some(leg), Some(until)) = (leg, decision.until()) {
                 self.running
                     .insert((self.now + until - leg.after, trial), leg.clone());
             }
+        }
+    }
+
+    fn decisions(&self, free: usize) -> Vec<Decided> {
+        let is_drawn = |next: &Decided| {
+            matches!(
+                next.why,
+                Why::Room {
+                    origin: Origin::DrawnBesideModel { .. },
+                    ..
+                }
+            )
+        };
+        let mut search = self.search.clone();
+        loop {
+            let decided = search.decide(&self.history, free);
+            if !(self.always_models && decided.iter().any(is_drawn)) {
+                return decided;
+            }
+            search.seed += 1 << 32;
         }
     }
 
@@ -81,7 +105,10 @@ impl Simulation<'_> {
             .map(|((end, _), other)| other.until - other.after - (end - self.now));
         // The same for all scores of the leg, because they are known only at its end.
         let spent = self.spent + unfinished.sum::<u32>();
-        let curve = self.surrogate.curve(&leg.point);
+        let Curve {
+            scores: curve,
+            regret,
+        } = self.problem.train(&leg.point);
         let place = match leg.copied {
             Some((source, at)) => {
                 let score = self.history.trial(source).and_then(|source| source.score_at(at));
@@ -93,12 +120,11 @@ impl Simulation<'_> {
         for at in leg.after + 1..=leg.until {
             let score = along(&curve, place + f64::from(at - leg.after));
             self.push(&Event::Reported { trial, at, score });
-            let value = curve[curve.len() - 1];
             self.scores.push(Score {
                 spent,
                 at,
                 score,
-                value,
+                regret,
             });
         }
         self.places

@@ -8,8 +8,9 @@
 //! Interpolation is linear along each range, or log-linear if the range is logarithmic. Choices are not
 //! interpolated. The best point is therefore a grid point.
 
+use super::{Curve, EPOCHS, Problem};
 use anyhow::{Context, ensure};
-use imgcalc_planning::search::{Domain, Epochs, Parameters, Point, Value};
+use imgcalc_planning::search::{Domain, Parameters, Point, Value};
 use std::path::PathBuf;
 
 /// The search space. The grid covers all of it.
@@ -23,10 +24,9 @@ pub(super) fn path() -> PathBuf {
 
 /// Curves of validation accuracy over a space.
 pub(super) struct Surrogate {
-    pub(super) parameters: Parameters,
-    pub(super) epochs: Epochs,
+    parameters: Parameters,
     /// The best accuracy at the end of a full training.
-    pub(super) best: f64,
+    best: f64,
     /// The positions of the grid along each axis, in ascending order.
     axes: Vec<Vec<f64>>,
     /// One curve per grid point; the last axis varies fastest.
@@ -75,10 +75,6 @@ impl Surrogate {
         let curves: Vec<Vec<f64>> = rows.into_iter().map(|(_, curve)| curve).collect();
         Ok(Surrogate {
             parameters,
-            epochs: Epochs {
-                min: 1,
-                max: curves[0].len() as u32,
-            },
             best: curves
                 .iter()
                 .map(|curve| curve[curve.len() - 1])
@@ -87,12 +83,15 @@ impl Surrogate {
             curves,
         })
     }
+}
 
-    /// Accuracy after each epoch.
-    ///
-    /// # Panics
-    /// If the point is not in the space.
-    pub(super) fn curve(&self, point: &Point) -> Vec<f64> {
+impl Problem for Surrogate {
+    fn parameters(&self) -> &Parameters {
+        &self.parameters
+    }
+
+    /// The scores are accuracies from 0 to 1, and the regret is in percentage points.
+    fn train(&self, point: &Point) -> Curve {
         // The corners of the cell around the point, with their weights.
         let mut corners = vec![(0, 1.0)];
         for ((name, domain), axis) in self.parameters.0.iter().zip(&self.axes) {
@@ -118,7 +117,9 @@ impl Surrogate {
                 .map(|&(index, weight)| weight * self.curves[index][epoch])
                 .sum()
         };
-        (0..self.epochs.max as usize).map(at).collect()
+        let scores: Vec<f64> = (0..EPOCHS.max as usize).map(at).collect();
+        let regret = 100.0 * (self.best - scores[scores.len() - 1]);
+        Curve { scores, regret }
     }
 }
 

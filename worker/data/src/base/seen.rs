@@ -110,7 +110,7 @@ mod tests {
     fn tail() -> Arc<Tail> {
         let header = Header {
             family: "1x1-b8".parse().unwrap(),
-            quant: 1,
+            quant: 1.into(),
             size: Size { height: 8, width: 8 },
             channels: 1,
             keep: 1,

@@ -1,8 +1,11 @@
 //! Reads the coefficients of JPEG files without computing pixels. It reads what [`super::encode`] writes: sequential files with
 //! Huffman codes, a single scan and no restart markers.
 
+mod optimise;
+
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
+pub(super) use optimise::optimised;
 
 /// Position of each coefficient in its block, in file order.
 const ZIGZAG: [u8; 64] = [
@@ -17,12 +20,22 @@ const QUICK_BITS: usize = 9;
 /// The planes of an image made up of whole blocks: one per channel, with coefficient (i, j) of a block in row i and
 /// column j of the block's square. A subsampled chroma block covers several squares and is repeated in each.
 pub fn read(file: &[u8], size: Size, channels: u16) -> Result<Vec<i16>, Failure> {
-    parse(file, size, channels).ok_or_else(|| {
+    let planes = parse(file, size, channels).and_then(|parsed| scan(&parsed, size));
+    planes.ok_or_else(|| {
         Failure::bad_data("the coefficients of a baseline's JPEG file cannot be read: it is damaged")
     })
 }
 
-fn parse(file: &[u8], size: Size, channels: u16) -> Option<Vec<i16>> {
+/// What the headers of a file say.
+struct Parsed<'a> {
+    components: Vec<Component>,
+    factors: [[i32; 64]; 4],
+    tables: [Option<Huffman>; 8],
+    /// The rest of the file.
+    data: &'a [u8],
+}
+
+fn parse(file: &[u8], size: Size, channels: u16) -> Option<Parsed<'_>> {
     let mut rest = file.strip_prefix(&[0xFF, 0xD8])?;
     let mut factors = [[0; 64]; 4];
     // First the four tables for DC coefficients, then the four for AC coefficients.
@@ -68,7 +81,12 @@ fn parse(file: &[u8], size: Size, channels: u16) -> Option<Vec<i16>> {
                 for (component, choice) in components.iter_mut().zip(content.get(1..)?.chunks_exact(2)) {
                     component.tables = [usize::from(choice[1] >> 4), 4 + usize::from(choice[1] & 15)];
                 }
-                return scan(rest, size, &components, &factors, &tables);
+                return Some(Parsed {
+                    components,
+                    factors,
+                    tables,
+                    data: rest,
+                });
             }
             // Other coding modes, and restart markers.
             0xC2..=0xCF | 0xDD => return None,
@@ -98,13 +116,13 @@ impl Component {
     }
 }
 
-fn scan(
-    data: &[u8],
-    size: Size,
-    components: &[Component],
-    factors: &[[i32; 64]; 4],
-    tables: &[Option<Huffman>; 8],
-) -> Option<Vec<i16>> {
+fn scan(parsed: &Parsed, size: Size) -> Option<Vec<i16>> {
+    let Parsed {
+        components,
+        factors,
+        tables,
+        data,
+    } = parsed;
     let [height, width] = [size.height as usize, size.width as usize];
     let most = |axis: usize| components.iter().map(|component| component.blocks[axis]).max();
     let most = [most(0)?, most(1)?];

@@ -48,16 +48,21 @@ fn refine(
     let members: Vec<(usize, Id)> = members
         .flat_map(|(group, ids)| ids.iter().map(move |id| (group, *id)))
         .collect();
-    let mut equal: BTreeMap<(usize, Digest), Vec<Id>> = BTreeMap::new();
+    // A sorted list takes a third of the memory of a map, which matters with millions of images.
+    let mut all: Vec<((usize, Digest), Id)> = Vec::with_capacity(members.len());
     for members in members.chunks(AT_ONCE) {
         step.check()?;
         let digests: Vec<Option<Digest>> = members.par_iter().map(|(_, id)| digest(*id)).collect();
         for ((group, id), digest) in members.iter().zip(digests) {
             if let Some(digest) = digest {
-                equal.entry((*group, digest)).or_default().push(*id);
+                all.push(((*group, digest), *id));
             }
         }
         step.add(members.len() as u64);
     }
-    Ok(equal.into_values().filter(|group| group.len() > 1).collect())
+    all.sort_by_key(|(key, _)| *key);
+    let equal = all.chunk_by(|a, b| a.0 == b.0).filter(|group| group.len() > 1);
+    Ok(equal
+        .map(|group| group.iter().map(|(_, id)| *id).collect())
+        .collect())
 }

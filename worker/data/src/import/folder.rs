@@ -1,5 +1,6 @@
 //! Imports image files. Their classes and splits come from their folders or from a table.
 
+use super::coco;
 use super::layout::{self, FolderRole, Layout};
 use super::loaded::Loaded;
 use super::note::note;
@@ -33,6 +34,9 @@ pub(super) fn open(root: &Path, written: Option<&Path>) -> anyhow::Result<Source
         "it holds more than {} files",
         u32::MAX
     );
+    if let Some(source) = coco::open(root, &scan)? {
+        return Ok(source);
+    }
     let folders: BTreeSet<&str> = scan.images.iter().map(|file| folder_of(&file.name)).collect();
     let names: Vec<Vec<&str>> = folders.iter().map(|folder| names(folder)).collect();
     let layout = layout::of(&names);
@@ -113,7 +117,7 @@ pub(super) fn open(root: &Path, written: Option<&Path>) -> anyhow::Result<Source
 
 /// Classes in the order of their labels: by name, or by number if all names are numbers. That way,
 /// `10` comes after `9`, and folders named after labels keep those labels.
-fn in_order(classes: BTreeSet<&str>) -> Vec<&str> {
+pub(super) fn in_order(classes: BTreeSet<&str>) -> Vec<&str> {
     let mut classes = Vec::from_iter(classes);
     let is_number = |name: &&str| name.bytes().all(|byte| byte.is_ascii_digit());
     if classes.iter().all(is_number) {
@@ -209,14 +213,14 @@ fn meanings(
 
 /// Paths of the candidates, in order.
 #[derive(Default)]
-struct Files([Vec<PathBuf>; 3]);
+pub(super) struct Files(pub(super) [Vec<PathBuf>; 3]);
 
 impl Files {
     fn read(&self, part: Part, index: u32) -> Result<Vec<u8>, String> {
         image_file::read(self.path(part, index))
     }
 
-    fn path(&self, part: Part, index: u32) -> &Path {
+    pub(super) fn path(&self, part: Part, index: u32) -> &Path {
         &self.0[part as usize][index as usize]
     }
 }

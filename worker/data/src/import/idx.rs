@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! 0    00 00 08 n        unsigned bytes in n dimensions (3: images, 1: labels)
+//!      00 00 0B 01       or, for labels, 16-bit numbers
 //! 4    n × u32           length of each dimension
 //! …    bytes             the last dimension fastest
 //! ```
@@ -21,20 +22,21 @@ use files::Files;
 use imgcalc_codec::Picture;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
-use read::{Array, read};
+use read::{Array, Values, read};
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
-/// Pixels of an IDX folder, all in memory.
+/// Pixels of an IDX folder.
 struct Idx {
     size: Size,
     /// Indexed by [`Part`].
-    pixels: [Vec<u8>; 3],
+    pixels: [Values; 3],
 }
 
 /// The images of one file, with their labels.
 struct Images {
     size: Size,
-    pixels: Vec<u8>,
+    pixels: Values,
     candidates: Vec<Candidate>,
 }
 
@@ -50,7 +52,7 @@ pub(super) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
         Some(test) => Images::read("test", test)?,
         None => Images {
             size,
-            pixels: Vec::new(),
+            pixels: Values::Held(Vec::new()),
             candidates: Vec::new(),
         },
     };
@@ -75,7 +77,7 @@ pub(super) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
         listing: listing(&files)?,
         pixels: Box::new(Idx {
             size,
-            pixels: [main.pixels, Vec::new(), test.pixels],
+            pixels: [main.pixels, Values::Held(Vec::new()), test.pixels],
         }),
     }))
 }
@@ -102,12 +104,12 @@ fn find_folder(source: &Path) -> anyhow::Result<Option<PathBuf>> {
 
 impl Pixels for Idx {
     fn load(&self, part: Part, index: u32, size: Size, channels: u16) -> Result<Loaded, String> {
-        let pixels = self.image(part, index);
+        let pixels = self.image(part, index)?;
         let fits = size.height >= self.size.height && size.width >= self.size.width;
         let grey = if fits {
-            self.centred(pixels, size)
+            self.centred(&pixels, size)
         } else {
-            self.shrunk(pixels, size)
+            self.shrunk(&pixels, size)
         };
         let samples = grey
             .iter()
@@ -116,14 +118,15 @@ impl Pixels for Idx {
     }
 
     fn content(&self, part: Part, index: u32) -> Option<Digest> {
-        Some(Digest::of(self.image(part, index)))
+        Some(Digest::of(&self.image(part, index).ok()?))
     }
 }
 
 impl Idx {
-    fn image(&self, part: Part, index: u32) -> &[u8] {
+    fn image(&self, part: Part, index: u32) -> Result<Cow<'_, [u8]>, String> {
         let area = self.size.height as usize * self.size.width as usize;
-        &self.pixels[part as usize][index as usize * area..][..area]
+        let image = self.pixels[part as usize].part(index, area);
+        image.map_err(|error| format!("it cannot be read: {error}"))
     }
 
     /// Centres an image on zeros, the background of these datasets. If the padding is odd, the extra row or column
@@ -153,11 +156,13 @@ impl Images {
     fn read(part: &str, [images, labels]: &[PathBuf; 2]) -> anyhow::Result<Images> {
         let Array {
             lengths: shape,
-            bytes: pixels,
+            values: pixels,
+            ..
         } = read(images, 3)?;
         let Array {
             lengths: count,
-            bytes: values,
+            width,
+            values,
         } = read(labels, 1)?;
         ensure!(
             shape[0] == count[0],
@@ -168,9 +173,15 @@ impl Images {
             count[0]
         );
         let bytes = std::fs::metadata(images)?.len() / u64::from(shape[0]);
-        let candidate = |(index, label): (usize, u8)| Candidate {
+        let values = values.part(0, count[0] as usize * width)?;
+        ensure!(
+            width == 1 || values.iter().step_by(2).all(|&high| high < 0x80),
+            "{} holds a negative label; labels must be from 0 to 32767",
+            labels.display()
+        );
+        let candidate = |(index, label): (usize, &[u8])| Candidate {
             name: format!("{part} image {index}"),
-            label: label.into(),
+            label: label.iter().fold(0, |high, &low| high << 8 | u16::from(low)),
             bytes,
         };
         Ok(Images {
@@ -179,7 +190,7 @@ impl Images {
                 width: shape[2],
             },
             pixels,
-            candidates: values.into_iter().enumerate().map(candidate).collect(),
+            candidates: values.chunks(width).enumerate().map(candidate).collect(),
         })
     }
 }

@@ -3,7 +3,7 @@
 use imgcalc_shared::dataset::Note;
 
 /// Maximum number of cases that a note lists.
-const EXAMPLES_MAX: usize = 20;
+pub(super) const EXAMPLES_MAX: usize = 20;
 
 /// A note on these cases, unless there are none.
 pub(super) fn note<T: ToString>(what: &str, cases: impl IntoIterator<Item = T>) -> Option<Note> {

@@ -2,6 +2,7 @@
 
 use super::loaded::Loaded;
 use imgcalc_shared::dataset::{Note, Skipped};
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,11 @@ pub(super) trait Pixels: Sync {
 
     /// The unchanged file of a candidate, if it is a JPEG.
     fn jpeg(&self, _part: Part, _index: u32) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// The objects that a candidate shows, if the source is for detection.
+    fn instances(&self, _part: Part, _index: u32) -> Option<&[Instance]> {
         None
     }
 

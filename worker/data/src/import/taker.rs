@@ -8,8 +8,9 @@ use super::record::{LeftOut, Record, Records};
 use super::source::{Part, Source};
 use super::{CONTENT, Options};
 use crate::{Base, files};
-use anyhow::bail;
-use imgcalc_shared::dataset::{Manifest, Note, ObjectRef, Skipped, Splits};
+use anyhow::{bail, ensure};
+use imgcalc_shared::dataset::{Annotations, Manifest, Note, ObjectRef, Skipped, Splits, seal_instances};
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use std::collections::BTreeSet;
@@ -166,7 +167,7 @@ impl<'a> Taker<'a> {
         Ok(())
     }
 
-    /// Builds the manifest, and writes the labels and the kept JPEG files.
+    /// Builds the manifest, and writes the labels, the annotations and the kept JPEG files.
     pub(super) fn finish(
         mut self,
         base: &Base,
@@ -186,8 +187,22 @@ impl<'a> Taker<'a> {
             );
         }
         let splits = self.cursor.splits();
-        let classes = self.keep_used_classes();
-        let missing = missing_classes(&classes, &self.labels, splits);
+        let of_image =
+            |&(part, index): &(Part, u32)| Some(self.source.pixels.instances(part, index)?.to_vec());
+        let mut instances: Option<Vec<Vec<Instance>>> = self.origins.iter().map(of_image).collect();
+        let classes = self.keep_used_classes(instances.as_deref_mut());
+        ensure!(
+            !classes.is_empty(),
+            "no usable image has a box, so a net cannot learn anything"
+        );
+        if let Some(instances) = &instances {
+            check_boxes(instances, splits)?;
+        }
+        let shown = |images: Range<usize>| match &instances {
+            Some(instances) => instances[images].iter().flatten().map(|one| one.class).collect(),
+            None => self.labels[images].iter().copied().collect(),
+        };
+        let missing = missing_classes(&classes, shown, splits);
         self.notes.extend(missing);
         let remarks = std::mem::take(&mut self.remarks).into_iter();
         self.notes
@@ -204,6 +219,7 @@ impl<'a> Taker<'a> {
             row_group: self.row_group as u32,
             images: groups,
             labels: base.put_content(CONTENT, labels)?,
+            annotations: instances.map(|images| annotations(base, &images)).transpose()?,
             jpeg_files,
             skipped: self.skipped,
             skipped_count: self.skipped_count,
@@ -215,10 +231,18 @@ impl<'a> Taker<'a> {
     }
 
     /// Removes the classes that have no images, because their outputs would never be trained. Returns the rest.
-    fn keep_used_classes(&mut self) -> Vec<String> {
-        let used = BTreeSet::from_iter(self.labels.iter().copied());
+    fn keep_used_classes(&mut self, instances: Option<&mut [Vec<Instance>]>) -> Vec<String> {
+        let used = match &instances {
+            Some(images) => BTreeSet::from_iter(images.iter().flatten().map(|one| one.class)),
+            None => BTreeSet::from_iter(self.labels.iter().copied()),
+        };
         let used = Vec::from_iter(used);
-        for label in &mut self.labels {
+        let of_instances = instances
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|one| &mut one.class);
+        for label in self.labels.iter_mut().chain(of_instances) {
             *label = used.partition_point(|other| *other < *label) as u16;
         }
         let classes = self.source.classes.iter().cloned().zip(0u16..);
@@ -254,17 +278,40 @@ impl<'a> Taker<'a> {
     }
 }
 
-/// Lists the classes that are missing from each non-empty split.
-fn missing_classes(classes: &[String], labels: &[u16], splits: Splits) -> Vec<Note> {
-    let [train, validation, test] = {
-        let (train, rest) = labels.split_at(splits.train as usize);
-        let (validation, test) = rest.split_at(splits.validation as usize);
-        [train, validation, test]
-    };
-    let lacking = |what: &str, labels: &[u16]| {
-        let found = BTreeSet::from_iter(labels);
+/// Refuses a split on which a detector could not learn, or on which its precision would mean nothing.
+fn check_boxes(instances: &[Vec<Instance>], splits: Splits) -> anyhow::Result<()> {
+    let (train, rest) = instances.split_at(splits.train as usize);
+    let validation = &rest[..splits.validation as usize];
+    for (split, images) in [("training", train), ("validation", validation)] {
+        ensure!(
+            images.is_empty() || images.iter().flatten().any(|one| !one.crowd),
+            "no {split} image has a box that is not a crowd region; add annotated images to that split"
+        );
+    }
+    Ok(())
+}
+
+fn annotations(base: &Base, images: &[Vec<Instance>]) -> anyhow::Result<Annotations> {
+    let instances = images.iter().flatten();
+    Ok(Annotations {
+        object: base.put_content(CONTENT, seal_instances(images))?,
+        instances: instances.clone().count() as u64,
+        masks: instances.filter(|one| one.mask.is_some()).count() as u64,
+    })
+}
+
+/// Lists the classes that are missing from each non-empty split. `shown` returns the classes in a range of images.
+fn missing_classes(
+    classes: &[String],
+    shown: impl Fn(Range<usize>) -> BTreeSet<u16>,
+    splits: Splits,
+) -> Vec<Note> {
+    let ends = [splits.train, splits.train + splits.validation, splits.total()].map(|end| end as usize);
+    let [train, validation, test] = [0..ends[0], ends[0]..ends[1], ends[1]..ends[2]];
+    let lacking = |what: &str, images: Range<usize>| {
+        let found = shown(images.clone());
         let classes = classes.iter().zip(0u16..);
-        let missing = classes.filter(|(_, label)| !labels.is_empty() && !found.contains(label));
+        let missing = classes.filter(|(_, label)| !images.is_empty() && !found.contains(label));
         note(what, missing.map(|(name, _)| name))
     };
     let notes = [

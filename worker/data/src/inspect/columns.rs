@@ -2,7 +2,6 @@
 
 use super::report::{Parts, Report};
 use imgcalc_codec::column::{ColumnError, Footer, Header};
-use imgcalc_shared::format::diagonal_length;
 use serde_json::json;
 
 pub(super) fn report(name: &str, object: &[u8]) -> Result<Report, ColumnError> {
@@ -20,10 +19,14 @@ pub(super) fn report(name: &str, object: &[u8]) -> Result<Report, ColumnError> {
         images,
     } = *footer.header();
     let mut report = Report::new(name, "columns", object.len());
+    let format = footer.layout().format(keep, quant)?;
+    if !quant.is_plain() {
+        report.fact("format", format);
+    }
     report
         .fact("family", family)
         .fact("keep", keep)
-        .fact("quantisation factor", quant)
+        .fact("quantisation factor", quant.factor())
         .fact("size", format!("{}x{}", size.height, size.width))
         .fact("channels", channels)
         .fact("images", images)
@@ -36,7 +39,7 @@ pub(super) fn report(name: &str, object: &[u8]) -> Result<Report, ColumnError> {
         let end = footer.prefix(diagonal + 1)?.end;
         rows.push(vec![
             json!(diagonal + 1),
-            json!(diagonal_length(family.block, diagonal)),
+            json!(family.ring_length(diagonal)),
             json!(end - before),
             json!(end),
             json!(end as f64 / f64::from(images)),

@@ -6,6 +6,7 @@ use crate::encode::bits_per_pixel;
 use crate::{files, pixels};
 use anyhow::{Context, bail};
 use imgcalc_codec::encoded::{self, Encoded};
+use imgcalc_shared::dataset::open_instances;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
 use imgcalc_shared::package::Package;
@@ -31,6 +32,8 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
         kept_files(name, bytes)
     } else if starts("imgcalc-manifest ") {
         manifest::report(name, bytes).with_context(damaged)
+    } else if starts("imgcalc-annotations ") {
+        annotations(name, bytes).with_context(damaged)
     } else if let Some(what) = sealed(bytes) {
         value(name, what, bytes).with_context(damaged)
     } else if bytes.get(8) == Some(&b'{') {
@@ -97,6 +100,18 @@ fn pixel_report(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
         .fact("size", format!("{}x{}", header.size.height, header.size.width))
         .fact("channels", header.channels)
         .fact("bytes/image", bytes.len() as f64 / f64::from(header.images))
+        .fact("intact", true);
+    Ok(report)
+}
+
+fn annotations(name: &str, bytes: &[u8]) -> Result<Report, envelope::BadEnvelope> {
+    let images = open_instances(bytes)?;
+    let instances = images.iter().flatten();
+    let mut report = Report::new(name, "annotations", bytes.len());
+    report
+        .fact("images", images.len())
+        .fact("boxes", instances.clone().count())
+        .fact("masks", instances.filter(|one| one.mask.is_some()).count())
         .fact("intact", true);
     Ok(report)
 }

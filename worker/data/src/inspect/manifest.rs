@@ -31,6 +31,11 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> Result<Report, BadEnvelope> {
         .fact("skipped", manifest.skipped_count)
         .fact("notes", notes)
         .fact("intact", true);
+    if let Some(annotations) = &manifest.annotations {
+        report
+            .fact("boxes", annotations.instances)
+            .fact("masks", annotations.masks);
+    }
     let skipped = manifest
         .skipped
         .iter()

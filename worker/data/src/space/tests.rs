@@ -23,6 +23,7 @@ fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
         row_group: 1,
         images: vec![content(vec![pixels; 10])],
         labels: content(vec![0, 0]),
+        annotations: None,
         jpeg_files: None,
         skipped: Vec::new(),
         skipped_count: 0,

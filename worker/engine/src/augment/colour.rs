@@ -62,7 +62,12 @@ impl Colour {
             .constants(values)?
             .f_mean_dim([1_i64, 2].as_slice(), true, Kind::Float)?;
         let rest = self.upload(1, draws.iter().map(|draw| 1.0 - draw.contrast))?;
-        let scale = f64::from(self.layout.kind.block) / f64::from(self.layout.kind.quant);
+        let kind = self.layout.kind;
+        let scale = match kind.quant.keeps(kind.keep) {
+            // A format without luma cannot show brightness.
+            [0, ..] => 0.0,
+            _ => f64::from(kind.block) / f64::from(kind.quant.factor()),
+        };
         let shift = self.upload(1, draws.iter().map(|draw| draw.brightness * scale))?;
         let addend = mean.f_mul(&rest.f_view([-1, 1, 1])?)?;
         let addend = addend.f_add(&shift.f_view([-1, 1, 1])?)?;

@@ -53,11 +53,7 @@ impl Case {
         let Case {
             side, keep, quant, ..
         } = *self;
-        let kind = Blocks {
-            block: side,
-            keep,
-            quant,
-        };
+        let kind = Blocks::triangle(side, keep, quant);
         let shape = InputShape {
             channels: self.channels,
             height: self.rows * kind.side(),

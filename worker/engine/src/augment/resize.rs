@@ -11,7 +11,7 @@
 use super::Layout;
 use super::draw::Draw;
 use crate::EngineError;
-use crate::data::{dct, triangle};
+use crate::data::dct;
 use tch::{Device, Kind, Tensor};
 
 /// Limit on the total size of the matrices for one training.
@@ -29,7 +29,9 @@ struct Axis {
 
 pub(super) struct Resize {
     axes: [Axis; 2],
-    triangle: Option<Tensor>,
+    /// See `Blocks::factors`. Resizing mixes frequencies, so their values must be on one scale.
+    factors: Option<Tensor>,
+    mask: Option<Tensor>,
     channels: i64,
     device: Device,
 }
@@ -73,14 +75,15 @@ impl Resize {
                 Axis::new(layout, 0, rows, device)?,
                 Axis::new(layout, 1, columns, device)?,
             ],
-            triangle: triangle(layout.blocks, layout.kind, Kind::Float, device)?,
+            factors: layout.kind.factors(layout.blocks, device)?,
+            mask: layout.kind.mask(layout.blocks, Kind::Float, device)?,
             channels: layout.channels,
             device,
         })
     }
 
-    /// Resizes each image's window, which is in the upper left corner, to the full image. Values outside the
-    /// triangle remain; see [`Resize::triangle`].
+    /// Resizes each image's window, which is in the upper left corner, to the full image. Values that the format
+    /// does not keep remain; see [`Resize::mask`].
     pub(super) fn apply(&self, values: &Tensor, draws: &[Draw]) -> Result<Tensor, EngineError> {
         let images = draws.len() as i64;
         let matrices = |axis: usize, times: i64| -> Result<Tensor, EngineError> {
@@ -90,6 +93,12 @@ impl Resize {
             let places = Tensor::f_from_slice(&places)?.f_to_device(self.device)?;
             Ok(self.axes[axis].matrices.f_index_select(0, &places)?)
         };
+        let scaled = self
+            .factors
+            .as_ref()
+            .map(|factors| values.f_mul(factors))
+            .transpose()?;
+        let values = scaled.as_ref().unwrap_or(values);
         let size = values.size();
         let [height, width] = [size[2], size[3]];
         // One matrix per image serves the columns of all its channels; the rows need one per channel.
@@ -99,12 +108,16 @@ impl Resize {
             .f_bmm(&columns)?;
         let rows = matrices(0, self.channels)?;
         let high = rows.f_bmm(&wide.f_view([images * self.channels, height, width])?)?;
-        Ok(high.f_view([images, self.channels, height, width])?)
+        let resized = high.f_view([images, self.channels, height, width])?;
+        match &self.factors {
+            Some(factors) => Ok(resized.f_div(factors)?),
+            None => Ok(resized),
+        }
     }
 
     /// Mask to multiply by after [`Resize::apply`]; `None` if all frequencies are kept.
-    pub(super) fn triangle(&self) -> Option<Tensor> {
-        self.triangle.as_ref().map(Tensor::shallow_clone)
+    pub(super) fn mask(&self) -> Option<Tensor> {
+        self.mask.as_ref().map(Tensor::shallow_clone)
     }
 }
 

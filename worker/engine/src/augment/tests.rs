@@ -9,11 +9,7 @@ use imgcalc_shared::training::{Augment, Grid, InputShape};
 use std::collections::BTreeSet;
 use tch::{Device, Kind, Tensor};
 
-const TRIANGLE: Blocks = Blocks {
-    block: 8,
-    keep: 5,
-    quant: 3,
-};
+const TRIANGLE: Blocks = Blocks::triangle(8, 5, 3);
 
 const NONE: Augment = Augment {
     horizontal_flip: 0.0,
@@ -180,12 +176,37 @@ fn values_outside_the_triangle_stay_zero() {
 }
 
 #[test]
-fn a_crop_of_a_constant_image_is_that_image() {
-    let whole = Blocks {
-        block: 8,
-        keep: 15,
-        quant: 1,
+fn a_crop_does_not_depend_on_the_factors_and_keeps_only_what_each_channel_keeps() {
+    let [plain, graded] = ["k6-q10", "k6.3.0-q10.30.10-g400"].map(|rest| {
+        Blocks::from(
+            format!("1x1-b8-square-{rest}")
+                .parse::<imgcalc_shared::format::Format>()
+                .unwrap(),
+        )
+    });
+    let factors = graded.factors([4, 4], Device::Cpu).unwrap().unwrap();
+    let mask = graded.mask([4, 4], Kind::Float, Device::Cpu).unwrap().unwrap();
+    let values = Tensor::arange(3 * 24 * 24, (Kind::Float, Device::Cpu))
+        .sin()
+        .view([1, 3, 24, 24])
+        * &mask;
+    let crop = Window {
+        start: [1, 2],
+        size: [3, 2],
     };
+    let cropped = |values: &Tensor, blocks| {
+        apply(values, Layout::new(shape(3, 24, 24), blocks), |draw| {
+            draw.crop = crop
+        })
+    };
+    let expected = cropped(&(&values * &factors), plain) * &mask;
+    let error = (cropped(&values, graded) * &factors - expected).abs().max();
+    assert!(error.double_value(&[]) < 1e-3, "{error:?}");
+}
+
+#[test]
+fn a_crop_of_a_constant_image_is_that_image() {
+    let whole = Blocks::triangle(8, 15, 1);
     for blocks in [Blocks::PIXELS, TRIANGLE, whole] {
         let layout = Layout::new(shape(1, 5 * blocks.side(), 4 * blocks.side()), blocks);
         let [height, width] = layout.sides();

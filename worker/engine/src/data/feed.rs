@@ -4,9 +4,11 @@ use super::order::Order;
 use super::standard::Moments;
 use super::{Blocks, Planes, check_shape};
 use crate::{EngineError, device};
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::training::InputShape;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use tch::Tensor;
 
 /// Images that are read row group by row group, before they are needed.
@@ -24,6 +26,8 @@ pub struct Feed {
     shape: InputShape,
     blocks: Blocks,
     labels: Vec<u16>,
+    /// The things in each image, if the images are for detection. The labels then mean nothing.
+    instances: Option<Arc<[Vec<Instance>]>>,
     /// Number of images in each row group, in the order of the labels.
     groups: Vec<u32>,
     images: Images,
@@ -55,6 +59,7 @@ impl Feed {
             shape: planes.shape(),
             blocks: planes.blocks(),
             labels,
+            instances: None,
             groups,
             images: Images::Resident(planes),
         }
@@ -71,6 +76,7 @@ impl Feed {
             shape,
             blocks,
             labels,
+            instances: None,
             groups,
             images: Images::Streamed(stream),
         }
@@ -94,6 +100,15 @@ impl Feed {
 
     pub(crate) fn labels(&self) -> &[u16] {
         &self.labels
+    }
+
+    /// Makes these images a split for detection, with these things in each image.
+    pub fn annotate(&mut self, instances: &[Vec<Instance>]) {
+        self.instances = Some(instances.into());
+    }
+
+    pub(crate) fn instances(&self) -> Option<Arc<[Vec<Instance>]>> {
+        self.instances.clone()
     }
 
     /// Share of the images that belong to the most common class, 0 to 1.
@@ -154,7 +169,10 @@ impl Feed {
             stream.begin(left.map(|window| window.groups.clone()).collect());
         }
         let device = device::device();
-        let labels: Vec<i64> = self.labels.iter().map(|&label| label.into()).collect();
+        let labels: Vec<i64> = match self.instances {
+            None => self.labels.iter().map(|&label| label.into()).collect(),
+            Some(_) => (0..self.len() as i64).collect(),
+        };
         Ok(Epoch {
             labels: Tensor::f_from_slice(&labels)?.f_to_device(device)?,
             feed: self,
@@ -179,6 +197,14 @@ impl Feed {
             return bad(format!(
                 "{labelled} labels, {held} images, and row groups of {grouped} images in total"
             ));
+        }
+        if let Some(instances) = &self.instances {
+            let is_known = |instance: &Instance| instance.class < classes;
+            if instances.len() != self.len() || !instances.iter().flatten().all(is_known) {
+                return bad(format!(
+                    "the annotations do not fit {labelled} images and {classes} classes"
+                ));
+            }
         }
         let mut labels = self.labels.iter().enumerate();
         match labels.find(|(_, label)| **label >= classes) {
@@ -207,6 +233,7 @@ struct Loaded {
 
 impl Epoch<'_> {
     /// Integer values and labels of the images at these positions. Positions must not decrease from call to call.
+    /// The label of an annotated image is its index in the split.
     pub(crate) fn batch(&mut self, places: Range<u64>) -> Result<(Tensor, Tensor), EngineError> {
         let (mut values, mut labels) = (Vec::new(), Vec::new());
         let mut from = places.start;
@@ -320,11 +347,7 @@ mod tests {
                 height: shape.1,
                 width: shape.2,
             };
-            let blocks = Blocks {
-                block: side,
-                keep: side,
-                quant: 1,
-            };
+            let blocks = Blocks::triangle(side, side, 1);
             let groups = vec![labels.len() as u32];
             let feed = Planes::new(&vec![0; values], shape, blocks)
                 .and_then(|planes| Feed::resident(planes, labels, groups).check("train", 2));

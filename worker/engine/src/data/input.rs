@@ -3,6 +3,7 @@
 use super::{Blocks, Standardisation};
 use crate::EngineError;
 use imgcalc_codec::levels_of;
+use imgcalc_shared::package::strip_inverse;
 use imgcalc_shared::training::{InputShape, Normalisation, Representation};
 use std::f64::consts::PI;
 use tch::{Device, Kind, Tensor};
@@ -22,8 +23,12 @@ pub(crate) enum Input {
     },
     /// The scaled inverse transform of each block, followed by the colour conversion.
     Picture {
+        /// See [`Blocks::factors`].
+        factors: Option<Tensor>,
         /// The inverse transform along one dimension: frequency × pixel.
         inverse: Tensor,
+        /// For small planes, the whole transform as one matrix; see [`strip_inverse`].
+        strip: Option<Tensor>,
         /// Input channel × stored channel.
         colours: Tensor,
         offsets: Tensor,
@@ -40,17 +45,19 @@ impl Input {
         device: Device,
     ) -> Result<Self, EngineError> {
         match representation {
-            Representation::Coefficients | Representation::Channels => Ok(Input::Scaled {
-                mean: standard.tile(&standard.mean, shape, device)?,
-                scale: standard.tile(&standard.scale, shape, device)?,
-                side: match representation {
-                    Representation::Channels => blocks.side().into(),
-                    _ => 1,
-                },
-            }),
+            Representation::Coefficients | Representation::Channels | Representation::Gated { .. } => {
+                Ok(Input::Scaled {
+                    mean: standard.tile(&standard.mean, shape, device)?,
+                    scale: standard.tile(&standard.scale, shape, device)?,
+                    side: match representation {
+                        Representation::Channels | Representation::Gated { .. } => blocks.side().into(),
+                        _ => 1,
+                    },
+                })
+            }
             Representation::Picture(normalisation) => {
                 let channels = usize::from(shape.channels);
-                Input::picture(&expected(normalisation, channels), blocks, channels, device)
+                Input::picture(&expected(normalisation, channels), blocks, shape, device)
             }
         }
     }
@@ -59,9 +66,17 @@ impl Input {
     fn picture(
         expected: &[(f64, f64)],
         blocks: Blocks,
-        channels: usize,
+        shape: InputShape,
         device: Device,
     ) -> Result<Self, EngineError> {
+        if blocks.shape.is_mirrored() {
+            return Err(EngineError::BadData(format!(
+                "the {} coefficients of blocks do not make a picture; give the net coefficients",
+                blocks.shape
+            )));
+        }
+        let channels = usize::from(shape.channels);
+        let grid = [shape.height, shape.width].map(|values| i64::from(values / blocks.side()));
         let upload = |numbers: &[f64], size: &[i64]| -> Result<Tensor, EngineError> {
             let numbers: Vec<f32> = numbers.iter().map(|&number| number as f32).collect();
             Ok(Tensor::f_from_slice(&numbers)?
@@ -92,8 +107,18 @@ impl Input {
             .iter()
             .map(|(mean, std)| (MIDDLE / PIXEL_MAX - mean) / std)
             .collect();
+        let inverse = inverse.f_to_kind(Kind::Float)?;
+        let numbers = Vec::<f32>::try_from(inverse.f_reshape([-1])?)?;
+        let len = i64::from(blocks.side()) * i64::from(shape.width);
+        let strip = strip_inverse(&numbers, blocks.side().into(), shape.width.into()).map(|strip| {
+            Tensor::f_from_slice(&strip)?
+                .f_view([len, len])?
+                .f_to_device(device)
+        });
         Ok(Input::Picture {
-            inverse: inverse.f_to_kind(Kind::Float)?.f_to_device(device)?,
+            factors: blocks.factors(grid, device)?,
+            inverse: inverse.f_to_device(device)?,
+            strip: strip.transpose()?,
             colours: upload(&colours, &[n, n])?,
             offsets: upload(&offsets, &[n, 1])?,
         })
@@ -110,19 +135,29 @@ impl Input {
                 }
             }
             Input::Picture {
+                factors,
                 inverse,
+                strip,
                 colours,
                 offsets,
             } => {
+                if let Some(factors) = factors {
+                    values = values.f_mul_(factors)?;
+                }
                 let size = values.size();
-                let side = inverse.size()[0];
-                if side > 1 {
-                    let width = size[3];
+                let (side, width) = (inverse.size()[0], size[3]);
+                if let Some(strip) = strip {
+                    values = values.f_reshape([-1, side * width])?.f_mm(strip)?;
+                } else if side > 1 {
                     values = values.f_reshape([-1, side])?.f_matmul(inverse)?;
                     values = inverse.f_tr()?.f_matmul(&values.f_view([-1, side, width])?)?;
                 }
-                let values = colours.f_matmul(&values.f_reshape([size[0], size[1], -1])?)?;
-                Ok((values.f_add(offsets)?).f_view(size.as_slice())?)
+                let values = values.f_reshape([size[0], size[1], -1])?;
+                let values = match size[1] {
+                    1 => offsets.f_addcmul(&values, colours)?,
+                    _ => offsets.f_baddbmm(&colours.f_expand([size[0], -1, -1], false)?, &values, 1, 1)?,
+                };
+                Ok(values.f_view(size.as_slice())?)
             }
         }
     }
@@ -145,7 +180,7 @@ fn expected(normalisation: &Normalisation, channels: usize) -> Vec<(f64, f64)> {
 /// B pixels, and by √q to undo the quantisation factor, since each value is transformed twice.
 fn inverse(blocks: Blocks) -> Result<Tensor, EngineError> {
     let side = i64::from(blocks.side());
-    let scale = (f64::from(blocks.quant) * side as f64 / f64::from(blocks.block)).sqrt();
+    let scale = (f64::from(blocks.quant.factor()) * side as f64 / f64::from(blocks.block)).sqrt();
     Ok(dct(side, side)?.f_mul_scalar(scale)?)
 }
 
@@ -240,6 +275,8 @@ mod tests {
             ("1x1-b16-k4-q1", 1),
             ("1x1-b8-k1-q1", 3),
             ("1x1-b16-k1-q20", 1),
+            ("1x1-b16-square-k4.3.3-q1.3.2-g400-z10", 3),
+            ("1x1-b4-square-k4-q1-g50", 1),
         ] {
             let (small, pixels) = both(format, channels);
             let furthest = (&small - &pixels).abs().max().double_value(&[]);
@@ -251,11 +288,7 @@ mod tests {
 
     #[test]
     fn the_inverse_transform_undoes_the_factor_and_keeps_the_brightness() {
-        let blocks = Blocks {
-            block: 16,
-            keep: 4,
-            quant: 20,
-        };
+        let blocks = Blocks::triangle(16, 4, 20);
         let inverse = Vec::<f64>::try_from(inverse(blocks).unwrap().view(-1)).unwrap();
         // The first coefficient of a block with constant value c is 16 c, stored as 16 c ÷ 20.
         let pixel = 16.0 * 90.0 / 20.0 * inverse[0] * inverse[3];

@@ -3,6 +3,7 @@
 
 use super::{Blocks, check_shape};
 use crate::{EngineError, device};
+use imgcalc_shared::format::{Quantisation, Step};
 use imgcalc_shared::training::InputShape;
 use tch::{Device, Kind, Tensor};
 
@@ -14,8 +15,10 @@ pub struct Planes {
     held_blocks: Blocks,
     shape: InputShape,
     blocks: Blocks,
-    /// See [`triangle`]; `None` if there is nothing to mask.
+    /// See [`Blocks::mask`]; `None` if there is nothing to mask.
     mask: Option<Tensor>,
+    /// The offset and the factor of each value's [`Step`]; `None` if the values are divided already.
+    steps: Option<[Tensor; 2]>,
 }
 
 impl Planes {
@@ -34,6 +37,7 @@ impl Planes {
             shape,
             blocks,
             mask: None,
+            steps: None,
         })
     }
 
@@ -62,12 +66,15 @@ impl Planes {
     /// be the same, unless the images are undivided, in which case any factor is allowed.
     pub fn seen_as(&self, blocks: Blocks) -> Result<Planes, EngineError> {
         let held = self.held_blocks;
-        let divides = held.quant == blocks.quant || held.quant == 1;
-        if held.block != blocks.block || held.keep < blocks.keep || blocks.keep == 0 || !divides {
+        let (has, needs) = (held.quant.keeps(held.keep), blocks.quant.keeps(blocks.keep));
+        let is_inside = held.family() == blocks.family()
+            && blocks.keep > 0
+            && (0..3).all(|at: usize| needs[at] <= has[at]);
+        let Some(rest) = held.quant.rest(blocks.quant).filter(|_| is_inside) else {
             return Err(EngineError::BadData(format!(
                 "{held:?} cannot be viewed as {blocks:?}"
             )));
-        }
+        };
         let size = self.held.size();
         let (from, to) = (i64::from(held.side()), i64::from(blocks.side()));
         let [_, channels, height, width] = size[..] else {
@@ -82,14 +89,21 @@ impl Planes {
             height,
             width,
         };
+        let device = self.held.device();
+        let table =
+            |part: fn(Step) -> u16| blocks.table(grid, Kind::Int, device, |step, _| f32::from(part(step)));
         Ok(Planes {
             held: self.held.shallow_clone(),
             held_blocks: held,
             shape,
             blocks,
-            mask: match blocks.keep < held.keep {
-                true => triangle(grid, blocks, Kind::Int16, self.held.device())?,
-                false => None,
+            mask: match needs == has {
+                true => None,
+                false => blocks.mask(grid, Kind::Int16, device)?,
+            },
+            steps: match rest.division() == Quantisation::NONE {
+                true => None,
+                false => Some([table(|step| step.offset)?, table(|step| step.factor)?]),
             },
         })
     }
@@ -117,9 +131,9 @@ impl Planes {
         if let Some(mask) = &self.mask {
             part = part.f_mul(mask)?;
         }
-        match (self.held_blocks.quant, self.blocks.quant) {
-            (held, wanted) if held == wanted => Ok(part),
-            (_, wanted) => divide(&part, wanted),
+        match &self.steps {
+            Some(steps) => divide(&part, steps),
+            None => Ok(part),
         }
     }
 
@@ -139,6 +153,10 @@ impl Clone for Planes {
         Planes {
             held: self.held.shallow_clone(),
             mask: self.mask.as_ref().map(Tensor::shallow_clone),
+            steps: self
+                .steps
+                .as_ref()
+                .map(|steps| steps.each_ref().map(Tensor::shallow_clone)),
             ..*self
         }
     }
@@ -162,41 +180,18 @@ pub(crate) fn upload(values: &[i16], shape: InputShape, device: Device) -> Resul
         .f_to_device_(device, Kind::Int16, true, false)?)
 }
 
-/// round(x / quant) of undivided integers, ties away from zero.
-fn divide(values: &Tensor, quant: u16) -> Result<Tensor, EngineError> {
-    let quant = i64::from(quant);
+/// Divides undivided integers as the codec does.
+fn divide(values: &Tensor, [offsets, factors]: &[Tensor; 2]) -> Result<Tensor, EngineError> {
     // Widens before removing the sign: −32,768 has no positive counterpart in 16 bits.
     let mut magnitude = values.f_to_kind(Kind::Int)?.f_abs()?;
-    let rounded = magnitude
-        .f_multiply_scalar_(2)?
-        .f_add_scalar_(quant)?
-        .f_div_scalar_mode(2 * quant, "trunc")?;
+    let rounded = magnitude.f_add_(offsets)?.f_div_tensor_mode(factors, "trunc")?;
     Ok(rounded.f_mul(&values.f_sign()?)?.f_to_kind(Kind::Int16)?)
-}
-
-/// 1 where a coefficient is kept and 0 elsewhere: rows × columns of a plane with this grid of blocks. `None`
-/// if the whole square is kept.
-pub(crate) fn triangle(
-    grid: [i64; 2],
-    blocks: Blocks,
-    kind: Kind,
-    device: Device,
-) -> Result<Option<Tensor>, EngineError> {
-    let (side, keep) = (i64::from(blocks.side()), i64::from(blocks.keep));
-    if keep > 2 * side - 2 {
-        return Ok(None);
-    }
-    let square: Vec<i16> = (0..side * side)
-        .map(|cell| i16::from(cell / side + cell % side < keep))
-        .collect();
-    let square = Tensor::f_from_slice(&square)?.f_view([side, side])?;
-    Ok(Some(square.f_repeat(grid)?.f_to_device(device)?.f_to_kind(kind)?))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_codec::{place, quantise};
+    use imgcalc_codec::{Picture, Transform, place, quantise};
     use imgcalc_shared::format::{Family, Format, Size};
 
     fn placed(format: Format, size: Size, quant: u16) -> Vec<i16> {
@@ -250,13 +245,42 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_view_has_the_integers_that_the_codec_gives_for_its_format() {
+        let size = Size {
+            height: 24,
+            width: 36,
+        };
+        let samples = (0..24 * 36 * 3u32).map(|at| (at * at % 251) as u8);
+        let picture = Picture::new(size, 3, samples.collect()).unwrap();
+        let encoded = |format: Format| {
+            let mut transform = Transform::new(format.family(), size, 3).unwrap();
+            let values = transform.values(&picture, format).unwrap();
+            let mut planes = vec![0; shape(format, size).values()];
+            place(&values, format.family(), size, 3, format.keep(), &mut planes).unwrap();
+            planes
+        };
+        for formats in [
+            ["square-k12-q1", "square-k8.4.0-q5.8.5-g200-z30"],
+            ["wide-k9.9.5-q5-g100", "wide-k9.3.3-q5-g100"],
+            ["tall-k9-q5.8.8", "tall-k0.6.0-q8"],
+            ["lower-right-k23-q1", "lower-right-k14-q3-z60"],
+        ] {
+            let [held, format] = formats.map(|rest| format!("1x1-b12-{rest}").parse::<Format>().unwrap());
+            let planes = Planes::new(&encoded(held), shape(held, size), held.into()).unwrap();
+            let seen = planes.seen_as(format.into()).unwrap().range(0, 1).unwrap();
+            let found: Vec<i16> = Vec::try_from(seen.contiguous().view(-1)).unwrap();
+            assert_eq!(found, encoded(format), "{format} out of {held}");
+        }
+    }
+
     /// Reference implementation, value by value.
     fn narrowed(values: &[i16], held: Format, format: Format, size: Size) -> Vec<i16> {
         let (from, to) = (usize::from(held.side()), usize::from(format.side()));
         let quant = if held.quant() == format.quant() {
             1
         } else {
-            format.quant()
+            format.quant().factor()
         };
         let wide = held.plane(size).width as usize;
         let at = |row: usize, column: usize| {
@@ -284,7 +308,12 @@ mod tests {
             width: 16,
         };
         let planes = Planes::new(&placed(format, size, 20), shape(format, size), format.into()).unwrap();
-        for other in ["1x1-b8-k5-q20", "1x1-b8-k4-q50", "1x1-b16-k4-q20"] {
+        for other in [
+            "1x1-b8-k5-q20",
+            "1x1-b8-k4-q50",
+            "1x1-b16-k4-q20",
+            "1x1-b8-square-k2-q20",
+        ] {
             let other: Format = other.parse().unwrap();
             assert!(planes.seen_as(other.into()).is_err(), "{other}");
         }

@@ -147,11 +147,7 @@ mod tests {
             height: 2,
             width: 4,
         };
-        let blocks = Blocks {
-            block: 2,
-            keep: 3,
-            quant: 1,
-        };
+        let blocks = Blocks::triangle(2, 3, 1);
         let planes = Planes::new(&values, shape, blocks).unwrap();
         let mut moments = Moments::new(shape, blocks);
         moments.add(&planes).unwrap();

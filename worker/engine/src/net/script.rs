@@ -9,6 +9,7 @@ use super::graph::Pass;
 use crate::EngineError;
 use crate::error::is_out_of_memory;
 use imgcalc_shared::net::{Role, SCRIPT_BYTES_MAX, Variable};
+use imgcalc_shared::training::Normalisation;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{Mutex, PoisonError};
@@ -17,6 +18,8 @@ use tch::{CModule, Device, IValue, Kind, TchError, Tensor, jit};
 /// Marker method, which returns the export version.
 const MARK: &str = "imgcalc_export";
 const VERSION: i64 = 1;
+/// Method of a pretrained net, which returns the means and then the standard deviations of red, green and blue.
+const NORMALISATION: &str = "imgcalc_normalisation";
 const EXPORT: &str = "export the net with worker/export/export_net.py";
 /// Prefixes that checkpoints and weights use for other arrays.
 const RESERVED: [&str; 2] = ["input.", "momentum."];
@@ -75,6 +78,20 @@ impl Script {
         }
         let run = |input: &Tensor| module.borrow().forward_ts(std::slice::from_ref(input));
         run(input).map_err(|error| fault(&format!("rejects images of shape {:?}", input.size()), error))
+    }
+
+    /// The normalisation that its weights expect; `None` if it is not pretrained.
+    pub(super) fn pretrained(&self) -> Result<Option<Normalisation>, EngineError> {
+        let Ok(value) = self.module.borrow().method_is::<IValue>(NORMALISATION, &[]) else {
+            return Ok(None);
+        };
+        let numbers = Vec::<f64>::try_from(value).unwrap_or_default();
+        let (&[mean, std], []) = numbers.as_chunks::<3>() else {
+            return Err(bad(format!("its normalisation is not six numbers; {EXPORT}")));
+        };
+        let normalisation = Normalisation { mean, std };
+        normalisation.check().map_err(bad)?;
+        Ok(Some(normalisation))
     }
 
     fn switch(&self, trains: bool) -> Result<&RefCell<CModule>, EngineError> {

@@ -1,10 +1,10 @@
 //! Runs a script to find out what it accepts and returns.
 
 use super::graph::Pass;
-use super::{Definition, Network, script};
+use super::{Body, Definition, Network, script};
 use crate::random::Random;
 use crate::{EngineError, device};
-use imgcalc_shared::training::InputShape;
+use imgcalc_shared::training::{InputShape, Normalisation};
 use tch::{Kind, Reduction, Tensor};
 
 const IMAGES: i64 = 2;
@@ -20,6 +20,14 @@ impl ScriptCheck {
 
     pub fn parameters(&self) -> u64 {
         self.0.parameters()
+    }
+
+    /// The normalisation of the pictures on which its weights were trained; `None` if the weights are random.
+    pub fn pretrained(&self) -> Result<Option<Normalisation>, EngineError> {
+        match &self.0.body {
+            Body::Script(script) => script.pretrained(),
+            Body::Graph(_) => Ok(None),
+        }
     }
 
     /// The number of classes it distinguishes in images of this shape.

@@ -1,6 +1,5 @@
 //! The hyper-parameters of a training, and the part of it to run.
 
-use super::run::steps;
 use crate::data::Feeds;
 use crate::{EngineError, Team};
 use imgcalc_shared::field::{ensure, within};
@@ -79,5 +78,40 @@ impl Course<'_> {
         let holds = after < until && until <= epochs;
         ensure(holds, "epochs", format!("{after} to {until}"), allowed)?;
         Ok(())
+    }
+}
+
+/// Number of steps per epoch. An epoch covers all images in batches whose sizes differ by at most one: a
+/// short last batch would have too few images for normalisation.
+pub(super) fn steps(images: u64, batch_size: u64) -> u64 {
+    images.div_ceil(batch_size).min(images / 2).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_hold_every_image_once_and_at_least_two_images() {
+        for (images, batch_size) in [
+            (2, 64),
+            (3, 2),
+            (5, 4),
+            (9, 4),
+            (64, 64),
+            (65, 64),
+            (129, 64),
+            (5000, 64),
+        ] {
+            let steps = steps(images, batch_size);
+            let sizes: Vec<u64> = (1..=steps)
+                .map(|s| images * s / steps - images * (s - 1) / steps)
+                .collect();
+            assert_eq!(sizes.iter().sum::<u64>(), images);
+            assert!(
+                sizes.iter().all(|&size| (2..=batch_size.max(3)).contains(&size)),
+                "{images} {batch_size}: {sizes:?}"
+            );
+        }
     }
 }

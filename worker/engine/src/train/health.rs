@@ -73,6 +73,16 @@ impl Guesser {
         }
     }
 
+    /// For a detector, the loss of an untrained proposer and box head. Guessing finds nothing, and a detector may be slow
+    /// to find its first thing, so its curve is never refused.
+    pub(super) fn of_detector(classes: u16) -> Self {
+        Guesser {
+            loss: (2.0 * (f64::from(classes) + 1.0)).ln(),
+            accuracy: 0.0,
+            epochs: u64::MAX,
+        }
+    }
+
     /// Fails if no epoch of this curve was better than guessing. The result depends only on the curve, so a
     /// resumed training gets the same result.
     pub(super) fn check(&self, curve: &[EpochPoint]) -> Result<(), String> {

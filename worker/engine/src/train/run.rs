@@ -2,21 +2,24 @@
 
 pub(super) mod checkpoint;
 
+use super::annotated::Annotated;
+use super::course::steps;
+use super::gate::Gate;
 use super::health::{self, Guesser};
 use super::sandwich::Sandwich;
 use super::{Course, Observer, Position, Trained};
 use crate::augment::Augmenter;
-use crate::data::{Feeds, Input, Standardisation};
+use crate::data::{Feed, Feeds, Input, Standardisation};
 use crate::device::Bfloat16;
 use crate::net::{Definition, Network, Pass};
 use crate::optimizer::Optimizer;
 use crate::random::Random;
-use crate::{EngineError, device, evaluate, schedule, weights};
+use crate::{EngineError, detector, device, evaluate, schedule, weights};
 use checkpoint::TrainingInputs;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::net::Shares;
 use imgcalc_shared::task::EpochPoint;
-use imgcalc_shared::training::{Net, Precision};
+use imgcalc_shared::training::{Net, Precision, Representation};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use tch::{Device, Kind, Tensor};
@@ -33,12 +36,6 @@ pub(crate) struct PartialEpoch {
     pub(crate) step: u64,
     pub(crate) images: u64,
     pub(crate) loss_sum: f64,
-}
-
-/// Number of steps per epoch. An epoch covers all images in batches whose sizes differ by at most one: a
-/// short last batch would have too few images for normalisation.
-pub(super) fn steps(images: u64, batch_size: u64) -> u64 {
-    images.div_ceil(batch_size).min(images / 2).max(1)
 }
 
 /// A step whose loss is still on the device.
@@ -59,7 +56,11 @@ pub(crate) struct Run<'a> {
     /// Trains additional nets in every step, if any share the net's weights.
     sandwich: Option<Sandwich>,
     pub(super) input: Input,
+    /// Selects channels of the input, if the representation asks for it.
+    pub(super) gate: Option<Gate>,
     augmenter: Option<Augmenter>,
+    /// The things in the training images, if the net is a detector.
+    annotated: Option<Annotated>,
     /// Baseline that the net must beat, unless all images are identical.
     guesser: Guesser,
     images_differ: bool,
@@ -67,6 +68,8 @@ pub(crate) struct Run<'a> {
     pub(crate) steps: u64,
     /// All completed epochs, including those of earlier legs.
     pub(crate) curve: Vec<EpochPoint>,
+    /// Top-5 accuracy after the last epoch in `curve`, if there are more than five classes.
+    top5_accuracy: Option<f64>,
     /// Progress within the epoch that follows those in `curve`.
     pub(crate) present: PartialEpoch,
     unseen: Vec<Unseen>,
@@ -118,8 +121,21 @@ impl<'a> Run<'a> {
         let (train, validation) = (feeds.train.labels(), feeds.validation.labels());
         let images = train.len() as u64;
         let steps = steps(images, hyper.batch_size.into());
-        let guesser = Guesser::new(train, validation, feeds.classes, hyper, steps);
+        let annotated = Annotated::of(&network, feeds, hyper)?;
+        let guesser = match annotated {
+            None => Guesser::new(train, validation, feeds.classes, hyper, steps),
+            Some(_) => Guesser::of_detector(feeds.classes),
+        };
+        let gate = match hyper.representation {
+            Representation::Gated { selected } => {
+                let all = steps * u64::from(hyper.epochs);
+                Some(Gate::new(standard.scale.len(), selected, all)?)
+            }
+            _ => None,
+        };
         Ok(Run {
+            gate,
+            top5_accuracy: None,
             course,
             identity,
             optimizer,
@@ -129,6 +145,7 @@ impl<'a> Run<'a> {
             input: Input::new(&hyper.representation, &standard, blocks, shape, device)?,
             augmenter: Augmenter::new(&hyper.augment, shape, blocks, device)?,
             standard,
+            annotated,
             guesser,
             images_differ: !moments.are_constant(),
             images,
@@ -188,13 +205,8 @@ impl<'a> Run<'a> {
         drop(batches);
         self.check_finite()?;
         let loss = self.mean_loss();
-        let accuracy = evaluate::accuracy(
-            &self.network,
-            &self.input,
-            &mut feeds.validation,
-            feeds.window_bytes,
-            self.course.team,
-        )?;
+        let (accuracy, top5_accuracy) = self.accuracies(&mut feeds.validation, feeds.window_bytes, epoch)?;
+        self.top5_accuracy = top5_accuracy;
         self.curve.push(EpochPoint {
             epoch,
             loss,
@@ -211,6 +223,32 @@ impl<'a> Run<'a> {
             step: self.steps,
             evidence,
         })
+    }
+
+    /// Top-1 and top-5 accuracy of the net after this epoch.
+    fn accuracies(
+        &self,
+        feed: &mut Feed,
+        window_bytes: u64,
+        epoch: u32,
+    ) -> Result<(f64, Option<f64>), EngineError> {
+        let (representation, standard) = (&self.course.hyper.representation, self.standard_after(epoch)?);
+        let input = Input::new(
+            representation,
+            &standard,
+            feed.blocks(),
+            feed.shape(),
+            device::device(),
+        )?;
+        evaluate::accuracies(&self.network, &input, feed, window_bytes, self.course.team)
+    }
+
+    /// The standardisation that belongs to the weights after this epoch. It includes the gate, if there is one.
+    fn standard_after(&self, epoch: u32) -> Result<Standardisation, EngineError> {
+        match &self.gate {
+            Some(gate) => gate.folded(&self.standard, u64::from(epoch) * self.steps),
+            None => Ok(self.standard.clone()),
+        }
     }
 
     pub(super) fn obey(&mut self, observer: &mut dyn Observer) -> Result<(), EngineError> {
@@ -289,7 +327,10 @@ impl<'a> Run<'a> {
         if let Some(augmenter) = &self.augmenter {
             values = augmenter.apply(values, first, &mut random("augmentation"))?;
         }
-        let input = self.input.prepare(values)?;
+        let mut input = self.input.prepare(values)?;
+        if let Some(gate) = &mut self.gate {
+            input = gate.apply(&input, first, done, &mut random("gate"))?;
+        }
         let logits = {
             let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
             let dropout = match first {
@@ -300,8 +341,20 @@ impl<'a> Run<'a> {
         };
         let logits = logits.f_to_kind(Kind::Float)?;
         let smoothing = self.course.hyper.label_smoothing;
-        let loss =
-            logits.f_cross_entropy_loss::<&Tensor>(labels, None, tch::Reduction::Mean, -100, smoothing)?;
+        let loss = match self.network.detector.as_ref().zip(self.annotated.as_ref()) {
+            None => {
+                logits.f_cross_entropy_loss::<&Tensor>(labels, None, tch::Reduction::Mean, -100, smoothing)?
+            }
+            Some((detector, annotated)) => {
+                let truth =
+                    annotated.batch(labels, first, self.augmenter.as_ref(), random("augmentation"))?;
+                detector.loss(
+                    &logits,
+                    &truth,
+                    &mut random(&format!("examples from image {first}")),
+                )?
+            }
+        };
         self.optimizer.clear()?;
         loss.f_backward()?;
         if let Some(sandwich) = &self.sandwich {
@@ -312,7 +365,13 @@ impl<'a> Run<'a> {
         if let Some(team) = team {
             let mut all = self.optimizer.gradients()?;
             all.extend([&loss, &self.network.statistics].map(Tensor::shallow_clone));
+            if let Some(gate) = &self.gate {
+                all.extend(gate.gradient()?);
+            }
             team.average(&mut all, len as f64 / images as f64)?;
+        }
+        if let Some(gate) = &mut self.gate {
+            gate.learn()?;
         }
         let rate = schedule::rate(self.course.hyper, done, self.steps);
         self.optimizer_steps += 1;
@@ -346,52 +405,25 @@ impl<'a> Run<'a> {
         // The choice of how to continue must not depend on the test images, so only a complete training is
         // tested.
         let test = feeds.test.as_mut().filter(|_| self.course.ends_training());
-        let team = self.course.team;
-        let test = test.map(|feed| evaluate::accuracy(&self.network, &self.input, feed, window_bytes, team));
+        let test = test.map(|feed| self.accuracies(feed, window_bytes, last.epoch));
+        let detected = detector::evaluate(&self.network, &self.input, &mut feeds.validation, window_bytes)?;
         let state = self.course.leg.map(|_| checkpoint::write(&self));
         Ok(Trained {
             weights: weights::write(
                 net,
                 feeds.classes,
                 &self.network,
-                &self.standard,
+                &self.standard_after(last.epoch)?,
                 self.course.hyper.representation,
             )?,
             state: state.transpose()?,
             loss: last.loss,
             accuracy: last.accuracy,
-            test_accuracy: test.transpose()?,
+            top5_accuracy: self.top5_accuracy,
+            test_accuracy: test.transpose()?.map(|(accuracy, _)| accuracy),
+            detected,
             parameters: self.network.parameters(),
             curve: self.curve.split_off(self.course.after() as usize),
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn batches_hold_every_image_once_and_at_least_two_images() {
-        for (images, batch_size) in [
-            (2, 64),
-            (3, 2),
-            (5, 4),
-            (9, 4),
-            (64, 64),
-            (65, 64),
-            (129, 64),
-            (5000, 64),
-        ] {
-            let steps = steps(images, batch_size);
-            let sizes: Vec<u64> = (1..=steps)
-                .map(|s| images * s / steps - images * (s - 1) / steps)
-                .collect();
-            assert_eq!(sizes.iter().sum::<u64>(), images);
-            assert!(
-                sizes.iter().all(|&size| (2..=batch_size.max(3)).contains(&size)),
-                "{images} {batch_size}: {sizes:?}"
-            );
-        }
     }
 }

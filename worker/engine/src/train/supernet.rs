@@ -5,7 +5,8 @@
 //! a few training images without augmentation, and is scored on the validation images. Scores are not part of
 //! a checkpoint: a run that resumes from the end of the training computes them again.
 
-use super::run::{checkpoint, steps};
+use super::course::steps;
+use super::run::checkpoint;
 use super::{Course, Observer, Run, Wish};
 use crate::data::Feeds;
 use crate::{EngineError, device, evaluate};
@@ -64,13 +65,9 @@ fn score(
         let standardised = |values: &Tensor| run.input.prepare(values.f_to_kind(Kind::Float)?);
         network.measure_statistics(measured.iter().map(standardised))?;
         let window_bytes = feeds.window_bytes;
-        accuracies.push(evaluate::accuracy(
-            &network,
-            &run.input,
-            &mut feeds.validation,
-            window_bytes,
-            None,
-        )?);
+        let (accuracy, _) =
+            evaluate::accuracies(&network, &run.input, &mut feeds.validation, window_bytes, None)?;
+        accuracies.push(accuracy);
     }
     Ok(accuracies)
 }

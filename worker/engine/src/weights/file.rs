@@ -2,6 +2,7 @@
 //!
 //! The file is in safetensors format. For a published net, it uses torchvision's names and shapes; for any other net,
 //! the net's own. 16-bit floats are widened. Integers, such as batch counters, are not weights and are skipped.
+//! Prefixes that wrappers such as PyTorch's `DataParallel` add to all names are removed.
 
 use super::{Body, MAGIC, MEAN, SCALE};
 use crate::net::{Network, Values, seeded};
@@ -13,6 +14,8 @@ use std::collections::BTreeSet;
 
 /// Maximum number of missing names, and of unknown names, to list in an error.
 const NAMES_SHOWN: usize = 3;
+/// Names under which `DataParallel`, `torch.compile` and training frameworks keep the net that they wrap.
+const WRAPPERS: [&str; 4] = ["module.", "_orig_mod.", "model.", "net."];
 
 pub(crate) struct File {
     pub(crate) values: Values,
@@ -46,8 +49,15 @@ pub fn weights_file_of(
             EngineError::BadData("the channels and classes of the script are not known".into())
         });
     }
+    if let Some(detector) = net.detector() {
+        return Err(EngineError::BadWeights(format!(
+            "a detector starts from the weights of its backbone; add them for the net {}",
+            detector.backbone.net().name()
+        )));
+    }
     let values = arrays(bytes, net).map_err(EngineError::BadWeights)?;
     let ends = Ends::of(net)?;
+    let values = unwrapped(values, &ends.first);
     let side = |name: &str, axis: usize| {
         let (shape, _) = values.get(name)?;
         u16::try_from(*shape.get(axis)?).ok().filter(|&side| side > 0)
@@ -71,8 +81,37 @@ pub fn representation_of(bytes: &[u8]) -> Result<Representation, EngineError> {
 
 /// Values for the variables of `net`. If the number of classes differs, the output layer is initialised from the seed.
 pub(crate) fn read(bytes: &[u8], net: &Net, variables: &[Variable], seed: u64) -> Result<File, EngineError> {
+    if let Some(detector) = net.detector() {
+        // The file has the whole backbone, of which a detector uses the first layers. Its heads start from the seed.
+        let backbone = detector.backbone.net();
+        let values = arrays(bytes, &backbone).map_err(EngineError::BadWeights)?;
+        let mut values = unwrapped(values, &Ends::of(&backbone)?.first);
+        let start = |variable: &Variable| match variable.name.starts_with(net::Heads::PREFIX) {
+            true => Some((
+                variable.name.clone(),
+                (variable.shape.clone(), seeded(variable, seed)),
+            )),
+            false => values.remove_entry(&variable.name),
+        };
+        let values = variables.iter().filter_map(start).collect();
+        return fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights);
+    }
     let values = arrays(bytes, net).map_err(EngineError::BadWeights)?;
+    let values = unwrapped(values, variables.first().map_or("", |variable| &variable.name));
     fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights)
+}
+
+/// Removes from all names the wrappers that precede `known`, the name of one of the net's variables.
+fn unwrapped(values: Values, known: &str) -> Values {
+    let prefixes = values.keys().filter_map(|name| name.strip_suffix(known));
+    let prefix = prefixes
+        .filter(|prefix| prefix.split_inclusive('.').all(|part| WRAPPERS.contains(&part)))
+        .min_by_key(|prefix| prefix.len())
+        .unwrap_or_default()
+        .to_string();
+    let renamed =
+        |(name, array): (String, _)| (name.strip_prefix(&prefix).unwrap_or(&name).to_string(), array);
+    values.into_iter().map(renamed).collect()
 }
 
 /// The first convolution and the output layer, whose shapes depend on the numbers of channels and classes. Empty for a
@@ -123,9 +162,8 @@ fn arrays(bytes: &[u8], net: &Net) -> Result<Values, String> {
         values.remove(SCALE);
         return Ok(values);
     }
-    let file = SafeTensors::deserialize(bytes).map_err(|error| {
-        format!("not a safetensors file: {error}; to convert a .pth file, load it in Python and use safetensors.torch.save_file")
-    })?;
+    let file = SafeTensors::deserialize(bytes)
+        .map_err(|error| format!("not a safetensors file, nor one written by torch.save: {error}"))?;
     let mut values = Values::new();
     for (name, view) in file.iter() {
         if name.ends_with(".num_batches_tracked") || is_whole(view.dtype()) {

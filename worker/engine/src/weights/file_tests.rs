@@ -149,7 +149,7 @@ fn what_does_not_fit_is_refused_with_the_reason() {
 
     let doubles = foreign(&good, Dtype::F64, |x| f64::from(x).to_le_bytes().to_vec());
     assert!(refused(&doubles, 3, 4).contains("convert it to F32"));
-    assert!(refused(b"PK\x03\x04 a zip", 3, 4).contains("save_file"));
+    assert!(refused(b"PK\x03\x04 a zip", 3, 4).contains("not a safetensors file"));
 }
 
 #[test]

@@ -85,6 +85,10 @@ def golden(name):
         {"shape": shape, "logits": net(name, shape[1]).eval()(images(shape)).flatten().tolist()} for shape in EVALUATED
     ]
     trained = net(name, TRAINED[1]).train()
+    # The engine's momentum, which differs from torchvision's only for mobilenet_v3_small.
+    for part in trained.modules():
+        if isinstance(part, torch.nn.BatchNorm2d):
+            part.momentum = 0.1
     logits = trained(images(TRAINED)).flatten().tolist()
     state = {k: v for k, v in trained.state_dict().items() if not k.endswith("num_batches_tracked")}
     return {

@@ -153,6 +153,8 @@ def main():
         text = [f"{json.dumps(key)}: {json.dumps(value)}" for key, value in golden(net, sides).items()]
         (FOLDER / f"{name}.json").write_text("{\n" + ",\n".join(text) + "\n}\n")
     write("replaces", Replaces())
+    torch.manual_seed(0)
+    export_net.export(Flat(), FOLDER / "pretrained.pt", export_net.Normalisation([0.5, 0.4, 0.3], [0.25] * 3))
     write_raw("bad_traced", torch.jit.trace(Normed().eval(), images(2, 8)))
     write_raw("bad_buffers", torch.jit.script(Normed()))
     write_raw("bad_half", marked(Flat().half()))

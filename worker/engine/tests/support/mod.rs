@@ -114,11 +114,7 @@ pub fn samples(images: usize, side: u16, block: u16, seed: u32) -> Samples {
     }
     Samples {
         shape,
-        blocks: Blocks {
-            block,
-            keep: 2 * block - 1,
-            quant: 1,
-        },
+        blocks: Blocks::triangle(block, 2 * block - 1, 1),
         values,
         labels,
     }
@@ -140,11 +136,16 @@ pub struct Keeper {
     pub checkpoints: Vec<(Position, Vec<u8>)>,
     pub at: Vec<(Position, Wish)>,
     pub refuse: bool,
+    pub notes: Vec<String>,
 }
 
 impl Observer for Keeper {
     fn progress(&mut self, progress: &Progress) {
         self.reports.push(*progress);
+    }
+
+    fn note(&mut self, text: &str) {
+        self.notes.push(text.into());
     }
 
     fn wish(&self, position: Position) -> Wish {

@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::slice;
 use std::sync::Arc;
 
-/// Maximum size of a window in bytes. If all images fit into one window, they stay in memory. Otherwise the
+/// Default size of a window in bytes. If all images fit into one window, they stay in memory. Otherwise the
 /// order of an epoch is random only within each window, so changing this changes the results of larger
 /// trainings: bump the code version for trainings.
 pub const WINDOW_BYTES: u64 = 1 << 30;

@@ -11,7 +11,7 @@ use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
 use proptest::test_runner::Config;
 use std::collections::{BTreeMap, BTreeSet};
 
-const ALGORITHMS: [Algorithm; 6] = [
+const ALGORITHMS: [Algorithm; 7] = [
     Algorithm::Random {},
     Algorithm::Grid { steps: 3 },
     Algorithm::Asha { eta: 3 },
@@ -24,6 +24,7 @@ const ALGORITHMS: [Algorithm; 6] = [
         population: 5,
         interval: 3,
     },
+    Algorithm::Bayes { eta: 3 },
 ];
 
 fn found(plan: &Plan) -> &SearchFound {

@@ -353,6 +353,7 @@ fn a_small_space_is_searched_without_repeats_and_then_the_search_is_over() {
     for algorithm in [
         Algorithm::Random {},
         Algorithm::Asha { eta: 3 },
+        Algorithm::Bayes { eta: 3 },
         Algorithm::Bohb {
             eta: 3,
             halving: Halving::Asha,

@@ -78,6 +78,10 @@ const BEST: f64 = 0.95;
 
 /// Difference between the best possible score and the best score found, averaged over the seeds.
 fn regret(space: &str, objective: Objective, algorithm: Algorithm) -> f64 {
+    regret_over(SEEDS, space, objective, algorithm)
+}
+
+fn regret_over(seeds: u64, space: &str, objective: Objective, algorithm: Algorithm) -> f64 {
     let of_seed = |seed: u64| {
         let budget = Budget {
             epochs: Some(EPOCHS),
@@ -99,7 +103,7 @@ fn regret(space: &str, objective: Objective, algorithm: Algorithm) -> f64 {
         );
         BEST - history.best().unwrap().score
     };
-    (0..SEEDS).map(of_seed).sum::<f64>() / SEEDS as f64
+    (0..seeds).map(of_seed).sum::<f64>() / seeds as f64
 }
 
 /// Checks on every objective that the regret of an algorithm is below `part` times that of random search.
@@ -140,6 +144,20 @@ fn bohb_beats_chance_and_its_model_pays_off_if_random_points_cannot_cover_the_sp
         assert!(
             modelled < 0.85 * drawn,
             "{halving:?} with a model {modelled:.4}, without {drawn:.4}"
+        );
+    }
+}
+
+#[test]
+fn bayes_beats_the_same_rungs_with_random_points_above_all_in_a_large_space() {
+    for (name, space, objective) in OBJECTIVES {
+        let part = if space == EIGHT_PARAMETERS { 0.6 } else { 1.0 };
+        // Few seeds, because fitting the models takes time.
+        let found = regret_over(3, space, objective, Algorithm::Bayes { eta: 3 });
+        let drawn = regret(space, objective, Algorithm::Asha { eta: 3 });
+        assert!(
+            found < part * drawn,
+            "{name}: {found:.4} with a model, {drawn:.4} without"
         );
     }
 }

@@ -6,13 +6,20 @@ use crate::spec::{StartSpec, TrainingSpec};
 use imgcalc_shared::dataset::{NAME_RULE, is_name};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::net;
-use imgcalc_shared::training::{Hyper, Net};
+use imgcalc_shared::training::{Detector, Hyper, Net};
 
 pub(super) fn net(net: &Net) -> Result<(), FieldError> {
     let (width, blocks) = match net {
         Net::SmallResnet { width, blocks } => (width, blocks),
         Net::Torchscript { script } => {
             return ensure(is_name(script), "net.script", format!("{script:?}"), NAME_RULE);
+        }
+        Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => {
+            within("net.proposals", detector.proposals, Detector::PROPOSALS)?;
+            return self::net(&detector.backbone.net()).map_err(|error| FieldError {
+                field: error.field.replacen("net", "net.backbone", 1),
+                ..error
+            });
         }
         Net::ResnetLike { .. } | Net::MobileLike { .. } => {
             // The net checks its own limits, and its error names the one that is exceeded.

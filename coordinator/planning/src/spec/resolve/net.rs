@@ -92,7 +92,10 @@ impl Shapes<'_> {
             };
             let works = |keep: &u16| {
                 of_block().all(|format| {
-                    let other = Format::new(format.sampling(), block, *keep, format.quant());
+                    // A keep above the block size gives the same plane, and not every shape has one.
+                    let other = format
+                        .family()
+                        .format(block.min(*keep), format.quant().division());
                     other.is_ok_and(|other| takes(self.shape(other)))
                 })
             };

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::spec::testing::surroundings;
+use imgcalc_shared::task::Start;
+use imgcalc_shared::training::{Normalisation, Representation};
 
 fn spec(extra: &str) -> Spec {
     Spec::parse(&format!("name = \"n\"\nbase = \"b\"\ndataset = \"d\"\n{extra}")).unwrap()
@@ -52,7 +54,7 @@ fn what_the_dataset_does_not_have_is_refused_by_field() {
 fn a_multiple_of_the_jpeg_time_needs_a_jpeg_baseline() {
     let with = |time: &str, baselines: &str| {
         resolve(
-            &format!("[answer]\ntimes = [\"{time}\"]\n[profile]\nbaselines = [{baselines}]"),
+            &format!("[answer]\ntimes = [\"{time}\"]\n[baselines]\nfiles = [{baselines}]"),
             32,
         )
     };
@@ -75,18 +77,52 @@ fn small_files_are_baselines_if_the_net_takes_their_images() {
     };
     let all = "jpeg-75 jpeg-96 jpeg-75/2 webp-75/2 jpeg-75/4 webp-75/4";
     assert_eq!(baselines("", 32).unwrap(), all);
-    let named = "[profile]\nbaselines = ['webp-50/4', 'jpeg-75', 'webp-50/4']";
+    let named = "[baselines]\nfiles = ['webp-50/4', 'jpeg-75', 'webp-50/4']";
     assert_eq!(baselines(named, 32).unwrap(), "jpeg-75 webp-50/4");
-    let error = baselines("[profile]\nbaselines = ['jpeg-source']", 32)
+    let error = baselines("[baselines]\nfiles = ['jpeg-source']", 32)
         .unwrap_err()
         .to_string();
     assert!(error.contains("not imported from JPEG"), "{error}");
+    let swept = "[baselines]\nfiles = ['png']\njpeg_qualities = [0, 80]\njpeg_divisors = [2, 1]";
+    assert_eq!(
+        baselines(swept, 32).unwrap(),
+        "jpeg-80 jpeg-0 png jpeg-0/2 jpeg-80/2"
+    );
+    for (fields, reason) in [
+        ("jpeg_qualities = [101]", "from 0 to 100"),
+        ("jpeg_qualities = [5]\njpeg_divisors = [3]", "1, 2, 4 or 8"),
+        ("jpeg_divisors = [2]", "one quality"),
+        ("files = ['jpeg-dct-75-top200']", "select fewer"),
+    ] {
+        let error = baselines(&format!("[baselines]\n{fields}"), 32)
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn lossy_files_that_a_spec_names_have_their_own_trainings() {
+    let inputs = |fields: &str| {
+        let inputs = resolve(&format!("[baselines]\n{fields}"), 32)
+            .unwrap()
+            .baseline_inputs();
+        inputs
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    assert_eq!(inputs(""), "pixels jpeg-75/2 webp-75/2 jpeg-75/4 webp-75/4");
+    let named = "files = ['jpeg-75', 'jpeg-5', 'tfrecord-5', 'png', 'gzip']";
+    assert_eq!(inputs(named), "jpeg-75 jpeg-5 pixels");
+    assert_eq!(inputs(&format!("{named}\nown_training = false")), "pixels");
 }
 
 #[test]
 fn a_net_that_can_be_changed_to_read_coefficients_is_a_baseline() {
     let refused = |extra: &str, side| {
-        let build = resolve(&format!("{extra}\n[profile]\nbaselines = ['jpeg-dct-75']"), side);
+        let build = resolve(&format!("{extra}\n[baselines]\nfiles = ['jpeg-dct-75']"), side);
         build.err().map(|error| error.to_string()).unwrap_or_default()
     };
     assert_eq!(refused("", 32), "");
@@ -156,6 +192,7 @@ fn script(sides: &[(u16, u16)]) -> ScriptFacts {
             .iter()
             .map(|&(first, last)| imgcalc_shared::net::Sides { first, last })
             .collect(),
+        pretrained: None,
     }
 }
 
@@ -190,6 +227,32 @@ fn a_script_is_named_by_its_digest_and_must_fit_the_dataset() {
         error.contains("images with 3 channels") && error.contains("--channels 1"),
         "{error}"
     );
+}
+
+#[test]
+fn a_pretrained_script_is_fine_tuned_on_pictures_unless_the_spec_says_otherwise() {
+    let normalisation = Normalisation {
+        mean: [0.5; 3],
+        std: [0.25; 3],
+    };
+    let pretrained = ScriptFacts {
+        pretrained: Some(normalisation),
+        ..script(&[(1, 1024)])
+    };
+    let named = "[space]\npreset = \"pictures\"\n[training]\npreset = \"fine-tuning\"\ninput = \"picture\"";
+    let build = with_script("", pretrained.clone()).unwrap();
+    assert_eq!(build, with_script(named, pretrained.clone()).unwrap());
+    assert_eq!(
+        build.transfer.representation,
+        Representation::Picture(normalisation)
+    );
+    let other = "[space]\npreset = \"sigmod24\"\n[training]\npreset = \"sigmod24\"\ninput = \"coefficients\"";
+    assert_eq!(
+        with_script(other, pretrained.clone()),
+        with_script("", script(&[(1, 1024)]))
+    );
+    let error = with_script("[training]\nwarmup_epochs = 100", pretrained).unwrap_err();
+    assert!(error.starts_with("training.warmup_epochs = 100"), "{error}");
 }
 
 #[test]

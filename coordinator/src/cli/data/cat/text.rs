@@ -1,7 +1,6 @@
 //! Prints values as lines of tab-separated text.
 
 use imgcalc_data::values::Values;
-use imgcalc_shared::format::diagonal_positions;
 use std::io::{self, Write};
 
 /// Prints a heading, then one line per value in memory order.
@@ -19,7 +18,8 @@ fn coefficients(values: &Values, out: &mut dyn Write) -> io::Result<()> {
     for (image, of_image) in (values.first..).zip(values.values.chunks_exact(layout.values(keep))) {
         let mut rest = of_image.chunks_exact(layout.blocks());
         for (diagonal, channel) in layout.runs(keep) {
-            for ((i, j), blocks) in diagonal_positions(layout.family().block, diagonal).zip(&mut rest) {
+            for (cell, blocks) in layout.family().cells(diagonal).zip(&mut rest) {
+                let (i, j) = layout.family().frequencies(cell);
                 for (block, value) in blocks.iter().enumerate() {
                     let (row, column) = (block / columns, block % columns);
                     writeln!(out, "{image}\t{channel}\t{i}\t{j}\t{row}\t{column}\t{value}")?;

@@ -17,17 +17,30 @@ class Format:
     def block(self) -> int:
         """Side length B of a block in pixels."""
     @property
+    def block_shape(self) -> str:
+        """Which coefficients of a block are kept first, such as ``upper-left`` or ``square``."""
+    @property
+    def is_mirrored(self) -> bool:
+        """Whether the planes hold high frequencies in place of low ones, so that they do not make a picture."""
+    @property
+    def keeps(self) -> tuple[int, int, int]:
+        """The keeps of Y, Cb and Cr."""
+    def factors(self) -> list[list[list[int]]]:
+        """The factor of every coefficient in the square of a block: 3 x side x side."""
+    def prefix(self, keep: int) -> Format:
+        """The format whose values are the first `keep` rings of this one's."""
+    @property
     def keep(self) -> int:
-        """Coefficient (i, j) of a block is kept if i + j < keep."""
+        """The largest keep of any channel. In a triangle, coefficient (i, j) of a block is kept if i + j < keep."""
     @property
     def quant(self) -> int:
-        """The factor by which every rounded coefficient is divided."""
+        """The factor by which the mean of a block of luma is divided; see `factors` for all others."""
     @property
     def side(self) -> int:
         """Side length of the square that a block occupies in the planes: the smaller of keep and block."""
     @property
     def family(self) -> str:
-        """Sampling and block size. Formats with the same family and factor share their columns."""
+        """Sampling, block size and shape. Formats with the same family and factor share their columns."""
     def serves(self, wanted: Format) -> bool:
         """Whether columns stored in this format contain everything that `wanted` needs."""
     def shape(self, height: int, width: int, channels: int = 3) -> tuple[int, int, int]:

@@ -188,7 +188,7 @@ class Build:
     def best(self, *, time: str | None = None, space: str | None = None, energy: str | None = None, min_accuracy: str | float | None = None) -> dict:
         """The most accurate format within the given budgets, as in `imgcalc explore`.
 
-        For example: time="50us", space="300B", min_accuracy="85%".
+        For example: time="50us", space="300B", min_accuracy="85%" or "jpeg - 1%".
 
         `imgcalc.Dataset(…, format=build.best(time="50us"))` reads the images in that format.
         """

@@ -49,7 +49,8 @@ class Columns:
 
     def _lacking(self, there: list[str], start: int, end: int) -> DataError:
         format, url = self._format, self._base.url
-        wanted = f"keep {format.keep} or more, divided by {format.quant} or undivided,"
+        keep, _, quant = str(format).rpartition("-k")[2].partition("-q")
+        wanted = f"keep {keep} or more, divided by {quant} or undivided,"
         what = f"there are no columns of {format.family} with {wanted}"
         chosen = self._manifest.choose_columns(there, format, start, end)
         if chosen is not None and chosen[1] > 0:

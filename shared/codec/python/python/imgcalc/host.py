@@ -167,7 +167,7 @@ class Host:
     def _send(self, package: dict, values: np.ndarray, diagonals: range, end: float | None, doubts: str | None = None):
         """Sends some anti-diagonals of a batch, or all of them if the host cannot use only these."""
         format = _imgcalc.Format(package["format"])
-        part = _imgcalc.Format(f"{format.family}-k{diagonals.stop}-q{format.quant}")
+        part = format.prefix(diagonals.stop)
         margin = _MARGIN_OPTIONAL if doubts else _MARGIN
         try:
             return self._infer([_imgcalc.encode_batch(values, part, *_shape(package), diagonals.start)], end, doubts, margin)

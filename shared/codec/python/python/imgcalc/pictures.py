@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 
+from ._imgcalc import DataError
 from .image import AnyFormat, as_format
 
 #: Mean and standard deviation of red, green and blue that torchvision's weights expect.
@@ -34,7 +35,12 @@ class Pictures:
         std: Sequence[float] = IMAGENET_STD,
     ) -> None:
         format = as_format(format)
+        if format.is_mirrored:
+            raise DataError(f"{format} keeps high frequencies, which do not make a picture; use its planes as they are")
         side = format.side
+        factors = np.float32(format.factors()) / np.float32(format.quant)
+        # Channels x 1 x side x 1 x side; `_inverse` undoes the first factor.
+        self._factors = None if (factors == 1).all() else factors[:, None, :, None, :]
         frequency, pixel = np.arange(side)[:, None], np.arange(side)[None]
         waves = np.cos(np.pi * frequency * (2 * pixel + 1) / (2 * side)) * np.where(frequency == 0, 1, np.sqrt(2))
         # This matrix is applied to both rows and columns, so √q undoes the factor, and √(1 / block) preserves brightness.
@@ -56,6 +62,10 @@ class Pictures:
             values = planes.float()
             inverse, colours, offsets = (values.new_tensor(of) for of in (self._inverse, colours, offsets))
         side = inverse.shape[0]
+        if self._factors is not None:
+            factors = self._factors[:channels]
+            factors = factors if isinstance(values, np.ndarray) else values.new_tensor(factors)
+            values = values.reshape(-1, channels, rows // side, side, columns // side, side) * factors
         values = values.reshape(-1, side) @ inverse
         values = inverse.T @ values.reshape(-1, side, columns)
         values = colours @ values.reshape(-1, channels, rows * columns) + offsets

@@ -21,12 +21,11 @@ impl Footer {
         &self,
         prefix: &[u8],
         keep: u16,
-        quant: u16,
+        quantiser: Quantiser,
         images: Range<u32>,
         buffers: &mut Decoding,
         mut visit: impl FnMut(&[&[i16]]),
     ) -> Result<(), ColumnError> {
-        let quantiser = Quantiser::new(self.divisor(keep, quant)?);
         let chunks = self.verified(prefix, keep)?;
         let all = self.layout.values(keep) * images.end as usize;
         if all > buffers.values_max {
@@ -90,7 +89,7 @@ impl Footer {
                 rest = after;
                 let read = decoder.read(values);
                 read.map_err(|error| chunk.damaged(error))?;
-                quantiser.apply(values);
+                quantiser.apply(chunk.diagonal, chunk.channel, values);
             }
             let wanted = images.start.max(first) - first..images.end.min(first + count) - first;
             visit_each(

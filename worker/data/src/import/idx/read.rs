@@ -3,18 +3,44 @@
 use anyhow::{Context, bail, ensure};
 use flate2::bufread::MultiGzDecoder;
 use imgcalc_shared::dataset::SIDE_MAX;
+use std::borrow::Cow;
 use std::fs::File;
-use std::io::{BufRead, BufReader, ErrorKind, Read};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Maximum size of the values in one file, in bytes. All of them are held in memory.
+/// Maximum size of the values in a compressed file, in bytes. All of them are held in memory.
 const BYTES_MAX: u64 = 4 << 30;
 
 pub(super) struct Array {
     /// Length of each dimension.
     pub(super) lengths: Vec<u32>,
-    /// The values. The last dimension varies fastest.
-    pub(super) bytes: Vec<u8>,
+    /// Bytes per value: 1, or 2 for the labels of more than 256 classes.
+    pub(super) width: usize,
+    pub(super) values: Values,
+}
+
+/// The bytes of an array. The last dimension varies fastest.
+pub(super) enum Values {
+    /// From a compressed file.
+    Held(Vec<u8>),
+    /// In an uncompressed file, from this offset on. They are read when needed, so the file may be of any size.
+    Stored(File, u64),
+}
+
+impl Values {
+    /// The bytes of one of the array's parts of equal length.
+    pub(super) fn part(&self, index: u32, length: usize) -> io::Result<Cow<'_, [u8]>> {
+        let start = index as usize * length;
+        match self {
+            Values::Held(bytes) => Ok(Cow::Borrowed(&bytes[start..][..length])),
+            Values::Stored(file, offset) => {
+                let mut bytes = vec![0; length];
+                file.read_exact_at(&mut bytes, offset + start as u64)?;
+                Ok(Cow::Owned(bytes))
+            }
+        }
+    }
 }
 
 /// Reads the array in a file, which must have this many dimensions.
@@ -23,15 +49,17 @@ pub(super) fn read(path: &Path, dimensions: u8) -> anyhow::Result<Array> {
         let mut file = BufReader::new(File::open(path)?);
         // Recognised by content, because decompressed files often keep their .gz extension.
         if file.fill_buf()?.starts_with(&[0x1F, 0x8B]) {
-            parse(&mut MultiGzDecoder::new(file), dimensions)
+            parse(&mut MultiGzDecoder::new(file), dimensions, None)
         } else {
-            parse(&mut file, dimensions)
+            let stored = file.get_ref().try_clone()?;
+            parse(&mut file, dimensions, Some(stored))
         }
     };
     open().with_context(|| format!("{} cannot be used", path.display()))
 }
 
-fn parse(file: &mut impl Read, dimensions: u8) -> anyhow::Result<Array> {
+/// `stored` is the file itself if it is not compressed.
+fn parse(file: &mut impl Read, dimensions: u8, stored: Option<File>) -> anyhow::Result<Array> {
     let magic = number(file)?;
     let start = magic.to_be_bytes();
     ensure!(
@@ -44,8 +72,13 @@ fn parse(file: &mut impl Read, dimensions: u8) -> anyhow::Result<Array> {
     );
     let expected = 0x0000_0800 + u32::from(dimensions);
     let what = if dimensions == 3 { "images" } else { "labels" };
+    let width: usize = if (magic, dimensions) == (0x0000_0B01, 1) {
+        2
+    } else {
+        1
+    };
     ensure!(
-        magic == expected,
+        magic == expected || width == 2,
         "its magic number is {magic:#010x}, but IDX {what} have {expected:#010x}"
     );
     let lengths: Vec<u32> = (0..dimensions).map(|_| number(file)).collect::<Result<_, _>>()?;
@@ -56,10 +89,25 @@ fn parse(file: &mut impl Read, dimensions: u8) -> anyhow::Result<Array> {
         &lengths[1..]
     );
     // Sides are at most 2^12 and the count is below 2^32, so this cannot overflow.
-    let bytes = lengths.iter().map(|&length| u64::from(length)).product::<u64>();
+    let bytes = lengths.iter().map(|&length| u64::from(length)).product::<u64>() * width as u64;
+    if let Some(file) = stored {
+        let offset = 4 + 4 * u64::from(dimensions);
+        let present = file.metadata()?.len().saturating_sub(offset);
+        ensure!(
+            present >= bytes,
+            "it is truncated: {present} of {bytes} bytes of {what} are present"
+        );
+        ensure!(present == bytes, "there are extra bytes after its {what}");
+        let values = Values::Stored(file, offset);
+        return Ok(Array {
+            lengths,
+            width,
+            values,
+        });
+    }
     ensure!(
         bytes <= BYTES_MAX,
-        "its header specifies {bytes} bytes, but at most {BYTES_MAX} are allowed"
+        "its header specifies {bytes} bytes, but at most {BYTES_MAX} are allowed in a compressed file; decompress it"
     );
     let mut values = Vec::new();
     // Reads one byte more than expected, to detect trailing data. The buffer grows as bytes arrive,
@@ -80,7 +128,8 @@ fn parse(file: &mut impl Read, dimensions: u8) -> anyhow::Result<Array> {
     }
     Ok(Array {
         lengths,
-        bytes: values,
+        width,
+        values: Values::Held(values),
     })
 }
 

@@ -24,6 +24,8 @@ struct Body {
     identity: TrainingInputs,
     /// All completed epochs of the whole training, across its legs.
     curve: Vec<EpochPoint>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    top5_accuracy: Option<f64>,
     present: PartialEpoch,
     /// Steps since the optimiser's state was last reset.
     optimizer_steps: u64,
@@ -104,17 +106,21 @@ pub(crate) fn write(run: &Run) -> Result<Vec<u8>, EngineError> {
     let body = Body {
         identity: run.identity.clone(),
         curve: run.curve.clone(),
+        top5_accuracy: run.top5_accuracy,
         present: run.present,
         optimizer_steps: run.optimizer_steps,
     };
     let mut values = run.optimizer.values(&run.network)?;
     weights::put_input(&mut values, &run.standard);
+    if let Some(gate) = &run.gate {
+        gate.put(&mut values)?;
+    }
     container::write(MAGIC, &body, &values).map_err(EngineError::BadCheckpoint)
 }
 
 /// Restores a run from a checkpoint of the same training.
 pub(crate) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
-    let read = read(bytes, run, |body| {
+    let read = read(bytes, run, |body, run| {
         if let Some(what) = body.identity.difference(&run.identity) {
             return Err(format!(
                 "it belongs to another training, which differs in the {what}"
@@ -149,13 +155,13 @@ pub(crate) fn spread(run: &mut Run, team: &Team) -> Result<(), EngineError> {
     if team.leads() {
         return Ok(());
     }
-    let (body, values) = read(&bytes, run, |_| Ok(())).map_err(EngineError::BadCheckpoint)?;
+    let (body, values) = read(&bytes, run, |_, _| Ok(())).map_err(EngineError::BadCheckpoint)?;
     put(body, &values, run)
 }
 
 /// Continues a run from the end of another training's leg, whose hyper-parameters may differ.
 pub(crate) fn continue_from(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
-    let read = read(bytes, run, |body| {
+    let read = read(bytes, run, |body, run| {
         if let Some(what) = body.identity.obstacle(&run.identity) {
             return Err(format!(
                 "this training cannot continue from it, because the two differ in the {what}"
@@ -175,19 +181,22 @@ pub(crate) fn continue_from(bytes: &[u8], run: &mut Run) -> Result<(), EngineErr
     put(body, &values, run)
 }
 
-/// The contents of a checkpoint, if they fit the run.
+/// The contents of a checkpoint, if they fit the run. The state of a gate goes straight to the run.
 fn read(
     bytes: &[u8],
-    run: &Run,
-    check: impl FnOnce(&Body) -> Result<(), String>,
+    run: &mut Run,
+    check: impl FnOnce(&Body, &Run) -> Result<(), String>,
 ) -> Result<(Body, Values), String> {
     let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
-    check(&body)?;
+    check(&body, run)?;
     let TrainingInputs {
         shape, blocks, hyper, ..
     } = &body.identity;
     if weights::take_input(&mut values, shape.channels, blocks.side())? != run.standard {
         return Err("its standardisation does not match these training images".into());
+    }
+    if let Some(gate) = &mut run.gate {
+        gate.take(&mut values)?;
     }
     optimizer::check_values(hyper.optimizer, &run.network, &values)?;
     Ok((body, values))
@@ -201,5 +210,6 @@ fn put(body: Body, values: &Values, run: &mut Run) -> Result<(), EngineError> {
         run.optimizer_steps = body.optimizer_steps;
     }
     (run.curve, run.present) = (body.curve, body.present);
+    run.top5_accuracy = body.top5_accuracy;
     Ok(())
 }

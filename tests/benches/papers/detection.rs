@@ -1,0 +1,110 @@
+//! Faster R-CNN and Mask R-CNN on JPEG files and on formats. Every net is trained from scratch for equally long.
+//!
+//! The images are scenes of garments or, with `COCO=folder`, a dataset in COCO format. The garments are enlarged from
+//! 28 pixels, so they have less fine detail to lose than objects in photographs.
+
+use anyhow::Context;
+use imgcalc_bench::{Bench, Table, fresh, root, setting, short};
+use imgcalc_shared::detection::MeanPrecision;
+use imgcalc_tests::builds::Builds;
+use imgcalc_tests::scenes;
+use serde::Deserialize;
+
+/// Side of the images, in pixels.
+const SIDE: u32 = 128;
+const KEEPS: [u16; 2] = [4, 3];
+/// The goal: a loss of at most this many points of mAP@50, in at most this share of the time for JPEG.
+const POINTS_MAX: f64 = 2.0;
+const TIME_SHARE_MAX: f64 = 1.0 / 3.0;
+
+#[derive(Deserialize)]
+struct Answer {
+    build: String,
+    baselines: Vec<Stored>,
+}
+
+/// A format or a baseline.
+#[derive(Deserialize)]
+struct Stored {
+    #[serde(alias = "files")]
+    format: String,
+    time_us: f64,
+    bytes: f64,
+    map: Option<MeanPrecision>,
+}
+
+pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
+    let images = match setting("COCO") {
+        Some(folder) => root().canonicalize()?.join(folder),
+        None => {
+            let folder = fresh(bench.folder.join("scenes"))?;
+            scenes::write(&folder, SIDE, bench.quick_or([400, 200], [2400, 300]))?;
+            folder
+        }
+    };
+    let builds = Builds::prepare(&bench.folder, &images, SIDE)?;
+    let mut tables = vec![table(&builds, "faster_rcnn", bench.quick_or(2, 4))?];
+    let base = format!("--base=file://{}/base", bench.folder.display());
+    let dataset: serde_json::Value = builds.json(&["inspect", builds.dataset(), &base, "--json"])?;
+    if dataset["masks"] != 0 {
+        tables.push(table(&builds, "mask_rcnn", 2)?);
+    }
+    Ok(tables)
+}
+
+fn table(builds: &Builds, net: &str, epochs: u32) -> anyhow::Result<Table> {
+    let text = format!(
+        "[space]\nsamplings = [\"1x1\"]\nshapes = [\"square\"]\nblocks = [8]\nkeeps = {{ list = {KEEPS:?} }}\nquants = [20]\n\
+         [net]\nname = \"{net}\"\nproposals = 16\n\
+         backbone = {{ name = \"small_resnet\", width = 8, blocks = [1, 1, 1, 1] }}\n\
+         [training]\nstrategy = \"scratch\"\ninput = \"picture\"\noptimizer = \"adamw\"\nlearning_rate = 0.003\n\
+         weight_decay = 0.01\nbatch_size = 8\nepochs = {epochs}\n\
+         [buckets]\ncount = 1\nsampled = 1\nformats_per_bucket = {}\n\
+         [profile]\nbatch = 16\n[baselines]\nfiles = [\"jpeg-75\"]\n",
+        KEEPS.len()
+    );
+    let answer: Answer = builds.answer(net, &text)?;
+    let formats: Vec<Stored> = builds.json(&["explore", &answer.build, "--all", "--json"])?;
+    let jpeg = answer
+        .baselines
+        .first()
+        .context("JPEG files could not be measured")?;
+    let points = |one: &Stored| one.map.map(|map| 100.0 * map.accuracy());
+    let reference =
+        points(jpeg).context("the training on JPEG files failed; see the build log for the reason")?;
+    let fast = formats
+        .iter()
+        .filter(|one| one.time_us <= TIME_SHARE_MAX * jpeg.time_us);
+    let fast = fast.filter_map(|one| Some((one, points(one)?)));
+    let verdict = match fast.max_by(|a, b| a.1.total_cmp(&b.1)) {
+        None => "Here no trained format is that fast.".to_string(),
+        Some((best, points)) => format!(
+            "Here the goal is {}: the best format that is fast enough, {}, reaches {} %, and JPEG {} %.",
+            if points >= reference - POINTS_MAX {
+                "met"
+            } else {
+                "missed"
+            },
+            best.format,
+            short(points),
+            short(reference)
+        ),
+    };
+    let title = format!(
+        "`{net}`, trained from scratch for {epochs} epochs on images of {SIDE}×{SIDE} pixels; precisions in percent. The goal \
+         is a format whose mAP@50 is within {POINTS_MAX} points of JPEG's, in at most a third of the time. {verdict} Unlike \
+         the papers, we use a net that two cores can train in minutes. Its backbone is so small that the heads, whose time \
+         does not depend on the format, limit the saving."
+    );
+    let costs = ["time, µs", "bytes", "JPEG's time ÷ this"];
+    let mut table = Table::new(title, MeanPrecision::NAMES.into_iter().chain(costs));
+    for one in std::iter::once(jpeg).chain(&formats) {
+        let Some(map) = one.map else { continue };
+        let precisions = map
+            .all()
+            .map(|share| share.map_or("–".into(), |share| short(100.0 * share)));
+        let costs = [one.time_us, one.bytes, jpeg.time_us / one.time_us].map(short);
+        table.row(&one.format, precisions.into_iter().chain(costs));
+    }
+    Ok(table)
+}
