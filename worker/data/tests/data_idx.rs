@@ -196,14 +196,14 @@ fn damaged_files_are_refused_by_name_with_the_reason() {
     );
     expect(
         &images,
-        &idx(&[u32::MAX, 4096, 4096], &[1; 100]),
+        &gz(&idx(&[u32::MAX, 4096, 4096], &[1; 100])),
         &good_images,
         "at most",
     );
     // Memory is only allocated for bytes that exist, whatever the header claims.
     expect(
         &images,
-        &idx(&[5_000_000, 28, 28], &[1; 100]),
+        &gz(&idx(&[5_000_000, 28, 28], &[1; 100])),
         &good_images,
         "truncated: 100 of",
     );
