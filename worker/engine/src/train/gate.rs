@@ -119,12 +119,17 @@ impl Gate {
         Ok(())
     }
 
-    /// Takes the gate's state out of the values of a checkpoint.
-    pub(super) fn take(&mut self, values: &mut Values) -> Result<(), String> {
+    /// Takes the gate's state out of the values of a checkpoint, and checks that it fits.
+    pub(super) fn take(&self, values: &mut Values) -> Result<Values, String> {
         let own = Values::from_iter(values.remove_entry(LOGITS));
         let size = self.logits.size();
         container::check(&own, std::iter::once((LOGITS.to_string(), size.as_slice())))?;
-        self.logits = upload(&own[LOGITS].1).map_err(|error| error.to_string())?;
+        Ok(own)
+    }
+
+    /// Restores the state from values that [`Gate::take`] has accepted.
+    pub(super) fn fill(&mut self, values: &Values) -> Result<(), EngineError> {
+        self.logits = upload(&values[LOGITS].1)?;
         Ok(())
     }
 }

@@ -181,10 +181,10 @@ pub(crate) fn continue_from(bytes: &[u8], run: &mut Run) -> Result<(), EngineErr
     put(body, &values, run)
 }
 
-/// The contents of a checkpoint, if they fit the run. The state of a gate goes straight to the run.
+/// The contents of a checkpoint, if they fit the run.
 fn read(
     bytes: &[u8],
-    run: &mut Run,
+    run: &Run,
     check: impl FnOnce(&Body, &Run) -> Result<(), String>,
 ) -> Result<(Body, Values), String> {
     let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
@@ -195,15 +195,17 @@ fn read(
     if weights::take_input(&mut values, shape.channels, blocks.side())? != run.standard {
         return Err("its standardisation does not match these training images".into());
     }
-    if let Some(gate) = &mut run.gate {
-        gate.take(&mut values)?;
-    }
+    let of_gate = run.gate.as_ref().map(|gate| gate.take(&mut values)).transpose()?;
     optimizer::check_values(hyper.optimizer, &run.network, &values)?;
+    values.extend(of_gate.into_iter().flatten());
     Ok((body, values))
 }
 
 fn put(body: Body, values: &Values, run: &mut Run) -> Result<(), EngineError> {
     run.network.fill(values)?;
+    if let Some(gate) = &mut run.gate {
+        gate.fill(values)?;
+    }
     // State from a different kind of optimiser is of no use, so in that case the optimiser starts from zero.
     if body.identity.hyper.optimizer == run.identity.hyper.optimizer {
         run.optimizer.fill(&run.network, values)?;
