@@ -7,6 +7,7 @@ use imgcalc_planning::explore::{NetSearchFacts, SearchFacts};
 use imgcalc_planning::search::{NetAlgorithm, NetSearch};
 use imgcalc_planning::sensitivity::{Sensitivity, levels_in_words};
 use imgcalc_planning::spec::{StartSpec, TrainingSpec};
+use imgcalc_shared::task::Start;
 use imgcalc_shared::training::{Augment, Optimizer, Precision, Representation, Schedule};
 
 /// Preset, epochs, optimiser, schedule and batch size.
@@ -25,8 +26,12 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
         Schedule::Constant => "constant".to_string(),
         Schedule::Step { every, factor } => format!("times {factor} every {every} epochs"),
     };
+    let start = match build.start {
+        Start::Scratch => "scratch",
+        _ => "the given weights",
+    };
     let mut words = format!(
-        "preset {}: {} epochs from scratch, {} per link, {optimizer} with learning rates {} and {}, {schedule}, {batch}",
+        "preset {}: {} epochs from {start}, {} per link, {optimizer} with learning rates {} and {}, {schedule}, {batch}",
         spec.preset().name(),
         scratch.epochs,
         transfer.epochs,
