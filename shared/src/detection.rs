@@ -1,4 +1,4 @@
-//! Detection and segmentation: the things that images show, and what a detector finds.
+//! Detection and segmentation: the objects that images show, and what a detector finds.
 //!
 //! All positions are shares of an image's width and height. They therefore hold for the image at any size, and for the
 //! planes of every format.
@@ -20,7 +20,7 @@ pub const EXAMPLE_DETECTIONS_MAX: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Edges(pub [f32; 4]);
 
-/// One annotated thing in an image.
+/// One annotated object in an image.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Instance {
@@ -28,7 +28,7 @@ pub struct Instance {
     pub class: u16,
     /// The box around it.
     pub edges: Edges,
-    /// Whether it is a region with many things of its class. Detections in it count as neither right nor wrong.
+    /// Whether it is a region with many objects of its class. Detections in it count as neither right nor wrong.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub crowd: bool,
     /// The part of the box that it covers, if that is known.
@@ -36,7 +36,7 @@ pub struct Instance {
     pub mask: Option<Mask>,
 }
 
-/// One thing that a detector has found in an image.
+/// One object that a detector has found in an image.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Detection {
@@ -109,7 +109,7 @@ impl Edges {
 }
 
 impl Instance {
-    /// The same thing in an image that is flipped vertically, horizontally or both.
+    /// The same object in an image that is flipped vertically, horizontally or both.
     pub fn flipped(&self, [vertical, horizontal]: [bool; 2]) -> Instance {
         let Edges(mut edges) = self.edges;
         for (axis, flipped) in [horizontal, vertical].into_iter().enumerate() {

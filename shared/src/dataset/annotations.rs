@@ -28,9 +28,9 @@ pub struct Annotations {
 pub enum Truth {
     /// One class per image.
     Classes,
-    /// A class and a box for each thing in an image.
+    /// A class and a box for each object in an image.
     Boxes,
-    /// A class, a box and a mask for each thing in an image.
+    /// A class, a box and a mask for each object in an image.
     Masks,
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Rows and columns of a mask, whatever the size of its box.
 pub const MASK_SIDE: usize = 32;
 
-/// The cells of a box that a thing covers: one number per row from the top, with the left cell in the lowest bit.
+/// The cells of a box that an object covers: one number per row from the top, with the left cell in the lowest bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mask(pub [u32; MASK_SIDE]);
 

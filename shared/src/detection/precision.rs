@@ -1,5 +1,5 @@
 //! Mean average precision (mAP) as COCO's evaluation defines it (Lin et al., "Microsoft COCO: Common Objects in
-//! Context", 2014): 101 levels of recall, things of all sizes, and crowd regions.
+//! Context", 2014): 101 levels of recall, objects of all sizes, and crowd regions.
 
 use super::{Detection, Instance, Mask, mask};
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ const THRESHOLDS: [f32; 2] = [0.5, 0.75];
 /// Precision is read at a recall of 0, 0.01, …, 1.
 const RECALL_STEPS: u32 = 100;
 
-/// Mean average precisions, each from 0 to 1. A detection is right if its intersection over union with a thing of
+/// Mean average precisions, each from 0 to 1. A detection is right if its intersection over union with an object of
 /// its class is at least 50 % or 75 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

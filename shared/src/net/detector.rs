@@ -24,7 +24,7 @@ const RESNET_STAGES: usize = 2;
 /// The layers of a detector that follow its feature map.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Heads {
-    /// For each position and anchor: the logit that it holds a thing, then four offsets of the box.
+    /// For each position and anchor: the logit that it holds an object, then four offsets of the box.
     pub proposer: Vec<Layer>,
     /// For each proposal: four offsets of the box, then the logits of the background and of each class.
     pub boxes: Vec<Layer>,

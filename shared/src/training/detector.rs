@@ -42,7 +42,7 @@ impl Detector {
     /// Allowed numbers of proposals.
     pub const PROPOSALS: RangeInclusive<u16> = 8..=512;
 
-    /// Refuses augmentations that move the things in an image, except flips: their boxes would not follow.
+    /// Refuses augmentations that move the objects in an image, except flips: their boxes would not follow.
     pub fn check_augment(augment: &Augment) -> Result<(), FieldError> {
         let moving = [
             ("rotation", augment.rotation),

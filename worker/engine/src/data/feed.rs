@@ -26,7 +26,7 @@ pub struct Feed {
     shape: InputShape,
     blocks: Blocks,
     labels: Vec<u16>,
-    /// The things in each image, if the images are for detection. The labels then mean nothing.
+    /// The objects in each image, if the images are for detection. The labels then mean nothing.
     instances: Option<Arc<[Vec<Instance>]>>,
     /// Number of images in each row group, in the order of the labels.
     groups: Vec<u32>,
@@ -102,7 +102,7 @@ impl Feed {
         &self.labels
     }
 
-    /// Makes these images a split for detection, with these things in each image.
+    /// Makes these images a split for detection, with these objects in each image.
     pub fn annotate(&mut self, instances: &[Vec<Instance>]) {
         self.instances = Some(instances.into());
     }

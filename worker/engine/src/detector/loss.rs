@@ -8,10 +8,10 @@ use imgcalc_shared::detection::{Edges, Instance};
 use imgcalc_shared::net::Heads;
 use tch::{Kind, Reduction, Tensor};
 
-/// A box is an example of a thing if their intersection over union is at least this. The paper asks 0.7 of anchors,
+/// A box is an example of an object if their intersection over union is at least this. The paper asks 0.7 of anchors,
 /// which few of them reach on the coarse feature maps of small planes.
 const THING_MIN: f32 = 0.5;
-/// An anchor is an example of the background if it overlaps every thing by less than this.
+/// An anchor is an example of the background if it overlaps every object by less than this.
 const BACKGROUND_ANCHOR_MAX: f32 = 0.3;
 /// A box is no example of the background if a larger share of it than this is in a crowd.
 const IN_CROWD_MAX: f32 = 0.5;
@@ -31,7 +31,7 @@ struct Example<'a> {
     at: usize,
     edges: Edges,
     /// What it shows; `None` for the background.
-    thing: Option<&'a Instance>,
+    instance: Option<&'a Instance>,
 }
 
 impl Detector {
@@ -54,7 +54,9 @@ impl Detector {
         let examples = filled(&images, self.proposals, |_| true);
         let (offsets, logits) = self.classify(features, &edges(&examples))?;
         let label = |example: &Option<Example>| match example {
-            Some(example) => example.thing.map_or(0, |thing| i64::from(thing.class) + 1),
+            Some(example) => example
+                .instance
+                .map_or(0, |instance| i64::from(instance.class) + 1),
             None => IGNORED,
         };
         let labels: Vec<i64> = examples.iter().map(label).collect();
@@ -64,7 +66,8 @@ impl Detector {
         loss = loss.f_add(&mean(&both, &examples)?)?;
 
         if let Some(head) = &self.masks {
-            let has_mask = |example: &Example| example.thing.is_some_and(|thing| thing.mask.is_some());
+            let has_mask =
+                |example: &Example| example.instance.is_some_and(|instance| instance.mask.is_some());
             let examples = filled(&images, self.proposals / BOXES_PER_MASK, has_mask);
             loss = loss.f_add(&mask_loss(head, features, &examples)?)?;
         }
@@ -78,25 +81,26 @@ fn proposer_loss(
     random: &mut Random,
 ) -> Result<Tensor, EngineError> {
     let Proposed { anchors, outputs, .. } = proposed;
-    let (mut rows, mut things, mut examples) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut rows, mut instances, mut examples) = (Vec::new(), Vec::new(), Vec::new());
     for (image, truth) in truth.iter().enumerate() {
         for example in choose(anchors, truth, BACKGROUND_ANCHOR_MAX, ANCHOR_EXAMPLES, random) {
             rows.push((image * anchors.len() + example.at) as i64);
-            things.push(f32::from(example.thing.is_some()));
+            instances.push(f32::from(example.instance.is_some()));
             examples.push(Some(example));
         }
     }
     let outputs = outputs.f_index_select(0, &Tensor::f_from_slice(&rows)?.f_to_device(outputs.device())?)?;
     let (logits, offsets) = (outputs.f_narrow(1, 0, 1)?, outputs.f_narrow(1, 1, 4)?);
-    let things = like(&logits, &things)?;
-    let found = logits.f_binary_cross_entropy_with_logits::<&Tensor>(&things, None, None, Reduction::Sum)?;
+    let instances = like(&logits, &instances)?;
+    let found =
+        logits.f_binary_cross_entropy_with_logits::<&Tensor>(&instances, None, None, Reduction::Sum)?;
     mean(
         &found.f_add(&offset_loss(&offsets, &examples, PROPOSER_FACTORS)?)?,
         &examples,
     )
 }
 
-/// The summed error of the offsets of the examples that show things.
+/// The summed error of the offsets of the examples that show objects.
 fn offset_loss(
     offsets: &Tensor,
     examples: &[Option<Example>],
@@ -104,7 +108,7 @@ fn offset_loss(
 ) -> Result<Tensor, EngineError> {
     let (mut wanted, mut weights) = (Vec::new(), Vec::new());
     for example in examples {
-        let right = example.and_then(|one| Some(boxes::encode(one.edges, one.thing?.edges, factors)));
+        let right = example.and_then(|one| Some(boxes::encode(one.edges, one.instance?.edges, factors)));
         wanted.extend(right.unwrap_or_default());
         weights.extend([f32::from(right.is_some()); 4]);
     }
@@ -119,9 +123,9 @@ fn mask_loss(head: &Graph, features: &Tensor, examples: &[Option<Example>]) -> R
     let logits = mask_logits(head, features, &edges(examples))?;
     let (mut wanted, mut weights) = (Vec::new(), Vec::new());
     for example in examples {
-        let shown = example.and_then(|one| Some((one.edges, one.thing?)));
+        let shown = example.and_then(|one| Some((one.edges, one.instance?)));
         let covers = |at: usize| {
-            shown.is_some_and(|(edges, thing)| thing.covers(edges.cell(SIDE, at / SIDE, at % SIDE)))
+            shown.is_some_and(|(edges, instance)| instance.covers(edges.cell(SIDE, at / SIDE, at % SIDE)))
         };
         wanted.extend((0..CELLS).map(|at| f32::from(covers(at))));
         weights.extend([f32::from(shown.is_some()) / CELLS as f32; CELLS]);
@@ -131,8 +135,8 @@ fn mask_loss(head: &Graph, features: &Tensor, examples: &[Option<Example>]) -> R
     mean(&sum, examples)
 }
 
-/// Chooses at most `count` of an image's boxes at random: up to half of them things, then background. A box is
-/// background if it overlaps every thing by less than `background_max`.
+/// Chooses at most `count` of an image's boxes at random: up to half of them objects, then background. A box is
+/// background if it overlaps every object by less than `background_max`.
 fn choose<'a>(
     boxes: &[Edges],
     truth: &'a [Instance],
@@ -141,20 +145,20 @@ fn choose<'a>(
     random: &mut Random,
 ) -> Vec<Example<'a>> {
     let mut nearest: Vec<(f32, Option<&Instance>)> = vec![(0.0, None); boxes.len()];
-    for thing in truth.iter().filter(|one| !one.crowd) {
+    for instance in truth.iter().filter(|one| !one.crowd) {
         let mut best = (0.0, None);
         for (at, (edges, nearest)) in boxes.iter().zip(&mut nearest).enumerate() {
-            let overlap = edges.overlap(thing.edges);
+            let overlap = edges.overlap(instance.edges);
             if overlap > nearest.0 {
-                *nearest = (overlap, Some(thing));
+                *nearest = (overlap, Some(instance));
             }
             if overlap > best.0 {
                 best = (overlap, Some(at));
             }
         }
-        // Every thing gets its best box, however poorly that fits.
+        // Every object gets its best box, however poorly that fits.
         if let (_, Some(at)) = best {
-            nearest[at] = (1.0, Some(thing));
+            nearest[at] = (1.0, Some(instance));
         }
     }
     let crowds: Vec<Edges> = truth
@@ -162,23 +166,23 @@ fn choose<'a>(
         .filter(|one| one.crowd)
         .map(|one| one.edges)
         .collect();
-    let (mut things, mut background) = (Vec::new(), Vec::new());
-    for (at, (&edges, (overlap, thing))) in boxes.iter().zip(nearest).enumerate() {
+    let (mut instances, mut background) = (Vec::new(), Vec::new());
+    for (at, (&edges, (overlap, instance))) in boxes.iter().zip(nearest).enumerate() {
         let is_in = |crowd: &Edges| edges.intersection(*crowd) > IN_CROWD_MAX * edges.area();
         if overlap >= THING_MIN {
-            things.push(Example { at, edges, thing });
+            instances.push(Example { at, edges, instance });
         } else if overlap < background_max && !crowds.iter().any(is_in) {
             background.push(Example {
                 at,
                 edges,
-                thing: None,
+                instance: None,
             });
         }
     }
-    keep_random(&mut things, count / 2, random);
-    keep_random(&mut background, count - things.len(), random);
-    things.append(&mut background);
-    things
+    keep_random(&mut instances, count / 2, random);
+    keep_random(&mut background, count - instances.len(), random);
+    instances.append(&mut background);
+    instances
 }
 
 /// Keeps at most `count` of the examples, in random order.

@@ -59,7 +59,7 @@ pub(crate) struct Run<'a> {
     /// Selects channels of the input, if the representation asks for it.
     pub(super) gate: Option<Gate>,
     augmenter: Option<Augmenter>,
-    /// The things in the training images, if the net is a detector.
+    /// The objects in the training images, if the net is a detector.
     annotated: Option<Annotated>,
     /// Baseline that the net must beat, unless all images are identical.
     guesser: Guesser,

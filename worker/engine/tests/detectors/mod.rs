@@ -6,7 +6,7 @@ use imgcalc_shared::detection::{Edges, Instance, Mask};
 use imgcalc_shared::training::{Augment, Backbone, Detector, Hyper, InputShape, Net, Optimizer};
 
 fn feed(images: std::ops::Range<u32>, side: u16) -> Feed {
-    let thing = |image: u32| {
+    let instance = |image: u32| {
         let share = |prime: u32| (image * prime % 101) as f32 / 101.0;
         let (size, is_disc) = (0.3 + 0.15 * share(37), image.is_multiple_of(2));
         // Always in the left part, so a net finds them only if their boxes follow the flips.
@@ -19,13 +19,13 @@ fn feed(images: std::ops::Range<u32>, side: u16) -> Feed {
             mask: Some(if is_disc { Mask::of(inside) } else { Mask::FULL }),
         }]
     };
-    let instances: Vec<Vec<Instance>> = images.map(thing).collect();
+    let instances: Vec<Vec<Instance>> = images.map(instance).collect();
     let (count, pixels) = (instances.len(), usize::from(side));
     let mut values = Vec::new();
-    for thing in instances.iter().flatten() {
-        let covers = |at: usize| thing.covers(Edges::WHOLE.cell(pixels, at / pixels, at % pixels));
+    for instance in instances.iter().flatten() {
+        let covers = |at: usize| instance.covers(Edges::WHOLE.cell(pixels, at / pixels, at % pixels));
         values.extend(
-            (0..pixels * pixels).map(|at| i16::from(covers(at)) * [-90, 90][usize::from(thing.class)]),
+            (0..pixels * pixels).map(|at| i16::from(covers(at)) * [-90, 90][usize::from(instance.class)]),
         );
     }
     let shape = InputShape {
