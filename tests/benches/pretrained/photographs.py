@@ -2,6 +2,7 @@
 
 import io
 import time
+import timeit
 from pathlib import Path
 
 import imgcalc
@@ -11,6 +12,25 @@ from PIL import Image
 
 # Nearly all the information in the dataset's pixels: every coefficient, rounded.
 WHOLE = "1x1-b8-k15-q1"
+
+
+def microseconds(work, images):
+    """CPU time per image on one thread. The fastest of three runs counts, because the first one also maps memory."""
+    threads = torch.get_num_threads()
+    torch.set_num_threads(1)
+    times = timeit.repeat(work, timer=time.process_time, repeat=3, number=1)
+    torch.set_num_threads(threads)
+    return 1e6 * min(times) / images
+
+
+def decoded(file):
+    return np.asarray(Image.open(file).convert("RGB"))
+
+
+def each(function, items):
+    """Calls the function on every item and drops the results, as a loader does."""
+    for item in items:
+        function(item)
 
 
 class Photographs:
@@ -34,12 +54,10 @@ class Photographs:
         """The planes, and the bytes and CPU time in µs per photograph."""
         # All training images, because columns are read in whole row groups.
         everything = imgcalc.Dataset(self.base, format=format)
-        begin = time.process_time()
-        everything.arrays()
-        seconds = (time.process_time() - begin) / len(everything)
+        us = microseconds(everything.arrays, len(everything))
         total = sum(len(imgcalc.Dataset(self.base, format=format, split=split)) for split in ("train", "validation", "test"))
         (folder,) = Path(self.base).glob(f"columns/*/{format}")
-        return self.arrays(format)[0], sum(file.stat().st_size for file in folder.iterdir()) / total, 1e6 * seconds
+        return self.arrays(format)[0], sum(file.stat().st_size for file in folder.iterdir()) / total, us
 
     def files(self, kind, quality, side):
         """Like `stored`, but with the pixels of JPEG, WebP or PNG files whose images have this side length."""
@@ -47,10 +65,8 @@ class Photographs:
         files = [io.BytesIO() for _ in self.pixels]
         for pixels, file in zip(self.pixels, files):
             Image.fromarray(pixels).resize((side, side), Image.LANCZOS).save(file, kind, quality=quality, **options)
-        begin = time.process_time()
-        pixels = np.stack([np.asarray(Image.open(file).convert("RGB")) for file in files])
-        seconds = (time.process_time() - begin) / len(files)
-        return pixels, np.mean([file.getbuffer().nbytes for file in files]), 1e6 * seconds
+        us = microseconds(lambda: each(decoded, files), len(files))
+        return np.stack([decoded(file) for file in files]), np.mean([file.getbuffer().nbytes for file in files]), us
 
     def inputs(self, stored, representation, mean, std):
         """What a net reads, and the bytes and µs per photograph. `stored` is a format, or files such as "JPEG 75 at 64"."""
@@ -62,10 +78,9 @@ class Photographs:
             planes, *costs = self.stored(stored)
             if representation == "picture":
                 # Files are timed up to their pixels, so the picture counts too. It is made in batches, as for a net.
-                pictures, begin = imgcalc.Pictures(stored, mean=mean, std=std), time.process_time()
-                batches = [pictures(batch) for batch in torch.from_numpy(planes).split(32)]
-                costs[1] += 1e6 * (time.process_time() - begin) / len(planes)
-                inputs = torch.cat(batches).numpy()
+                pictures, batches = imgcalc.Pictures(stored, mean=mean, std=std), torch.from_numpy(planes).split(32)
+                costs[1] += microseconds(lambda: each(pictures, batches), len(planes))
+                inputs = torch.cat([pictures(batch) for batch in batches]).numpy()
             else:
                 inputs = self.standardised(planes, imgcalc.Format(stored).side)
         return torch.from_numpy(inputs).contiguous(memory_format=torch.channels_last), *costs

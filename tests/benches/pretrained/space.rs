@@ -6,7 +6,7 @@ use serde_json::json;
 
 /// Rising qualities of the files.
 const QUALITIES: [u32; 5] = [10, 30, 50, 75, 90];
-const FORMATS: [(&str, &str); 13] = [
+const FORMATS: [(&str, &str); 16] = [
     ("1x1-b16-k8-q30", "the published primitives"),
     ("1x1-b16-k8-q50", "a larger factor"),
     ("1x1-b16-k8-q100", "an even larger factor"),
@@ -20,6 +20,9 @@ const FORMATS: [(&str, &str); 13] = [
     ("1x1-b16-k8.4.4-q50", "half the keep for colour"),
     ("1x1-b16-k8.4.4-q100", "half the keep for colour"),
     ("1x1-b16-k8.2.2-q50", "a quarter of the keep for colour"),
+    ("1x1-b16-k8.4.4-q40-z20", "half the keep, and a dead zone"),
+    ("1x1-b16-k8.4.4-q40.60.60-g150-z20", "all of these together"),
+    ("1x1-b16-k8.4.4-q70.105.105-g150-z20", "all of these together"),
 ];
 
 pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
