@@ -59,15 +59,10 @@ pub(super) struct Evidence<'a> {
 impl Evidence<'_> {
     pub(super) fn recommend(&self, space: &Space, size: Size) -> Recommended {
         let grid = &self.accuracy.model.grid;
-        let (kept, mut changes) = self.leave_out();
-        let added = self.add(&kept, space, size);
-        changes.extend(
-            added
-                .iter()
-                .map(|(primitive, level, why)| change(*primitive, *level, *why)),
-        );
+        let (kept, mut left_out) = self.leave_out();
+        let new = self.add(&kept, space, size);
         let added = |wanted: Primitive| -> Vec<u16> {
-            let of = added.iter().filter(|(primitive, ..)| *primitive == wanted);
+            let of = new.iter().filter(|(primitive, ..)| *primitive == wanted);
             of.map(|(_, level, _)| *level).collect()
         };
         // Levels that were not trained are kept if they fall between two kept levels.
@@ -86,25 +81,26 @@ impl Evidence<'_> {
         };
         let shape = |shape: &BlockShape| kept.levels(Primitive::Shape).contains(&(*shape as u16));
         let channels = |shares: &[u16; 3]| kept.levels(Primitive::Channels).contains(&of_channels(*shares));
-        Recommended {
-            space: Space {
-                samplings: Sampling::ALL.into_iter().filter(sampling).collect(),
-                keeps: keeps(&space.keeps, &blocks, grid.levels(Primitive::KeptShare), shares),
-                quants: values(Primitive::Quantisation, &space.quants),
-                blocks,
-                shapes: space.shapes.iter().copied().filter(shape).collect(),
-                channel_keeps: space.channel_keeps.iter().copied().filter(channels).collect(),
-                channel_quants: space.channel_quants.clone(),
-                growths: values(Primitive::Growth, &space.growths),
-                dead_zones: values(Primitive::DeadZone, &space.dead_zones),
-            },
-            changes,
-        }
+        let space = Space {
+            samplings: Sampling::ALL.into_iter().filter(sampling).collect(),
+            keeps: keeps(&space.keeps, &blocks, grid.levels(Primitive::KeptShare), shares),
+            quants: values(Primitive::Quantisation, &space.quants),
+            blocks,
+            shapes: space.shapes.iter().copied().filter(shape).collect(),
+            channel_keeps: space.channel_keeps.iter().copied().filter(channels).collect(),
+            channel_quants: space.channel_quants.clone(),
+            growths: values(Primitive::Growth, &space.growths),
+            dead_zones: values(Primitive::DeadZone, &space.dead_zones),
+        };
+        // A list of keeps applies to all block sizes, so a share stays if another block size needs its keep.
+        left_out.retain(|&(primitive, level, _)| !holds(&space, primitive, level));
+        let changes = left_out.into_iter().chain(new).map(change).collect();
+        Recommended { space, changes }
     }
 
     /// Removes levels one at a time, starting with the least accurate. For ordered primitives, only the first or last
     /// level can be removed.
-    fn leave_out(&self) -> (Grid, Vec<Change>) {
+    fn leave_out(&self) -> (Grid, Vec<(Primitive, u16, Why)>) {
         let formats: Vec<Format> = self.costs.iter().map(|cost| cost.format).collect();
         let (values, error) = self.accuracy.compare(&formats);
         let t = student(self.accuracy.freedom, 2.0 * RISK);
@@ -142,7 +138,7 @@ impl Evidence<'_> {
                 true => Why::Replaced,
                 false => Why::Inaccurate,
             };
-            changes.push(change(primitive, level, why));
+            changes.push((primitive, level, why));
             kept = rest;
         }
         (kept, changes)
@@ -220,7 +216,7 @@ impl Evidence<'_> {
     }
 }
 
-fn change(primitive: Primitive, level: u16, why: Why) -> Change {
+fn change((primitive, level, why): (Primitive, u16, Why)) -> Change {
     Change {
         primitive,
         level: primitive.text(level),
