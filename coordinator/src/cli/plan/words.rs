@@ -28,7 +28,7 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
     };
     let start = match build.start {
         Start::Scratch => "scratch",
-        _ => "the given weights",
+        Start::Weights(_) | Start::File(_) | Start::State(_) => "the given weights",
     };
     let mut words = format!(
         "preset {}: {} epochs from {start}, {} per link, {optimizer} with learning rates {} and {}, {schedule}, {batch}",
