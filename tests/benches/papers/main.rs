@@ -45,8 +45,9 @@ fn builds(bench: &Bench) -> anyhow::Result<Builds> {
     }
 }
 
-/// The net and how it is trained, with this many epochs from scratch.
-fn training(bench: &Bench, epochs: u32) -> String {
+/// The net and how it is trained. All sections use the same, so that they share the training on JPEG files. Shorter
+/// trainings would favour small inputs, on which a net learns in fewer steps.
+fn training(bench: &Bench) -> String {
     let images = match setting("PHOTOS") {
         _ if bench.quick => "train_images = 1500\nvalidation_images = 300",
         Some(_) => "",
@@ -54,8 +55,7 @@ fn training(bench: &Bench, epochs: u32) -> String {
     };
     format!(
         "[net]\nname = \"small_resnet\"\nwidth = 16\nblocks = [1, 1, 1]\n\
-         [training]\npreset = \"small-images\"\nepochs = {epochs}\nepochs_transfer = {}\nlearning_rate = 0.1\n\
-         learning_rate_transfer = 0.05\nbatch_size = 64\n{images}\n",
-        epochs.div_ceil(3)
+         [training]\npreset = \"small-images\"\nepochs = {}\nlearning_rate = 0.1\nbatch_size = 64\n{images}\n",
+        bench.quick_or(3, 10)
     )
 }

@@ -29,7 +29,7 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
         "method = \"sensitivity\"\n[space]\npreset = \"sigmod24\"\n{space}\n[sensitivity]\ntrainings = {}\n{}\n\
          [baselines]\nfiles = [\"jpeg-75\"]\n",
         bench.quick_or(16, 32),
-        training(bench, bench.quick_or(2, 3)),
+        training(bench),
     );
     let answer: Answer = builds.answer("primitives", &text)?;
     let facts = answer
@@ -74,6 +74,9 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
             short(facts.bytes.size.value),
         ];
         effects.row(facts.primitive.words(), cells);
+    }
+    if facts.interactions.is_empty() {
+        return Ok(vec![effects]);
     }
     let title = "What two primitives do together beyond what each does alone, from the densest levels to the sparsest";
     let mut interactions = Table::new(title, ["accuracy, points", "95 %"]);

@@ -26,7 +26,7 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
          [buckets]\ncount = 1\nsampled = 1\nformats_per_bucket = {}\n[baselines]\nfiles = [\"jpeg-75\"]\n\
          {}\nstrategy = \"scratch\"\ninput = \"coefficients\"\n",
         shapes.len() * KEEPS.len(),
-        training(bench, bench.quick_or(2, 3)),
+        training(bench),
     );
     let build = builds.run("pruning", &text)?;
     let candidates: Vec<Candidate> = builds.json(&["explore", &build, "--all", "--json"])?;

@@ -102,7 +102,7 @@ impl Measured {
         let text = format!(
             "{SPACE}\n{}strategy = \"scratch\"\n[buckets]\ncount = 8\nsampled = {}\nformats_per_bucket = {}\n\
              [baselines]\nfiles = {FILES:?}\njpeg_qualities = {QUALITIES:?}\njpeg_divisors = [1, 2]\n",
-            training(bench, bench.quick_or(3, 6)),
+            training(bench),
             bench.quick_or(3, 6),
             bench.quick_or(1, 3),
         );
