@@ -1,4 +1,4 @@
-//! Faster R-CNN and Mask R-CNN on JPEG files and on formats. Every net is trained from scratch for equally long.
+//! Faster R-CNN and Mask R-CNN on JPEG files and on formats, trained from scratch or as links of a chain.
 //!
 //! The images are scenes of garments or, with `COCO=folder`, a dataset in COCO format. The garments are enlarged from
 //! 28 pixels, so they have less fine detail to lose than objects in photographs.
@@ -12,7 +12,8 @@ use serde::Deserialize;
 
 /// Side of the images, in pixels.
 const SIDE: u32 = 128;
-const KEEPS: [u16; 2] = [4, 3];
+/// Keeps in blocks of 8. The first one gives an input of full size, and is used only to start a chain.
+const KEEPS: [u16; 3] = [8, 4, 3];
 /// The goal: a loss of at most this many points of mAP@50, in at most this share of the time for JPEG.
 const POINTS_MAX: f64 = 2.0;
 const TIME_SHARE_MAX: f64 = 1.0 / 3.0;
@@ -43,25 +44,45 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
         }
     };
     let builds = Builds::prepare(&bench.folder, &images, SIDE)?;
-    let mut tables = vec![table(&builds, "faster_rcnn", bench.quick_or(2, 4))?];
+    let epochs = bench.quick_or(2, 4);
+    let mut tables = vec![
+        table(&builds, "faster_rcnn", 2 * epochs, Some(epochs))?,
+        table(&builds, "faster_rcnn", epochs, None)?,
+    ];
     let base = format!("--base=file://{}/base", bench.folder.display());
     let dataset: serde_json::Value = builds.json(&["inspect", builds.dataset(), &base, "--json"])?;
     if dataset["masks"] != 0 {
-        tables.push(table(&builds, "mask_rcnn", 2)?);
+        tables.push(table(&builds, "mask_rcnn", 2, None)?);
     }
     Ok(tables)
 }
 
-fn table(builds: &Builds, net: &str, epochs: u32) -> anyhow::Result<Table> {
+/// Without `epochs_link`, every format is trained from scratch.
+fn table(builds: &Builds, net: &str, epochs: u32, epochs_link: Option<u32>) -> anyhow::Result<Table> {
+    let (keeps, strategy, how) = match epochs_link {
+        Some(link) => (
+            &KEEPS[..],
+            format!("epochs_transfer = {link}"),
+            format!(
+                "as a build trains it by default: JPEG and the densest format from scratch for {epochs} epochs, and each \
+                 other format for {link} more"
+            ),
+        ),
+        None => (
+            &KEEPS[1..],
+            "strategy = \"scratch\"".into(),
+            format!("trained from scratch for {epochs} epochs in every row"),
+        ),
+    };
     let text = format!(
-        "[space]\nsamplings = [\"1x1\"]\nshapes = [\"square\"]\nblocks = [8]\nkeeps = {{ list = {KEEPS:?} }}\nquants = [20]\n\
+        "[space]\nsamplings = [\"1x1\"]\nshapes = [\"square\"]\nblocks = [8]\nkeeps = {{ list = {keeps:?} }}\nquants = [20]\n\
          [net]\nname = \"{net}\"\nproposals = 16\n\
          backbone = {{ name = \"small_resnet\", width = 8, blocks = [1, 1, 1, 1] }}\n\
-         [training]\nstrategy = \"scratch\"\ninput = \"picture\"\noptimizer = \"adamw\"\nlearning_rate = 0.003\n\
+         [training]\n{strategy}\ninput = \"picture\"\noptimizer = \"adamw\"\nlearning_rate = 0.003\n\
          weight_decay = 0.01\nbatch_size = 8\nepochs = {epochs}\n\
          [buckets]\ncount = 1\nsampled = 1\nformats_per_bucket = {}\n\
          [profile]\nbatch = 16\n[baselines]\nfiles = [\"jpeg-75\"]\n",
-        KEEPS.len()
+        keeps.len()
     );
     let answer: Answer = builds.answer(net, &text)?;
     let formats: Vec<Stored> = builds.json(&["explore", &answer.build, "--all", "--json"])?;
@@ -91,10 +112,10 @@ fn table(builds: &Builds, net: &str, epochs: u32) -> anyhow::Result<Table> {
         ),
     };
     let title = format!(
-        "`{net}`, trained from scratch for {epochs} epochs on images of {SIDE}×{SIDE} pixels; precisions in percent. The goal \
-         is a format whose mAP@50 is within {POINTS_MAX} points of JPEG's, in at most a third of the time. {verdict} Unlike \
-         the papers, we use a net that two cores can train in minutes. Its backbone is so small that the heads, whose time \
-         does not depend on the format, limit the saving."
+        "`{net}`, {how}. The images have {SIDE}×{SIDE} pixels, and precisions are in percent. The goal is a format whose \
+         mAP@50 is within {POINTS_MAX} points of JPEG's, in at most a third of the time. {verdict} Unlike the papers, we use \
+         a net that two cores can train in minutes. The time of its heads does not depend on the format, which limits the \
+         saving."
     );
     let costs = ["time, µs", "bytes", "JPEG's time ÷ this"];
     let mut table = Table::new(title, MeanPrecision::NAMES.into_iter().chain(costs));

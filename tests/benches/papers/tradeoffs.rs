@@ -98,15 +98,21 @@ impl Stored {
 }
 
 impl Measured {
-    fn of(bench: &Bench, builds: &Builds) -> anyhow::Result<Measured> {
+    /// All baselines, and formats whose nets read coefficients, as in the papers.
+    fn published(bench: &Bench, builds: &Builds) -> anyhow::Result<Measured> {
+        let baselines = format!("files = {FILES:?}\njpeg_qualities = {QUALITIES:?}\njpeg_divisors = [1, 2]");
+        Measured::of(bench, builds, "coefficients", &baselines)
+    }
+
+    fn of(bench: &Bench, builds: &Builds, input: &str, baselines: &str) -> anyhow::Result<Measured> {
         let text = format!(
-            "{SPACE}\n{}strategy = \"scratch\"\n[buckets]\ncount = 8\nsampled = {}\nformats_per_bucket = {}\n\
-             [baselines]\nfiles = {FILES:?}\njpeg_qualities = {QUALITIES:?}\njpeg_divisors = [1, 2]\n",
+            "{SPACE}\n{}strategy = \"scratch\"\ninput = \"{input}\"\n\
+             [buckets]\ncount = 8\nsampled = {}\nformats_per_bucket = {}\n[baselines]\n{baselines}\n",
             training(bench),
             bench.quick_or(3, 6),
             bench.quick_or(1, 3),
         );
-        let build = builds.run("tradeoffs", &text)?;
+        let build = builds.run(input, &text)?;
         let baselines: Vec<Baseline> = builds.json(&["explore", &build, "--baselines", "--json"])?;
         let mut formats: Vec<Stored> = builds.json(&["explore", &build, "--all", "--json"])?;
         formats.retain(|format| format.measured);
@@ -152,27 +158,29 @@ impl Measured {
     }
 }
 
+fn table<'a>(title: String, jpeg: &Stored, rows: impl IntoIterator<Item = &'a Stored>) -> Table {
+    let head = [
+        "accuracy, %",
+        "time, µs",
+        "bytes",
+        "JPEG's time ÷ this",
+        "JPEG's bytes ÷ this",
+    ];
+    let mut table = Table::new(title, head);
+    for one in rows {
+        let ratios = [jpeg.time_us / one.time_us, jpeg.bytes / one.bytes];
+        table.figures(
+            &one.name,
+            &[one.points(), one.time_us, one.bytes, ratios[0], ratios[1]],
+        );
+    }
+    table
+}
+
 pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
-    let all = Measured::of(bench, builds)?;
+    let all = Measured::published(bench, builds)?;
     let (jpeg, worst) = (all.baseline(JPEG)?, all.baseline("jpeg-0")?);
-    let table = |title: String, rows: Vec<&Stored>| {
-        let head = [
-            "accuracy, %",
-            "time, µs",
-            "bytes",
-            "JPEG's time ÷ this",
-            "JPEG's bytes ÷ this",
-        ];
-        let mut table = Table::new(title, head);
-        for one in rows {
-            let ratios = [jpeg.time_us / one.time_us, jpeg.bytes / one.bytes];
-            table.figures(
-                &one.name,
-                &[one.points(), one.time_us, one.bytes, ratios[0], ratios[1]],
-            );
-        }
-        table
-    };
+    let pictures = Measured::of(bench, builds, "picture", &format!("files = [{JPEG:?}]"))?;
     let [time, bytes] = all.savings(jpeg).unwrap_or_default();
     let verdict = |ours: f64, theirs: f64| {
         if ours < theirs {
@@ -182,8 +190,8 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
         }
     };
     let formats = format!(
-        "The formats that were trained, each for as long as the baselines. With little or no loss of accuracy, the papers report up to {} times less time and {} \
-         times fewer bytes than with JPEG. {} So our saving in time is {}, and our saving in space is {}. Here the net takes {:.0} % of \
+        "The formats that were trained, each on its coefficients and for as long as the baselines. With little or no loss of accuracy, the papers report up to {} times less time and {} \
+         times fewer bytes than with JPEG. {} Compared with theirs, our saving in time is {}, and our saving in space is {}. Here the net takes {:.0} % of \
          JPEG's time, and only a smaller input shortens that part. The papers' images have 256×256 pixels, so a net can do \
          without far more of their detail. On the other hand, headers count for more in small files: even at quality 0, a \
          file has {:.0} % of the bytes of {JPEG}.",
@@ -194,6 +202,13 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
         verdict(bytes, PUBLISHED[1]),
         100.0 - jpeg.before_net(),
         100.0 * worst.bytes / jpeg.bytes,
+    );
+    let own_jpeg = pictures.baseline(JPEG)?;
+    let of_pictures = format!(
+        "The same build with `input = \"picture\"`, which the papers do not have. With few images and no augmentation, \
+         nets overfit on the coefficients of dense formats, because standardisation makes the noisy high frequencies as \
+         strong as the low ones. {}",
+        pictures.compared_with(own_jpeg)
     );
     let sweep = format!(
         "JPEG from quality 0 to 100, at full and at half size, each with its own training. From quality 75 to 0, the accuracy \
@@ -207,8 +222,8 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     let (gueguen, xu) = (all.baseline(GUEGUEN)?, all.baseline(XU)?);
     let others = format!(
         "The other baselines. Gueguen et al. ({GUEGUEN}) and Xu et al. ({XU}) report about the accuracy of a net on pixels; here \
-         they differ from {JPEG} by {:+.1} and {:+.1} points. Their nets have one position for each block of 8×8 pixels, which \
-         leaves few positions in small images. {} {}",
+         they differ from {JPEG} by {:+.1} and {:+.1} points. Their nets overfit like ours on dense coefficients, and have one \
+         position for each block of 8×8 pixels, which leaves few positions in small images. {} {}",
         gueguen.points() - jpeg.points(),
         xu.points() - jpeg.points(),
         all.compared_with(gueguen),
@@ -219,14 +234,19 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
         .iter()
         .partition(|one| FILES.contains(&one.name.as_str()));
     Ok(vec![
-        table(formats, all.formats.iter().collect()),
-        table(sweep, swept),
-        table(others, listed),
+        table(formats, jpeg, &all.formats),
+        table(
+            of_pictures,
+            own_jpeg,
+            std::iter::once(own_jpeg).chain(&pictures.formats),
+        ),
+        table(sweep, jpeg, swept),
+        table(others, jpeg, listed),
     ])
 }
 
 pub fn components(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
-    let all = Measured::of(bench, builds)?;
+    let all = Measured::published(bench, builds)?;
     let jpeg = all.baseline(JPEG)?;
     let title = format!(
         "Microseconds per image in batches, and for a single image. In the papers, reading, decoding and moving JPEG files take \

@@ -66,7 +66,7 @@ pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
     ])?;
     let example = std::fs::read_to_string(root().join(EXAMPLE))?;
     let tables = &example[example.find("\n[").context("the example has no tables")?..];
-    let images = bench.quick_or(128, 768);
+    let images = bench.quick_or(128, 1536);
     let text = tables.replace("[training]\n", &format!("[training]\ntrain_images = {images}\n"));
     // By default, formats are compared with the source files. These are larger than the imported images, which would
     // flatter the formats.
