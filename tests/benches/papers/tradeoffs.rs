@@ -206,8 +206,7 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     let own_jpeg = pictures.baseline(JPEG)?;
     let of_pictures = format!(
         "The same build with `input = \"picture\"`, which the papers do not have. With few images and no augmentation, \
-         nets overfit on the coefficients of dense formats, because standardisation makes the noisy high frequencies as \
-         strong as the low ones. {}",
+         nets overfit more on the coefficients of dense formats than on their pictures. {}",
         pictures.compared_with(own_jpeg)
     );
     let sweep = format!(
