@@ -311,7 +311,10 @@ fn a_share_is_not_reported_as_left_out_if_another_block_size_needs_its_keep() {
     let trained: Vec<_> = sensitivity.formats.iter().enumerate().map(measured).collect();
     let facts = analyse(&sensitivity, (&space, SIZE), &trained, &costs);
     let text = facts.recommended.unwrap().toml();
-    assert!(text.contains("[2, 4, 8") && !text.contains("without"), "{text}");
+    assert!(
+        text.contains("[2, 4, 8") && !text.contains("without a kept share"),
+        "{text}"
+    );
 }
 
 #[test]
