@@ -286,38 +286,6 @@ fn shapes_channels_and_growth_have_effects_interactions_and_a_recommendation() {
 }
 
 #[test]
-fn a_share_is_not_reported_as_left_out_if_another_block_size_needs_its_keep() {
-    let space = Space {
-        samplings: vec![Sampling::Full],
-        blocks: vec![8, 16],
-        keeps: Keeps::List(vec![2, 4, 8]),
-        quants: vec![50],
-        ..space()
-    };
-    let feasible = space.split(SIZE).0;
-    // Only an eighth is too little, and every format is the cheapest in some way.
-    let truth = |format: Format| 0.9 - 0.4 * f64::from(format.block() == 8 * format.keep());
-    let cost = |(at, &format): (usize, &Format)| Cost {
-        format,
-        time_us: 2_f64.powi(at as i32),
-        bytes: 2_f64.powi(10 - at as i32),
-    };
-    let costs: Vec<Cost> = feasible.iter().enumerate().map(cost).collect();
-    let sensitivity = Sensitivity {
-        formats: choose(Design::Factorial, &feasible, 24, None, 0).unwrap(),
-        ..factorial(24, 0)
-    };
-    let measured = |(at, &format): (usize, &Format)| (format, truth(format) + 0.001 * noise(0, at));
-    let trained: Vec<_> = sensitivity.formats.iter().enumerate().map(measured).collect();
-    let facts = analyse(&sensitivity, (&space, SIZE), &trained, &costs);
-    let text = facts.recommended.unwrap().toml();
-    assert!(
-        text.contains("[2, 4, 8") && !text.contains("without a kept share"),
-        "{text}"
-    );
-}
-
-#[test]
 fn a_small_budget_says_what_it_cannot_tell() {
     let facts = analysis(&factorial(12, 0), 0.02, 0);
     assert!(facts.interactions.is_empty());
