@@ -7,12 +7,29 @@
 //!
 //! The first line is text, so the object is readable in any tool. The checksum covers the exact bytes of the
 //! value, so a single flipped bit is detected.
+//!
+//! A reader accepts every version from 1 to its own. If the checksum holds, a higher version or an unknown field or
+//! variant means that a newer release wrote the object.
 
 use crate::digest::Digest;
 use serde::{Serialize, de::DeserializeOwned};
+use std::fmt::Display;
 
 /// Maximum size of a value in bytes. A manifest of ten million images is smaller.
 pub const VALUE_BYTES_MAX: usize = 1 << 30;
+
+/// The words that every refusal of a newer release's data contains.
+pub const NEWER: &str = "written by a newer release";
+
+/// The sentence that refuses a newer release's data, in any format. `sign` says how it was recognised.
+pub fn newer(sign: impl Display) -> String {
+    format!("it was {NEWER} ({sign}); upgrade this program")
+}
+
+/// The sign of a newer release in a version number.
+pub fn higher_version(found: impl Display, known: impl Display) -> String {
+    format!("it has version {found}, but this program reads up to version {known}")
+}
 
 /// Why an object cannot be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -23,13 +40,19 @@ pub enum BadEnvelope {
         /// The expected kind.
         what: String,
     },
-    /// The version is not the one that this program reads.
-    #[error("it has version {found:?}, but this program reads version {known}")]
+    /// The version is not a number from 1 up, so no release wrote it.
+    #[error("its version is {found:?}, not a number from 1 to {known}")]
     Version {
         /// The version in the first line, truncated to 40 characters.
         found: String,
-        /// The version that this program reads.
+        /// The highest version that this program reads.
         known: u32,
+    },
+    /// The object is intact, but a newer release wrote it. It must be neither replaced nor deleted.
+    #[error("{}", newer(.sign))]
+    Newer {
+        /// The higher version, or the unknown field or variant.
+        sign: String,
     },
     /// The digest of the value differs from the one in the first line: the object is truncated or altered.
     #[error("its checksum does not match: it is truncated or altered")]
@@ -43,6 +66,13 @@ pub enum BadEnvelope {
     /// The bytes are intact, but the value is not valid. Holds the reason; long parser messages are shortened.
     #[error("its content is not valid: {0}")]
     Content(String),
+}
+
+impl BadEnvelope {
+    /// Whether a newer release wrote the object. All other errors mean damage, or an object of another kind.
+    pub fn is_newer(&self) -> bool {
+        matches!(self, BadEnvelope::Newer { .. })
+    }
 }
 
 /// Wraps a value as an object of the kind `what`, for example `imgcalc-manifest`.
@@ -69,7 +99,8 @@ fn wrap(what: &str, version: u32, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Reads the output of [`seal`] or [`seal_densely`] after checking size, kind, version and checksum.
+/// Reads the output of [`seal`] or [`seal_densely`] after checking size, kind and checksum. Accepts the versions from
+/// 1 to `version`.
 pub fn open<T: DeserializeOwned>(what: &str, version: u32, bytes: &[u8]) -> Result<T, BadEnvelope> {
     if bytes.len() > VALUE_BYTES_MAX {
         return Err(BadEnvelope::TooLong { bytes: bytes.len() });
@@ -93,18 +124,47 @@ pub fn open_long<T: DeserializeOwned>(what: &str, version: u32, bytes: &[u8]) ->
         return Err(not_this());
     }
     let found = words.next().unwrap_or_default();
-    if found != version.to_string() {
+    let number = found.parse::<u32>().ok();
+    let Some(number) = number.filter(|&number| number > 0 && number.to_string() == found) else {
         return Err(BadEnvelope::Version {
             found: found.chars().take(40).collect(),
             known: version,
         });
-    }
+    };
     let body = &bytes[end + 1..];
     let stated = words.next().and_then(|word| word.parse::<Digest>().ok());
-    if stated != Some(Digest::of(body)) || words.next().is_some() {
+    if stated != Some(Digest::of(body)) {
         return Err(BadEnvelope::Checksum);
     }
-    serde_json::from_slice(body).map_err(|error| BadEnvelope::Content(shortened(error.to_string())))
+    if number > version {
+        let sign = higher_version(number, version);
+        return Err(BadEnvelope::Newer { sign });
+    }
+    if words.next().is_some() {
+        return Err(BadEnvelope::Checksum);
+    }
+    parse_intact(body)
+}
+
+/// Parses JSON whose checksum holds. An unknown field or variant is then the work of a newer release.
+pub fn parse_intact<T: DeserializeOwned>(json: &[u8]) -> Result<T, BadEnvelope> {
+    serde_json::from_slice(json).map_err(|error| {
+        let message = error.to_string();
+        match unknown_name(&message) {
+            Some(unknown) => BadEnvelope::Newer {
+                sign: shortened(format!("it has the {unknown}")),
+            },
+            None => BadEnvelope::Content(shortened(message)),
+        }
+    })
+}
+
+/// The start of a message from serde, such as ``unknown field `colour` ``, if it is about an unknown field or variant.
+/// Serde reports these only as text.
+pub fn unknown_name(message: &str) -> Option<&str> {
+    let starts = ["unknown field `", "unknown variant `"];
+    let name = starts.iter().find_map(|start| message.strip_prefix(start))?;
+    Some(&message[..=message.len() - name.len() + name.find('`')?])
 }
 
 /// Keeps the start of a parser's message, which says what is wrong, and the end, which says where. The middle
@@ -143,6 +203,37 @@ mod tests {
                 }
             }
             assert!(open::<Vec<u8>>("imgcalc-test", 1, &bytes[..position]).is_err());
+        }
+    }
+
+    #[test]
+    fn older_versions_are_read_and_newer_ones_are_told_from_damage() {
+        #[derive(Debug, PartialEq, serde::Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Value {
+            kind: Kind,
+        }
+        #[derive(Debug, PartialEq, serde::Deserialize)]
+        enum Kind {
+            Known,
+        }
+        // `None` if the value opens; otherwise whether it is newer.
+        for (version, body, newer) in [
+            (1, r#"{"kind":"Known"}"#, None),
+            (2, r#"{"kind":"Known"}"#, None),
+            (3, r#"{"kind":"Known"}"#, Some(true)),
+            (3, "not even JSON", Some(true)),
+            (1, r#"{"kind":"Known","more":1}"#, Some(true)),
+            (1, r#"{"kind":"Other"}"#, Some(true)),
+            (0, r#"{"kind":"Known"}"#, Some(false)),
+            (1, r#""unknown field `x`""#, Some(false)),
+            (1, "{}", Some(false)),
+        ] {
+            let mut bytes = wrap("imgcalc-test", version, body.as_bytes());
+            let is_newer = |bytes: &[u8]| Some(open::<Value>("imgcalc-test", 2, bytes).err()?.is_newer());
+            assert_eq!(is_newer(&bytes), newer, "{version} {body}");
+            *bytes.last_mut().unwrap() ^= 1;
+            assert_eq!(is_newer(&bytes), Some(false), "{version} {body}, damaged");
         }
     }
 
