@@ -29,11 +29,12 @@ async function call(path, options) {
   throw new Problem(body.error, body.line);
 }
 
-/** Sends a string as is, and anything else as JSON. */
-export async function post(path, body = {}) {
+/** Sends a string as is, and anything else as JSON. @param {AbortSignal} [signal] ends the request */
+export async function post(path, body = {}, signal) {
   const isText = typeof body === 'string';
   const text = await call(path, {
     method: 'POST',
+    signal,
     body: isText ? body : JSON.stringify(body),
     headers: { 'content-type': isText ? 'text/plain' : 'application/json', 'x-imgcalc': 'page' },
   });

@@ -78,15 +78,16 @@ export function NewBuild() {
   const [found, setFound] = useState({ plan: null, problem: null });
   useEffect(() => {
     sessionStorage.setItem(KEPT, calm);
-    let isCurrent = true;
-    post('plan', calm).then(
-      plan => isCurrent && setFound(plan.error ? { plan: null, problem: new Problem(plan.error, plan.line) } : { plan, problem: null }),
-      problem => isCurrent && setFound({ plan: null, problem }),
+    // The server stops planning when the request is aborted.
+    const request = new AbortController();
+    const isCurrent = () => !request.signal.aborted;
+    post('plan', calm, request.signal).then(
+      plan => isCurrent() && setFound(plan.error ? { plan: null, problem: new Problem(plan.error, plan.line) } : { plan, problem: null }),
+      problem => isCurrent() && setFound({ plan: null, problem }),
     );
-    return () => {
-      isCurrent = false;
-    };
+    return () => request.abort();
   }, [calm]);
+  const readOnly = useLive('access', 0).value?.read_only;
   const submit = async () => {
     const { build } = await post('builds', text);
     sessionStorage.removeItem(KEPT);
@@ -101,7 +102,9 @@ export function NewBuild() {
         <textarea id="spec" spellcheck="false" rows="18" value=${text} onInput=${event => setText(event.target.value)}
           aria-invalid=${problem ? 'true' : 'false'} aria-describedby="found"
           style=${{ '--line': (text === calm && problem?.line) || -1 }}></textarea>
-        <${Action} class="main" run=${submit} meanwhile="Waiting for a worker. The build will start even if you close this page.">Start build</${Action}>
+        ${readOnly
+          ? html`<p class="quiet">This page is read-only, so it cannot start a build.</p>`
+          : html`<${Action} class="main" run=${submit} meanwhile="Waiting for a worker. The build will start even if you close this page.">Start build</${Action}>`}
       </section>
       <section id="found" aria-live="polite">
         <h2>What it would do</h2>

@@ -25,6 +25,8 @@ pub const CLASSES_MAX: usize = 65_535;
 
 const WHAT: &str = "imgcalc-manifest";
 const VERSION: u32 = 1;
+/// Part of every dataset's digest. It stays the same when [`VERSION`] rises, so that datasets keep their identity.
+const DIGEST_VERSION: u32 = 1;
 const NAME: &str = "imgcalc-dataset-name";
 const NAME_VERSION: u32 = 1;
 
@@ -146,7 +148,7 @@ impl Manifest {
         let images: Vec<Digest> = self.images.iter().map(|object| object.digest).collect();
         let digest = Digest::of_value(&(
             WHAT,
-            VERSION,
+            DIGEST_VERSION,
             &self.classes,
             self.size,
             self.channels,

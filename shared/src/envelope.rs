@@ -167,9 +167,9 @@ pub fn unknown_name(message: &str) -> Option<&str> {
     Some(&message[..=message.len() - name.len() + name.find('`')?])
 }
 
-/// Keeps the start of a parser's message, which says what is wrong, and the end, which says where. The middle
-/// quotes the invalid value, which may be very long.
-fn shortened(message: String) -> String {
+/// Keeps the start and the end of a text that may be very long. In a parser's message, the start says what is wrong, the
+/// end says where, and the middle quotes the invalid value.
+pub fn shortened(message: String) -> String {
     const START: usize = 200;
     const END: usize = 60;
     let length = message.chars().count();

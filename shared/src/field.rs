@@ -1,5 +1,6 @@
 //! Errors about invalid fields, as users see them when a spec or a command is rejected.
 
+use crate::envelope::shortened;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
@@ -19,11 +20,11 @@ pub struct FieldError {
 }
 
 impl FieldError {
-    /// Creates an error about a field.
+    /// Creates an error about a field. A long value is shortened.
     pub fn new(field: impl Into<String>, value: impl Display, allowed: impl Into<String>) -> FieldError {
         FieldError {
             field: field.into(),
-            value: value.to_string(),
+            value: shortened(value.to_string()),
             allowed: allowed.into(),
         }
     }

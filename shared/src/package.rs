@@ -11,6 +11,9 @@
 mod graph;
 mod net;
 mod onnx;
+mod seal;
+
+pub use seal::BadPackage;
 
 use crate::dataset::SIDE_MAX;
 use crate::digest::Digest;
@@ -21,10 +24,6 @@ use crate::task::TaskId;
 use crate::training::InputShape;
 use prost::Message;
 use serde::{Deserialize, Serialize};
-
-const MAGIC: &str = "imgcalc-package";
-const VERSION: u32 = 1;
-const KEY: &str = "imgcalc";
 
 /// A package's description of its net.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -63,23 +62,6 @@ pub struct First {
     pub keep: u16,
     /// The lowest confidence, 0 to 1, at which its answer is accepted.
     pub threshold: f32,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Seal {
-    magic: String,
-    version: u32,
-    checksum: Digest,
-    package: Package,
-}
-
-impl Seal {
-    /// The bytes of the package that has this seal and this graph.
-    fn file(&self, graph: Vec<u8>) -> Result<Vec<u8>, String> {
-        let seal = serde_json::to_string(self).map_err(|error| error.to_string())?;
-        Ok(onnx::Model::new(graph, [(KEY, seal)]).encode_to_vec())
-    }
 }
 
 /// How stored integers become the input of the layers.
@@ -161,48 +143,17 @@ impl Package {
         }
     }
 
-    /// BLAKE3 hash of the graph and all the package's metadata.
-    fn checksum(&self, graph: &[u8]) -> Digest {
-        Digest::of_value(&(Digest::of(graph), self))
-    }
-
     /// Writes the file. Fails with the reason if a variable that the layers need is missing.
     pub fn write(&self, input: &InputMap, layers: &[Layer], values: Values<'_>) -> Result<Vec<u8>, String> {
         let graph = net::graph(self.shape(), input, layers, values)?.encode_to_vec();
-        let seal = Seal {
-            magic: MAGIC.into(),
-            version: VERSION,
-            checksum: self.checksum(&graph),
-            package: self.clone(),
-        };
-        seal.file(graph)
+        Ok(seal::file(self, graph))
     }
 
-    /// Reads and checks a file. An error describes what is wrong with it.
-    pub fn open(bytes: &[u8]) -> Result<Package, String> {
-        let model = onnx::Model::decode(bytes).map_err(|error| format!("it is not an ONNX file: {error}"))?;
-        let seal = model
-            .metadata(KEY)
-            .ok_or("it is an ONNX file, but was not made by `imgcalc deploy`")?;
-        let seal: Seal =
-            serde_json::from_str(seal).map_err(|error| format!("its metadata is invalid: {error}"))?;
-        if seal.magic != MAGIC || seal.version != VERSION {
-            return Err(format!(
-                "it is {:?} version {}; this program reads {MAGIC:?} version {VERSION}",
-                seal.magic, seal.version
-            ));
-        }
-        if seal.checksum != seal.package.checksum(&model.graph) {
-            return Err("its checksum does not match: the file is damaged".into());
-        }
-        // The checksum covers the graph and the metadata, but not the rest of the file or how it is encoded.
-        if seal.file(model.graph)? != bytes {
-            return Err(
-                "it is not exactly as `imgcalc deploy` wrote it: the file is damaged or was edited".into(),
-            );
-        }
-        seal.package.check()?;
-        Ok(seal.package)
+    /// Reads and checks a file.
+    pub fn open(bytes: &[u8]) -> Result<Package, BadPackage> {
+        let package = seal::open(bytes)?;
+        package.check().map_err(BadPackage::Invalid)?;
+        Ok(package)
     }
 }
 
@@ -262,12 +213,39 @@ mod tests {
         }
         // A field that readers of ONNX skip.
         bytes.extend([0x28, 1]);
-        assert!(Package::open(&bytes).unwrap_err().contains("edited"));
+        assert!(Package::open(&bytes).unwrap_err().to_string().contains("edited"));
+    }
+
+    #[test]
+    fn packages_of_a_newer_release_are_told_from_damaged_ones() {
+        let graph = b"graph".to_vec();
+        let known = serde_json::to_string(&package()).unwrap();
+        let more = known.replacen('{', r#"{"padding":2,"#, 1);
+        let other = known.replace("test", "best");
+        // The version, more fields of the seal, the description, the one that the checksum is of, and whether it is newer.
+        for (version, fields, described, summed, newer) in [
+            (1, "", &known, &known, None),
+            (2, "", &known, &known, Some(true)),
+            (1, "", &more, &more, Some(true)),
+            (1, r#","signed":true"#, &known, &known, Some(true)),
+            (1, "", &more, &known, Some(false)),
+            (1, "", &other, &known, Some(false)),
+            (0, "", &known, &known, Some(false)),
+        ] {
+            let checksum = Digest::of(format!(r#"["{}",{summed}]"#, Digest::of(&graph)).as_bytes());
+            let seal = format!(
+                r#"{{"magic":"imgcalc-package","version":{version},"checksum":"{checksum}","package":{described}{fields}}}"#
+            );
+            let file = onnx::Model::new(graph.clone(), [("imgcalc", seal.clone())]).encode_to_vec();
+            let error = Package::open(&file).err();
+            let is_newer = error.map(|error| matches!(error, BadPackage::Newer { .. }));
+            assert_eq!(is_newer, newer, "{seal}");
+        }
     }
 
     #[test]
     fn other_files_are_refused_with_a_reason() {
-        let reason = |bytes: &[u8]| Package::open(bytes).unwrap_err();
+        let reason = |bytes: &[u8]| Package::open(bytes).unwrap_err().to_string();
         assert!(reason(b"not a package").contains("not an ONNX file"));
         assert!(reason(&[]).contains("imgcalc deploy"));
     }

@@ -129,7 +129,7 @@ fn the_error_for_an_invalid_spec_names_the_field_its_value_and_what_is_allowed()
         (
             "base",
             "nowhere".into(),
-            &["dataset = \"fashion\"", "nowhere", "no such folder"],
+            &["base = ", "nowhere", "no such folder"],
         ),
         ("name", "../x".into(), &["name = ../x", "letters"]),
     ];
@@ -230,7 +230,7 @@ fn every_reader_of_a_damaged_manifest_names_it() {
 }
 
 #[test]
-fn damaged_columns_fail_only_the_trainings_that_need_them() {
+fn damaged_columns_are_made_again_by_the_training_that_reads_them() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
     // With this profile, formats of both families are sampled in the first round.
@@ -243,6 +243,8 @@ fn damaged_columns_fail_only_the_trainings_that_need_them() {
     let path = sandbox.columns("base", "4x4-b8-k8-q50");
     let inspect = || sandbox.imgcalc(&["inspect", &path.display().to_string(), "--json"]);
     let first_chunk = inspect().json()["anti-diagonals"][0]["bytes"].as_u64().unwrap();
+    let intact = std::fs::read(&path).unwrap();
+    sandbox.built("undisturbed", "spec.toml", &recorded);
     flip(&path, first_chunk as usize / 2);
     let refusal = inspect().refused();
     assert!(
@@ -250,38 +252,19 @@ fn damaged_columns_fail_only_the_trainings_that_need_them() {
         "{refusal}"
     );
 
-    let printed = sandbox.built("data", "spec.toml", &["--profile", "profile", "--json"]);
-    assert!(
-        printed.stderr.contains("missing") || printed.stdout.contains("missing"),
-        "{}",
-        printed.stderr
-    );
-    let answer = printed.clone().json();
-    let missing = answer["missing"].as_array().unwrap();
-    let sparse = |text: &serde_json::Value| text.as_str().unwrap().starts_with("the training of 4x4-b8-k");
-    assert!(!missing.is_empty() && missing.iter().all(sparse), "{answer}");
+    let verify = || sandbox.imgcalc(&["data", "verify", "fashion", "--base", "base", "--json"]);
+    assert!(verify().stderr.contains("damaged columns are made again"));
 
-    let all = attempts(&sandbox, "data");
-    let quarantined: Vec<_> = all.values().filter(|task| task.status == "quarantined").collect();
-    assert_eq!(quarantined.len(), missing.len(), "{quarantined:?}");
-    for task in quarantined {
-        assert!(task.what.contains("4x4-b8"), "{task:?}");
-        let last = task.attempts.last().unwrap()["failure"].clone();
-        assert_eq!(last["class"], "bad_data", "{task:?}");
-        let why = last["message"].as_str().unwrap();
-        assert!(
-            why.contains("4x4-b8-k8-q50/rg-00000") && why.contains("damaged"),
-            "{task:?}"
-        );
+    sandbox.built("data", "spec.toml", &recorded);
+    for task in attempts(&sandbox, "data").values() {
+        assert_eq!(task.attempts.len(), 1, "{task:?}");
     }
-    // Other formats are trained, and the answer covers all formats.
-    let status = sandbox.ask("data", &["status", "--json"]).json();
-    assert!(status["seconds_left"].is_null(), "{status}");
-    let chain = status["chain"].as_array().unwrap();
-    let dense = |link: &serde_json::Value| link["format"].as_str().unwrap().starts_with("1x1-b8");
-    assert!(!chain.is_empty() && chain.iter().all(dense), "{status}");
-    let formats = sandbox.ask("data", &["explore", "--all", "--json"]).json();
-    assert_eq!(formats.as_array().unwrap().len(), 16, "the others are predicted");
+    assert_eq!(
+        Outcome::of(&sandbox, "data"),
+        Outcome::of(&sandbox, "undisturbed")
+    );
+    assert!(std::fs::read(&path).unwrap() == intact);
+    verify().ok();
 }
 
 #[test]

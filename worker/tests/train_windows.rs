@@ -187,14 +187,23 @@ fn a_net_learns_from_the_coefficients_of_jpeg_files() {
 }
 
 #[test]
-fn a_read_error_during_a_training_keeps_its_failure_class() {
-    let world = world();
-    let key = column::key(&world.manifest.digest, world.format, 0);
-    let mut bytes = world.base.get(&key).unwrap().to_vec();
-    bytes[100] ^= 1;
-    world.base.delete(&key).unwrap();
-    world.base.put(&key, bytes).unwrap();
-    let failure = train(&world, 1024).unwrap_err();
+fn a_training_makes_damaged_columns_again_unless_their_pixels_are_damaged_too() {
+    let (calm, world) = (world(), world());
+    let flip = |key: &str| {
+        let mut bytes = world.base.get(key).unwrap().to_vec();
+        bytes[100] ^= 1;
+        world.base.put(key, bytes).unwrap();
+    };
+    let key = column::key(&world.manifest.digest, world.format, 1);
+    flip(&key);
+    let [expected, found] = [&calm, &world].map(|world| train(world, 1024).unwrap());
+    assert_eq!(found.weights.digest, expected.weights.digest);
+    assert_eq!(world.base.get(&key), calm.base.get(&key));
+
+    let pixels = &world.manifest.images[1].key;
+    flip(&key);
+    flip(pixels);
+    let failure = train(&world, 1025).unwrap_err();
     assert_eq!(failure.class, FailureClass::BadData, "{failure}");
-    assert!(failure.message.contains(&key), "{failure}");
+    assert!(failure.message.contains(pixels), "{failure}");
 }

@@ -35,7 +35,7 @@ use imgcalc_shared::task::{Input, Outcome, Start, Task, TaskId, TrainTask, Train
 use imgcalc_shared::training::Representation;
 pub use pace::Pace;
 pub use path::CriticalPath;
-pub use rehearsal::{TRIALS_GUESSED, ready_after, rehearse};
+pub use rehearsal::{Rehearsal, TRIALS_GUESSED, Unrehearsed, ready_after, rehearse};
 pub use results::{Ended, Results};
 use serde::{Deserialize, Serialize};
 pub use stage::Stage;

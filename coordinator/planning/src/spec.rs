@@ -6,6 +6,7 @@ mod resolve;
 mod search;
 mod sensitivity;
 mod space;
+mod syntax;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) mod testing;
 mod training;
@@ -23,6 +24,7 @@ pub use embedding::{EmbeddingSpec, Method};
 pub use resolve::{DatasetFacts, Surroundings};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
 pub use sensitivity::SensitivitySpec;
+pub use syntax::toml_error;
 pub use training::{Auto, BatchSize, InputSpec, StartSpec, TrainingPreset, TrainingSpec};
 
 /// A build spec as written. [`Spec::parse`] reads and checks it.
@@ -228,11 +230,7 @@ impl Default for WorkersSpec {
 impl Spec {
     /// Reads and checks a spec.
     pub fn parse(text: &str) -> Result<Spec, SpecError> {
-        let syntax = |error: toml::de::Error| SpecError::Syntax(error.to_string().trim().to_string());
-        // Errors from the text show the line, but only reading a value notices a list that is longer than its field allows.
-        toml::from_str::<Spec>(text).map_err(syntax)?;
-        let value = toml::from_str::<toml::Value>(text).map_err(syntax)?;
-        let spec: Spec = value.try_into().map_err(syntax)?;
+        let spec = syntax::read(text)?;
         check::check(&spec)?;
         Ok(spec)
     }

@@ -4,7 +4,7 @@
 use super::output::{self, Output, note};
 use super::units::percent;
 use anyhow::{Context, anyhow, bail, ensure};
-use imgcalc_data::{image_file, local_files, prepare};
+use imgcalc_data::{image_file, local_files, prepare, printable, printable_path};
 use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServiceClient;
 use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{
@@ -12,6 +12,7 @@ use imgcalc_proto::inference::{
     RepositoryIndexRequest, TensorContents,
 };
 use imgcalc_proto::security::{Bearer, Line, Token};
+use imgcalc_shared::envelope;
 use imgcalc_shared::package::Package;
 use serde::Serialize;
 use std::ops::Range;
@@ -84,7 +85,7 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
     for files in arguments.files.chunks(BATCH) {
         let read = |path: &PathBuf| {
             let values = image_file::read(path).and_then(|file| prepare::values(&file, &net.package));
-            let values = values.map_err(|why| note!("error: {} cannot be used: {why}", path.display()));
+            let values = values.map_err(|why| note!("error: {} cannot be used: {why}", printable_path(path)));
             Some((path.clone(), values.ok()?))
         };
         let read = block_in_place(|| files.iter().filter_map(read).unzip());
@@ -107,7 +108,7 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
         let row = |Classified { file, found }: &Classified| {
             let class = format!("{}{}", found.class, if found.is_final { "" } else { " (unsure)" });
             [
-                file.display().to_string(),
+                printable_path(file),
                 class,
                 percent(Some(found.confidence.into())),
             ]
@@ -168,7 +169,7 @@ fn refused(status: tonic::Status) -> anyhow::Error {
                 status.code()
             )
         }
-        _ => anyhow!("{}", status.message()),
+        _ => anyhow!("{}", printable(status.message())),
     }
 }
 
@@ -208,7 +209,10 @@ impl Net {
             ..ModelMetadataRequest::default()
         };
         let metadata = client.model_metadata(request).await.map_err(refused)?;
-        let package = serde_json::from_str(&metadata.into_inner().package).context(OTHER_VERSION)?;
+        let package = match envelope::parse_intact(metadata.into_inner().package.as_bytes()) {
+            Err(error) if error.is_newer() => bail!("the host's package cannot be read: {error}"),
+            package => package.context(OTHER_VERSION)?,
+        };
         Ok(Net { client, package })
     }
 

@@ -8,6 +8,7 @@ use super::target::Target;
 use super::units::{self, percent};
 use anyhow::{Context, bail};
 use comfy_table::Table;
+use imgcalc_data::printable;
 use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
 use imgcalc_planning::time_budget::TimeBudget;
 use min_accuracy::MinAccuracy;
@@ -111,7 +112,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         found.len(),
         answer.candidates.len(),
         answer.batch,
-        answer.hardware
+        printable(&answer.hardware)
     );
     if let (Some(time), Some(us)) = (
         arguments.limits.time.filter(|time| time.is_relative()),

@@ -3,7 +3,7 @@
 use super::data::progress::Display;
 use super::output::{self, Output};
 use imgcalc_data::inspect::{Parts, Report};
-use imgcalc_data::{Base, arguments};
+use imgcalc_data::{Base, arguments, printable};
 use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ fn table(parts: &Parts) -> String {
 
 fn plain(value: &Value) -> String {
     match value {
-        Value::String(text) => text.clone(),
+        Value::String(text) => printable(text),
         Value::Array(values) => values.iter().map(plain).collect::<Vec<_>>().join(", "),
         Value::Number(number) if number.is_f64() => format!("{:.2}", number.as_f64().unwrap_or(f64::NAN)),
         other => other.to_string(),

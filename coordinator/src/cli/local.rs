@@ -197,7 +197,8 @@ async fn watch(peer: &Peer, id: &BuildId, pool: &mut Pool) -> anyhow::Result<Box
         }
         if let Some(why) = failure {
             bail!(
-                "{why}\n  the build has stopped, but nothing was lost; run the same command to continue it"
+                "{}\n  the build has stopped, but nothing was lost; run the same command to continue it",
+                imgcalc_data::printable(why)
             );
         }
     }

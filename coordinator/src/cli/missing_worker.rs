@@ -1,6 +1,7 @@
 //! Finds out why a build is making no progress: which kind of worker its ready tasks are waiting for.
 
 use crate::view::{BuildView, Overview, PoolView, WorkerView};
+use imgcalc_data::printable;
 use imgcalc_planning::plan::{Plan, Planned, Readiness};
 use std::collections::BTreeSet;
 
@@ -45,7 +46,7 @@ pub(super) fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> O
     if suitable.is_empty() {
         let wanted = ready.iter().filter_map(|planned| planned.task.hardware());
         let classes = with_base.iter().filter_map(|worker| worker.hardware.as_deref());
-        let list = |classes: BTreeSet<&str>| classes.into_iter().collect::<Vec<_>>().join(", ");
+        let list = |classes: BTreeSet<&str>| printable(classes.into_iter().collect::<Vec<_>>().join(", "));
         return Some(format!(
             "a worker of hardware class {}: the registered workers have {}; start one of that class, or submit with \
              `--hardware` or a recorded profile",
@@ -58,7 +59,7 @@ pub(super) fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> O
         for planned in ready.iter().filter(|planned| is_of_class(planned, worker)) {
             let mut known = worker.troubles.iter();
             let trouble = known.find(|trouble| trouble.concerns(&planned.id, base))?;
-            troubles.push(format!("{}: {}", worker.name, trouble.what));
+            troubles.push(printable(format!("{}: {}", worker.name, trouble.what)));
         }
         troubles.dedup();
     }

@@ -1,6 +1,10 @@
 //! The only module that writes to stdout: text for people, JSON for programs. Hints and progress go to stderr.
+//!
+//! Control characters are escaped. Only line breaks remain, and not in tables: a name that goes into other text must pass
+//! through [`printable`] first.
 
 use comfy_table::{CellAlignment, ContentArrangement, Row, Table, presets};
+use imgcalc_data::{printable, printable_json, printable_lines};
 use serde::Serialize;
 use std::fmt::Display;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -47,9 +51,10 @@ impl Output {
         text: impl FnOnce(&T) -> D,
     ) -> anyhow::Result<()> {
         if self.json {
-            return line(serde_json::to_string_pretty(value)?);
+            let json = printable_json(&serde_json::to_string_pretty(value)?);
+            return write(|out| writeln!(out, "{json}"));
         }
-        let text = text(value).to_string();
+        let text = printable_lines(&text(value).to_string());
         write(|out| {
             text.lines()
                 .try_for_each(|line| writeln!(out, "{}", line.trim_end()))
@@ -74,11 +79,24 @@ impl ListOutput {
 }
 
 /// A table with these headings, separated by ` | `. A heading that starts with `>` aligns its column to the right.
+/// One that starts with `*` allows several lines in its cells.
 pub(super) fn table<R: Into<Row>>(headings: &str, rows: impl IntoIterator<Item = R>) -> Table {
     let headings = || headings.split(" | ");
     let mut table = Table::new();
-    table.set_header(headings().map(|heading| heading.trim_start_matches('>')));
-    table.add_rows(rows);
+    table.set_header(headings().map(|heading| heading.trim_start_matches(['>', '*'])));
+    for row in rows {
+        let row: Row = row.into();
+        let keep_lines = headings().map(|heading| heading.starts_with('*'));
+        let cells = row.cell_iter().zip(keep_lines.chain(std::iter::repeat(false)));
+        table.add_row(cells.map(|(cell, keeps_lines)| {
+            let text = cell.content();
+            if keeps_lines {
+                printable_lines(&text)
+            } else {
+                printable(text)
+            }
+        }));
+    }
     for (column, heading) in table.column_iter_mut().zip(headings()) {
         if heading.starts_with('>') {
             column.set_cell_alignment(CellAlignment::Right);
@@ -103,7 +121,11 @@ pub(super) fn first_rows<R: Into<Row>>(headings: &str, rows: impl ExactSizeItera
 /// One name and value per line. Continuation lines of a value are aligned with its first line.
 pub(super) fn facts<N: Display>(facts: impl IntoIterator<Item = (N, String)>) -> String {
     let mut table = Table::new();
-    table.add_rows(facts.into_iter().map(|(name, value)| [name.to_string(), value]));
+    table.add_rows(
+        facts
+            .into_iter()
+            .map(|(name, value)| [name.to_string(), printable_lines(&value)]),
+    );
     plain(table).trim_fmt()
 }
 
@@ -115,7 +137,7 @@ pub(super) fn sections(parts: impl IntoIterator<Item = String>) -> String {
 
 /// Prints one line, for example a name that another command takes.
 pub(super) fn line(text: impl Display) -> anyhow::Result<()> {
-    write(|out| writeln!(out, "{text}"))
+    write(|out| writeln!(out, "{}", printable_lines(&text.to_string())))
 }
 
 /// Writes to stdout. If the reader has closed the pipe, as `| head -1` does, the program exits quietly.
@@ -152,5 +174,11 @@ mod tests {
         let shown = facts([("name", "x\ny".to_string()), ("", "z".to_string())]);
         assert_eq!(shown, "name  x\n      y\n      z");
         assert_eq!(sections(["a".into(), String::new(), "b".into()]), "a\n\nb");
+    }
+
+    #[test]
+    fn cells_cannot_control_the_terminal_or_add_rows() {
+        let shown = table("name | *more", [["a\n\x1b", "b\n\x07"]]).trim_fmt();
+        assert_eq!(shown, "name       more\na\\n\\u{1b}  b\n           \\u{7}");
     }
 }

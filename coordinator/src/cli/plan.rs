@@ -9,9 +9,9 @@ use super::target::Target;
 use super::units::{duration, parse_size};
 use super::{pools, progress};
 use crate::view::{BuildView, HoursBudget};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use imgcalc_planning::build::Build;
-use imgcalc_planning::plan::{Plan, Results, Stage, TRIALS_GUESSED, rehearse};
+use imgcalc_planning::plan::{Plan, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse};
 use imgcalc_planning::search::Budget;
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_planning::time_budget::TimeBudget;
@@ -23,6 +23,10 @@ use imgcalc_shared::task::{Task, TaskId};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+/// A dry run starts no further step after this time.
+const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -55,6 +59,7 @@ pub(super) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
         &file,
         arguments.size,
         earlier.as_ref().map(|(plan, view)| (plan, view)),
+        &|| false,
     )?;
     found
         .facts
@@ -87,10 +92,12 @@ async fn look_up(target: &Target, name: &str) -> anyhow::Result<(Option<BuildVie
 type Earlier<'a> = (&'a Plan, &'a BuildView);
 
 /// Plans a build for its dataset, or for images of `size`. `earlier` is the latest build of the same name.
+/// Gives up once `stop` returns true.
 pub(super) fn dry_run(
     file: &SpecFile,
     size: Option<Size>,
     earlier: Option<Earlier>,
+    stop: &dyn Fn() -> bool,
 ) -> anyhow::Result<DryRun> {
     let dataset = match size {
         Some(size) => imagined(size, &file.spec),
@@ -107,7 +114,10 @@ pub(super) fn dry_run(
     let build = file.spec.resolve(&surroundings)?;
     let space = build.space.formats().len();
     let (feasible, infeasible) = build.space.split(build.size);
-    let whole = rehearse(&build);
+    let Rehearsal {
+        plan: whole,
+        is_simplified,
+    } = rehearse_in_time(&build, stop)?;
     let (cost, brute_force) = progress::costs(&build, &whole);
     let profiles = |wanted: fn(&Task) -> bool| {
         let profile = whole
@@ -165,6 +175,7 @@ pub(super) fn dry_run(
         "time_budgets": budgets.iter().map(|(field, time, us)| json!({ "field": field, "time": time, "time_us": us }))
             .collect::<Vec<_>>(),
         "hours": hours,
+        "simplified": is_simplified,
         "cost_epochs": cost,
         "cost_epochs_brute_force": brute_force,
     });
@@ -267,9 +278,26 @@ pub(super) fn dry_run(
                 ),
             ),
         ]);
+        if is_simplified {
+            let words = "there are too many rounds to go through, so these figures assume evenly spaced buckets in one round";
+            facts.push(("estimate", words.into()));
+        }
         facts
     };
     Ok(DryRun { value, facts })
+}
+
+fn rehearse_in_time(build: &Build, stop: &dyn Fn() -> bool) -> anyhow::Result<Rehearsal> {
+    let start = Instant::now();
+    let is_late = || start.elapsed() > TIME_LIMIT;
+    match rehearse(build, &|| stop() || is_late()) {
+        Err(Unrehearsed::Stopped) if is_late() => bail!(
+            "the spec is valid, but its dry run takes longer than the {} s allowed; lower the budgets of its searches to \
+             see a plan, or build it without one",
+            TIME_LIMIT.as_secs()
+        ),
+        rehearsal => Ok(rehearsal?),
+    }
 }
 
 /// Estimates how many hours all trainings would take on one worker, at the speed of an earlier build. `None` if that

@@ -5,7 +5,7 @@ use super::output::note;
 use super::target::Target;
 use crate::ledger::Record;
 use anyhow::{Context, bail};
-use imgcalc_data::local_files;
+use imgcalc_data::{local_files, printable};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::plan::{Results, Stage};
 use imgcalc_shared::envelope;
@@ -55,7 +55,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     note!(
         "wrote {} profile results for {} to {}",
         records.len(),
-        view.build.hardware,
+        printable(&view.build.hardware),
         out.display()
     );
     Ok(())
@@ -101,8 +101,8 @@ impl Recorded {
             "the profile {} was measured on {}, but the build is for {}; leave out the hardware class to use the one from the \
              profile",
             self.path.display(),
-            self.hardware,
-            build.hardware
+            printable(&self.hardware),
+            printable(&build.hardware)
         );
         Ok(self.records)
     }

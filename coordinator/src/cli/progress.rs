@@ -3,6 +3,7 @@
 use super::net_search;
 use super::units::{self, percent};
 use crate::view::{BuildView, RunningAttempt};
+use imgcalc_data::printable;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::explore::BytesRead;
@@ -47,7 +48,7 @@ pub(super) fn stage_words(plan: &Plan) -> String {
 }
 
 pub(super) fn running_words(running: &RunningAttempt) -> String {
-    let mut words = format!("{}: {}", running.worker, running.what);
+    let mut words = format!("{}: {}", printable(&running.worker), running.what);
     if let Some(progress) = &running.progress {
         words += &format!(", epoch {}/{}", progress.epoch, progress.epochs);
         words += &format!(", loss {:.3}", progress.loss);

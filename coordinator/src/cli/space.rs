@@ -92,11 +92,8 @@ pub(super) fn table(parts: &[Part]) -> String {
 /// Reads everything that determines which objects in a base are in use. Warns about damaged objects.
 pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
     let contents = Contents::read(base)?;
-    for (key, why) in &contents.damaged {
-        note!(
-            "warning: {key} in {} is damaged: {why}; anything it may refer to will be kept",
-            base.url()
-        );
+    for why in contents.damaged.values() {
+        note!("warning: {why}; anything it may refer to will be kept");
     }
     Ok(contents)
 }

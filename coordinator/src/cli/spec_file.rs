@@ -93,8 +93,13 @@ fn find<T>(
     load: fn(&Base, &str) -> Result<T, Failure>,
 ) -> anyhow::Result<T> {
     // Access to a base blocks while it waits for the object store.
-    let found = tokio::task::block_in_place(|| load(&Base::open_existing(&file.base)?, name));
-    Ok(found.map_err(|failure| FieldError::new(field, format!("{name:?}"), failure.message))?)
+    let refused =
+        |field, value: &str, failure: Failure| FieldError::new(field, format!("{value:?}"), failure.message);
+    tokio::task::block_in_place(|| {
+        let base =
+            Base::open_existing(&file.base).map_err(|failure| refused("base", &file.spec.base, failure))?;
+        Ok(load(&base, name).map_err(|failure| refused(field, name, failure))?)
+    })
 }
 
 #[cfg(test)]

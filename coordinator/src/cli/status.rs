@@ -81,7 +81,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             facts.push(("batch", format!("{batch} images per step, as measured")));
         }
         if let (Some(left), true) = (left, view.phase == BuildPhase::Running) {
-            facts.push(("time left", format!("about {}", units::duration(left))));
+            facts.push(("time left", format!("about {}", units::time_left(left))));
         }
         if plan.has_learned_nothing(&view.build) {
             facts.push(("accuracy", LEARNED_NOTHING.into()));

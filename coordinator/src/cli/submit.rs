@@ -14,6 +14,7 @@ use super::watch::Watch;
 use crate::ledger::{BuildPhase, Wanted};
 use crate::view::{BuildView, Overview, PoolView};
 use anyhow::{Context, bail};
+use imgcalc_data::printable;
 use imgcalc_planning::build::BuildId;
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
@@ -178,9 +179,10 @@ async fn only_class(source: &mut Source) -> anyhow::Result<String> {
     let others: Vec<&str> = classes.map(String::as_str).collect();
     anyhow::ensure!(
         others.is_empty(),
-        "the workers belong to several hardware classes, {first} and {}; name the one to profile on with --hardware, or with \
+        "the workers belong to several hardware classes, {} and {}; name the one to profile on with --hardware, or with \
          `profile.hardware` in the spec",
-        others.join(", ")
+        printable(first),
+        printable(others.join(", "))
     );
     Ok(first.clone())
 }

@@ -69,6 +69,11 @@ pub(super) fn budget(us: f64, written: Option<TimeBudget>) -> String {
     }
 }
 
+/// Formats an estimate of the time left, given in seconds. Fractions of a second are rounded up.
+pub(super) fn time_left(seconds: f64) -> String {
+    duration(seconds.max(1.0))
+}
+
 /// Formats a large integer with few digits, for example `1.23 M`.
 pub(super) fn count(value: u64) -> String {
     match value as f64 {
@@ -131,6 +136,7 @@ mod tests {
             ["45.7 µJ", "1.23 mJ", "2.50 J"]
         );
         assert_eq!([12.4, 7320.0].map(duration), ["12 s", "2.0 h"]);
+        assert_eq!([0.92033, 12.4].map(time_left), ["1 s", "12 s"]);
         assert_eq!(
             [0, 9_999, 12_345, 3_456_789].map(count),
             ["0", "9999", "12.3 k", "3.46 M"]

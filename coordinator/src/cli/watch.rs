@@ -177,7 +177,7 @@ fn reported_as(stage: Stage) -> Option<&'static str> {
 /// The estimated time left, after a comma; empty if there is no estimate yet.
 fn left_words(view: &BuildView, plan: &Plan) -> String {
     time_left(view, plan).map_or(String::new(), |seconds| {
-        format!(", about {} left", units::duration(seconds))
+        format!(", about {} left", units::time_left(seconds))
     })
 }
 

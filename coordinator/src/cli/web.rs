@@ -29,10 +29,13 @@ use super::output::{self, note};
 use super::target::Target;
 use access::Access;
 use anyhow::{Context, ensure};
-use axum::Router;
+use axum::extract::DefaultBodyLimit;
 use axum::middleware::{from_fn, from_fn_with_state};
+use axum::routing::get;
+use axum::{Json, Router};
 use gateway::Gateway;
 use imgcalc_proto::security::Token;
+use serde_json::json;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -118,12 +121,15 @@ fn router(gateway: Arc<Gateway>, access: Arc<Access>) -> Router {
     let may_change = from_fn_with_state(access.clone(), access::may_change);
     let changes = changes::router(gateway.clone()).layer(may_change);
     let calls = builds::router().merge(spec::router()).merge(changes);
+    let allowed = Json(json!({ "read_only": access.read_only }));
+    let calls = calls.route("/access", get(move || std::future::ready(allowed)));
     let calls = calls
         .with_state(gateway)
         .layer(from_fn_with_state(access.clone(), access::is_known));
     Router::new()
         .nest("/api", calls.merge(access::router(access)))
         .fallback(page::file)
+        .layer(DefaultBodyLimit::max(reply::REQUEST_BYTES_MAX))
         .layer(from_fn(reply::finish))
 }
 
@@ -155,6 +161,16 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn a_request_that_is_too_long_is_refused() {
+        let bearer = format!("Bearer {}", "t".repeat(32));
+        for (more, expected) in [(0, StatusCode::OK), (1, StatusCode::PAYLOAD_TOO_LARGE)] {
+            let body = Body::from(" ".repeat(reply::REQUEST_BYTES_MAX + more));
+            let request = request("POST", "/api/plan", &[("authorization", &bearer)]).map(|_| body);
+            assert_eq!(status(false, request).await, expected);
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn only_known_callers_change_anything() {
         let token = "t".repeat(32);
         let bearer = format!("Bearer {token}");
@@ -165,6 +181,7 @@ mod tests {
         let own = ("x-imgcalc", "page");
         let calls = [
             ("GET", "/api/overview"),
+            ("GET", "/api/access"),
             ("POST", "/api/plan"),
             ("POST", "/api/builds"),
             ("POST", "/api/builds/x/cancel"),

@@ -8,6 +8,7 @@ use super::units;
 use crate::view::{Overview, Trouble, WorkerView};
 use anyhow::Context;
 use comfy_table::Table;
+use imgcalc_data::printable;
 use imgcalc_proto::v1::DrainRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use std::time::Duration;
@@ -73,13 +74,16 @@ fn table(workers: &[WorkerView]) -> Table {
             },
         ]
     };
-    let headings = "worker | machine | hardware | state | task | read | trouble";
+    let headings = "worker | machine | hardware | state | task | read | *trouble";
     output::table(headings, workers.iter().map(row))
 }
 
 fn words(trouble: &Trouble) -> String {
     let (since, until) = (units::date(trouble.since_ms), units::date(trouble.until_ms));
-    format!("{} (since {since}; not tried again before {until})", trouble.what)
+    format!(
+        "{} (since {since}; not tried again before {until})",
+        printable(&trouble.what)
+    )
 }
 
 async fn drain(target: &Target, worker: &str, cancel: bool, no_wait: bool) -> anyhow::Result<()> {
@@ -96,6 +100,8 @@ async fn drain(target: &Target, worker: &str, cancel: bool, no_wait: bool) -> an
         cancel,
     };
     group.call(BuildsClient::drain, request.clone()).await?;
+    let worker_name = worker;
+    let worker = printable(worker);
     if cancel {
         note!("worker {worker} will keep working");
         return Ok(());
@@ -108,7 +114,7 @@ async fn drain(target: &Target, worker: &str, cancel: bool, no_wait: bool) -> an
     loop {
         tokio::time::sleep(DRAIN_POLL).await;
         let overview = source.overview().await?;
-        let known = find(&overview, worker);
+        let known = find(&overview, worker_name);
         missed = known.map_or(missed + 1, |_| 0);
         match known {
             None if missed < MISSED_MAX => {}

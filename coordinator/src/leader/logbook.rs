@@ -1,5 +1,6 @@
 //! Log lines of builds. They are appended to one file per build and sent to readers; they never enter the ledger.
 
+use imgcalc_data::printable;
 use imgcalc_planning::build::BuildId;
 use std::collections::HashMap;
 use std::fs::File;
@@ -52,14 +53,17 @@ impl Logbook {
         }
     }
 
-    /// Writes lines, each with the time and the name of its source.
+    /// Writes lines, each with the time and the name of its source. Control characters are escaped.
     pub(super) fn write(&mut self, build: &BuildId, who: &str, text: &str) {
         if self.folder.is_none() {
             return;
         }
         tracing::info!(%build, source = who, "{text}");
         let now = humantime::format_rfc3339_seconds(SystemTime::now());
-        let lines: Vec<String> = text.lines().map(|line| format!("{now} {who}: {line}")).collect();
+        let lines: Vec<String> = text
+            .lines()
+            .map(|line| printable(format!("{now} {who}: {line}")))
+            .collect();
         if let Err(error) = self.append(build, &lines) {
             // A lost log line must not stop a build.
             tracing::warn!("the log file of {build} cannot be written: {error}");
@@ -156,6 +160,16 @@ mod tests {
             let (_, mut live) = lines.try_recv().unwrap().unwrap();
             assert_eq!(live.try_recv(), Err(expected));
         }
+    }
+
+    #[test]
+    fn a_worker_cannot_forge_a_line() {
+        let folder = tempfile::tempdir().unwrap();
+        let build = BuildId("b".into());
+        Logbook::new(Some(folder.path().into())).write(&build, "w\ncoordinator", "one\x1b\rx\ntwo");
+        let lines = read(folder.path(), &build).unwrap();
+        let lines: Vec<&str> = lines.iter().map(|line| line.split_once(' ').unwrap().1).collect();
+        assert_eq!(lines, [r"w\ncoordinator: one\u{1b}\rx", r"w\ncoordinator: two"]);
     }
 
     #[test]

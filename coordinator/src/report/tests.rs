@@ -39,7 +39,10 @@ fn check_well_formed(page: &str) {
 #[test]
 fn energy_and_top5_accuracy_are_shown_only_where_they_apply() {
     let build = testing::build();
-    let mut answer = imgcalc_planning::plan::rehearse(&build).answer(&build);
+    let mut answer = imgcalc_planning::plan::rehearse(&build, &|| false)
+        .unwrap()
+        .plan
+        .answer(&build);
     let tables =
         |answer: &Answer, top5| tables::front(&answer.front(), top5) + &tables::baselines(answer, top5);
     let without = tables(&answer, false);

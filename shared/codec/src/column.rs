@@ -13,9 +13,10 @@ mod write;
 
 use crate::coding::{self, CodingError};
 use crate::quantiser::EXTENSION_BYTES;
-use crate::sealed::{BadBytes, Magic};
+use crate::sealed::{BadBytes, Fields, Magic};
 use crate::{CodecError, Layout};
 use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::envelope::newer;
 use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 use std::ops::Range;
 
@@ -153,6 +154,41 @@ pub enum ColumnError {
         /// The first fault found in the chunk.
         fault: CodingError,
     },
+    /// The checksum of a chunk matches, and its values have a coding of a newer release.
+    #[error("{}", newer(format_args!("it has the unknown coding {}", .0)))]
+    NewerCoding(u8),
+}
+
+impl ColumnError {
+    /// Whether a newer release wrote the object. It must then be neither replaced nor deleted.
+    pub fn is_newer(&self) -> bool {
+        match self {
+            ColumnError::Bytes(error) => error.is_newer(),
+            ColumnError::Codec(error) => error.is_newer(),
+            other => matches!(other, ColumnError::NewerCoding(_)),
+        }
+    }
+
+    /// The error for a fault in a chunk. Chunks are decoded only after their checksum has been verified.
+    fn of_chunk(diagonal: u16, channel: u16, fault: CodingError) -> ColumnError {
+        match fault {
+            CodingError::Coding(coding) => ColumnError::NewerCoding(coding),
+            fault => ColumnError::Chunk {
+                diagonal,
+                channel,
+                fault,
+            },
+        }
+    }
+}
+
+/// Checks the start of an object whose trailer has a version that this program reads. Both state the same version, so a
+/// higher one is damage here.
+fn check_head(object: &[u8]) -> Result<(), BadBytes> {
+    match MAGIC.check(&mut Fields(object)) {
+        Err(BadBytes::Newer { .. }) => Err(BadBytes::Version),
+        checked => checked,
+    }
 }
 
 /// Size of the trailer and of a footer for this number of chunks, in bytes.

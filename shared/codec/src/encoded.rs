@@ -17,6 +17,7 @@ mod planes;
 use crate::coding::{self, CodingError, RUN_VALUES_MAX, Shape};
 use crate::sealed::{BadBytes, Magic, seal};
 use crate::{CodecError, Layout, Picture, Transform, quantiser};
+use imgcalc_shared::envelope::newer;
 use imgcalc_shared::format::{Family, Format, Size};
 
 pub use planes::{Planes, PlanesDecoder};
@@ -55,7 +56,10 @@ pub enum EncodedError {
     Codec(#[from] CodecError),
     /// The checksum of the file matches, but its values cannot be decoded.
     #[error("its values are damaged: {0}")]
-    Coding(#[from] CodingError),
+    Coding(CodingError),
+    /// The checksum of the file matches, and its values have a coding of a newer release.
+    #[error("{}", newer(format_args!("it has the unknown coding {}", .0)))]
+    NewerCoding(u8),
     /// A batch must have 1 to 65,535 images and at least one anti-diagonal.
     #[error(
         "a batch must have 1 to 65535 images and from < keep, but it has {images} images, from = {from} and keep = {keep}"
@@ -71,6 +75,26 @@ pub enum EncodedError {
     /// More than [`RUN_VALUES_MAX`] values were given for a batch.
     #[error("a batch cannot have {0} values: at most {RUN_VALUES_MAX} are allowed; use fewer images")]
     BatchTooLong(usize),
+}
+
+impl From<CodingError> for EncodedError {
+    fn from(error: CodingError) -> Self {
+        match error {
+            CodingError::Coding(coding) => EncodedError::NewerCoding(coding),
+            other => EncodedError::Coding(other),
+        }
+    }
+}
+
+impl EncodedError {
+    /// Whether a newer release wrote the file or batch.
+    pub fn is_newer(&self) -> bool {
+        match self {
+            EncodedError::Bytes(error) => error.is_newer(),
+            EncodedError::Codec(error) => error.is_newer(),
+            other => matches!(other, EncodedError::NewerCoding(_)),
+        }
+    }
 }
 
 /// Encodes a picture in this format, as the contents of an `.ic` file.

@@ -36,6 +36,7 @@ mod transforms;
 mod tuples;
 
 use imgcalc_shared::dataset::SIDE_MAX;
+use imgcalc_shared::envelope::newer;
 use imgcalc_shared::format::{BadFormat, Family, Format, Size};
 use imgcalc_shared::space::Infeasible;
 
@@ -59,10 +60,10 @@ pub enum CodecError {
     #[error(transparent)]
     Infeasible(#[from] Infeasible),
     /// A persisted [`Layout`] contains this code, but only 0 to 3 are defined.
-    #[error("sampling code {0} is unknown")]
+    #[error("{}", newer(format_args!("it has the unknown sampling code {}", .0)))]
     Sampling(u16),
     /// A persisted [`Layout`] contains this code, but only 0 to 6 are defined.
-    #[error("shape code {0} is unknown")]
+    #[error("{}", newer(format_args!("it has the unknown shape code {}", .0)))]
     BlockShape(u16),
     /// The format treats Y, Cb and Cr differently, but the image has only one channel.
     #[error(
@@ -106,6 +107,13 @@ pub enum CodecError {
         /// Length of the given slice.
         found: usize,
     },
+}
+
+impl CodecError {
+    /// Whether a newer release wrote the layout. Layouts are parsed only after their checksum has been verified.
+    pub fn is_newer(&self) -> bool {
+        matches!(self, CodecError::Sampling(_) | CodecError::BlockShape(_))
+    }
 }
 
 /// `round(value / quant)` with ties away from zero, in integer arithmetic. `quant` must be at least 1.

@@ -5,7 +5,11 @@
 //! fields    …
 //! checksum  u64 xxh3-64 of everything before it     8
 //! ```
+//!
+//! A reader accepts every version from 1 to its own. A higher one means that a newer release wrote the object, unless the
+//! checksum shows that only the version was altered.
 
+use imgcalc_shared::envelope::{higher_version, newer};
 use twox_hash::XxHash3_64;
 
 /// Why the input is not a valid object of the expected kind.
@@ -14,12 +18,15 @@ pub enum BadBytes {
     /// The object does not start with this name, so it is of a different kind.
     #[error("it does not start with the magic bytes of an {} file", .0.trim_end_matches('\0'))]
     Magic(&'static str),
-    /// The object is of the expected kind, but has a different version.
-    #[error("it has version {found}, but this program reads version {known}")]
-    Version {
+    /// The object is of the expected kind, but its version is 0, or it states two different versions.
+    #[error("its version number is altered")]
+    Version,
+    /// A newer release wrote the object. It must be neither replaced nor deleted.
+    #[error("{}", newer(higher_version(.found, .known)))]
+    Newer {
         /// Version of the object.
         found: u16,
-        /// The only version that this program reads.
+        /// The highest version that this program reads.
         known: u16,
     },
     /// Bytes are missing or left over.
@@ -35,13 +42,20 @@ pub enum BadBytes {
 pub struct Magic {
     /// 14 bytes of ASCII.
     pub name: &'static str,
-    /// Stored after the name. Objects of any other version are rejected.
+    /// Stored after the name. Objects of a higher version are rejected.
     pub version: u16,
 }
 
 /// The remaining bytes of an object, which are read field by field.
 #[derive(Clone, Copy, Debug)]
 pub struct Fields<'a>(pub &'a [u8]);
+
+impl BadBytes {
+    /// Whether a newer release wrote the object. All other errors mean damage, or an object of another kind.
+    pub fn is_newer(&self) -> bool {
+        matches!(self, BadBytes::Newer { .. })
+    }
+}
 
 impl Magic {
     /// Combined length of the name and the version.
@@ -64,8 +78,9 @@ impl Magic {
         }
         fields.bytes(self.name.len())?;
         match fields.u16()? {
-            found if found == self.version => Ok(()),
-            found => Err(BadBytes::Version {
+            0 => Err(BadBytes::Version),
+            found if found <= self.version => Ok(()),
+            found => Err(BadBytes::Newer {
                 found,
                 known: self.version,
             }),
@@ -75,12 +90,26 @@ impl Magic {
     /// Checks magic, version and checksum, and returns the bytes between them.
     pub fn open(self, object: &[u8]) -> Result<Fields<'_>, BadBytes> {
         let mut fields = Fields(object);
-        self.check(&mut fields)?;
+        match self.check(&mut fields) {
+            Err(BadBytes::Newer { .. }) if self.was_readable(object) => return Err(BadBytes::Checksum),
+            checked => checked?,
+        }
         let (inner, stated) = fields.0.split_last_chunk().ok_or(BadBytes::Length)?;
         match checksum(&object[..Magic::BYTES + inner.len()]) == u64::from_le_bytes(*stated) {
             true => Ok(Fields(inner)),
             false => Err(BadBytes::Checksum),
         }
+    }
+
+    /// Whether the object's checksum would hold if it stated a version that this program reads.
+    fn was_readable(self, object: &[u8]) -> bool {
+        let Some((inner, stated)) = object[Magic::BYTES..].split_last_chunk() else {
+            return false;
+        };
+        (1..=self.version).any(|version| {
+            let head = Magic { version, ..self }.to_bytes();
+            checksum(&[&head, inner].concat()) == u64::from_le_bytes(*stated)
+        })
     }
 }
 

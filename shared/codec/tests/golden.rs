@@ -1,12 +1,14 @@
 //! Compares the bytes of columns, single images, batches and manifests with the files in `tests/golden`.
 //!
-//! If you change these bytes, bump the version and regenerate the files by running the tests with `IMGCALC_REGENERATE=1`.
+//! Releases have written these bytes, so they must stay readable. A new version gets files of its own, which the tests
+//! write if they run with `IMGCALC_REGENERATE=1`.
 
 mod common;
 
 use common::picture;
 use imgcalc_codec::batch::{self, Batch};
 use imgcalc_codec::column::{self, Footer, Header};
+use imgcalc_codec::sealed::{checksum, seal};
 use imgcalc_codec::{Transform, encoded};
 use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits};
 use imgcalc_shared::digest::Digest;
@@ -53,27 +55,14 @@ fn the_bytes_of_columns_are_unchanged() {
             .coefficients(&picture(SIZE.height, SIZE.width, 3, seed), 8)
             .unwrap()
     });
-    let mut object = column::write(&header, &images).unwrap();
+    let object = column::write(&header, &images).unwrap();
     assert_golden("column", &object);
-    let length = object.len();
-    object[length - 2] += 1;
-    let refused = Footer::read(length as u64, &object).unwrap_err();
-    assert_eq!(
-        refused.to_string(),
-        "it has version 2, but this program reads version 1"
-    );
 }
 
 #[test]
 fn the_bytes_of_single_images_are_unchanged() {
-    let mut file = encoded::encode(&picture(13, 30, 3, 9), format()).unwrap();
+    let file = encoded::encode(&picture(13, 30, 3, 9), format()).unwrap();
     assert_golden("image.ic", &file);
-    file[14] += 1;
-    let refused = encoded::decode_values(&file).unwrap_err();
-    assert_eq!(
-        refused.to_string(),
-        "it has version 2, but this program reads version 1"
-    );
 }
 
 #[test]
@@ -84,14 +73,8 @@ fn the_bytes_of_batches_are_unchanged() {
         transform.values(&picture, format()).unwrap()
     });
     let images = images.each_ref().map(Vec::as_slice);
-    let mut bytes = batch::encode(&images, transform.layout(), format(), 2).unwrap();
+    let bytes = batch::encode(&images, transform.layout(), format(), 2).unwrap();
     assert_golden("batch", &bytes);
-    bytes[14] += 1;
-    let refused = Batch::open(&bytes).unwrap_err();
-    assert_eq!(
-        refused.to_string(),
-        "it has version 2, but this program reads version 1"
-    );
 }
 
 #[test]
@@ -123,12 +106,66 @@ fn the_bytes_of_manifests_are_unchanged() {
         source_bytes: 250,
     };
     manifest.digest = manifest.computed_digest();
-    let bytes = manifest.to_bytes();
-    assert_golden("manifest", &bytes);
-    let line = String::from_utf8(bytes).unwrap();
-    let refused = Manifest::from_bytes(line.replacen(" 1 ", " 2 ", 1).as_bytes()).unwrap_err();
-    assert_eq!(
-        refused.to_string(),
-        "it has version \"2\", but this program reads version 1"
-    );
+    assert_golden("manifest", &manifest.to_bytes());
+}
+
+#[test]
+fn objects_of_a_newer_release_are_told_from_damaged_ones() {
+    /// Whether the bytes are refused as newer. They must be refused, and the message must agree.
+    fn is_newer(name: &str, bytes: &[u8]) -> bool {
+        let (is_newer, message) = if name == "column" {
+            let footer = Footer::read(bytes.len() as u64, bytes);
+            let error = footer
+                .and_then(|footer| footer.decode(bytes, 8, 1u16))
+                .unwrap_err();
+            (error.is_newer(), error.to_string())
+        } else {
+            let error = if name == "batch" {
+                Batch::open(bytes).and_then(|batch| batch.values()).unwrap_err()
+            } else {
+                encoded::decode_values(bytes).unwrap_err()
+            };
+            (error.is_newer(), error.to_string())
+        };
+        assert_eq!(message.contains("newer release"), is_newer, "{message}");
+        assert!(!(is_newer && message.contains("damaged")), "{message}");
+        is_newer
+    }
+    let golden = |name| std::fs::read(format!("{}/tests/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+
+    // The version, the codes of the sampling and of the shape, and the coding of the values.
+    for (name, places) in [("image.ic", [14, 16, 22, 44]), ("batch", [14, 16, 22, 40])] {
+        for at in places {
+            let mut bytes = golden(name);
+            bytes[at] = 9;
+            assert!(!is_newer(name, &bytes), "{name}, byte {at}");
+            bytes.truncate(bytes.len() - 8);
+            seal(&mut bytes);
+            assert!(is_newer(name, &bytes), "{name}, byte {at}, sealed");
+        }
+    }
+
+    let good = golden("column");
+    let (trailer, footer) = (good.len() - 28, good.len() - 28 - 32 - 24 * 12);
+    let first_chunk = 16..16 + u32::from_le_bytes(good[footer + 32..][..4].try_into().unwrap()) as usize;
+    let version = good.len() - 2;
+    for (places, sealed, newer) in [
+        (vec![14, version], false, true),
+        (vec![14], false, false),
+        (vec![version], false, false),
+        (vec![footer], true, true),
+        (vec![footer], false, false),
+        (vec![first_chunk.start], true, true),
+        (vec![first_chunk.start], false, false),
+    ] {
+        let mut bytes = good.clone();
+        places.iter().for_each(|&at| bytes[at] = 9);
+        if sealed {
+            for (part, at) in [(first_chunk.clone(), footer + 36), (footer..trailer, trailer + 4)] {
+                let sum = checksum(&bytes[part]);
+                bytes[at..at + 8].copy_from_slice(&sum.to_le_bytes());
+            }
+        }
+        assert_eq!(is_newer("column", &bytes), newer, "{places:?}, {sealed}");
+    }
 }

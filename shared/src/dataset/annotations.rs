@@ -62,18 +62,19 @@ impl Manifest {
     }
 
     /// Reads the instances of all images from the bytes of [`Annotations::object`].
-    pub fn parse_instances(&self, bytes: &[u8]) -> Result<Vec<Vec<Instance>>, String> {
-        let images = open_instances(bytes).map_err(|error| error.to_string())?;
+    pub fn parse_instances(&self, bytes: &[u8]) -> Result<Vec<Vec<Instance>>, BadEnvelope> {
+        let images = open_instances(bytes)?;
         let (total, classes) = (self.splits.total(), self.classes.len());
         if images.len() != total as usize {
-            return Err(format!("they describe {} images, not {total}", images.len()));
+            let why = format!("they describe {} images, not {total}", images.len());
+            return Err(BadEnvelope::Content(why));
         }
         let highest = images.iter().flatten().map(|instance| instance.class).max();
         match highest.filter(|&class| usize::from(class) >= classes) {
             None => Ok(images),
-            Some(class) => Err(format!(
+            Some(class) => Err(BadEnvelope::Content(format!(
                 "an instance has class {class}, but there are {classes} classes"
-            )),
+            ))),
         }
     }
 }

@@ -100,12 +100,14 @@ impl Cache {
         let _ = file.set_modified(SystemTime::now());
         match Copy::open(self, name, file) {
             Ok(copy) => Some(copy),
+            // A newer release shares the folder, and its copy is left to it.
+            Err(fault) if fault.is_newer() => None,
             Err(fault) => self.damaged(name, &fault),
         }
     }
 
     /// Stores the beginning of an object and its last bytes, unless there is already a copy of at least that
-    /// length.
+    /// length, or one from a newer release.
     pub(crate) fn put(&self, name: &Name, prefix: &[u8], tail: &[u8]) {
         if self.given_up.load(Relaxed) {
             return;
@@ -130,7 +132,11 @@ impl Cache {
         let Ok(file) = File::open(self.finished(name)) else {
             return false;
         };
-        Copy::open(self, name, file).is_ok_and(|copy| copy.prefix_bytes() >= prefix_bytes)
+        let copy = Copy::open(self, name, file);
+        copy.map_or_else(
+            |fault| fault.is_newer(),
+            |copy| copy.prefix_bytes() >= prefix_bytes,
+        )
     }
 
     fn damaged<T>(&self, name: &Name, fault: &Fault) -> Option<T> {

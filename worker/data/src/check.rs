@@ -3,7 +3,7 @@
 use super::in_order::in_order;
 use super::observer::{Observer, Step};
 use crate::columns::{self, Stored};
-use crate::{Base, dataset, files};
+use crate::{Base, dataset, files, unreadable};
 use imgcalc_codec::column::{ColumnError, Header};
 use imgcalc_shared::dataset::{Manifest, ObjectRef};
 use imgcalc_shared::task::{Failure, FailureClass};
@@ -34,6 +34,10 @@ pub(super) struct Found {
     pub(super) bytes: u64,
     /// One sentence for each damaged or missing object, with its key.
     pub(super) damaged: Vec<String>,
+    /// How many of those are columns.
+    pub(super) damaged_columns: u64,
+    /// One sentence for each object that a newer release wrote.
+    pub(super) newer: Vec<String>,
 }
 
 /// The objects that a manifest refers to.
@@ -83,7 +87,11 @@ pub(super) fn objects(
         step.add(1);
         match result {
             Ok(()) => {}
-            Err(failure) if failure.class == FailureClass::BadData => found.damaged.push(failure.message),
+            Err(failure) if failure.class == FailureClass::BadData => {
+                found.damaged_columns += u64::from(matches!(objects[number], Object::Columns { .. }));
+                found.damaged.push(failure.message);
+            }
+            Err(failure) if unreadable::is_newer(&failure) => found.newer.push(failure.message),
             Err(failure) => return Err(failure),
         }
         Ok(usize::MAX)
@@ -120,8 +128,11 @@ impl Object<'_> {
             Object::Columns { key, header, .. } => {
                 let (footer, object) = columns::read_whole(base, key, header)?;
                 let faults = footer.faults(&object);
+                if let Some(newer) = faults.iter().find(|fault| fault.is_newer()) {
+                    return Err(columns::unreadable(base, key, newer));
+                }
                 if !faults.is_empty() {
-                    return Err(columns::damaged(base, key, &listed(&faults)));
+                    return Err(columns::unreadable(base, key, &listed(&faults)));
                 }
             }
         }

@@ -14,6 +14,7 @@ mod stored;
 
 use super::base::Base;
 use super::object_version::ObjectVersion;
+use super::unreadable::{self, Refusal};
 use bytes::Bytes;
 use imgcalc_codec::column::{self, Choice, Footer, Header};
 use imgcalc_codec::{CodecError, Layout};
@@ -21,7 +22,6 @@ use imgcalc_shared::dataset::{Manifest, Splits};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
-use std::fmt::Display;
 use std::ops::Range;
 
 pub use coefficients::coefficients;
@@ -125,7 +125,7 @@ pub fn objects_of(manifest: &Manifest, images: Splits) -> Vec<Range<u32>> {
 }
 
 /// The length of an object in bytes. `None` if it is missing, has a different header or is damaged, in which
-/// case it is remade.
+/// case it is remade. Fails if a newer release wrote it.
 fn intact(base: &Base, key: &str, expected: &Header) -> Result<Option<u64>, Failure> {
     if !base.exists(key)? {
         return Ok(None);
@@ -133,11 +133,16 @@ fn intact(base: &Base, key: &str, expected: &Header) -> Result<Option<u64>, Fail
     let object = base.get(key)?;
     let fault = match Footer::read(object.len() as u64, &object) {
         Ok(footer) if footer.header() != expected => return Ok(None),
-        Ok(footer) => footer.faults(&object).into_iter().next(),
+        // Damage in one chunk does not make the rest of a newer object replaceable.
+        Ok(footer) => footer
+            .faults(&object)
+            .into_iter()
+            .min_by_key(|fault| !fault.is_newer()),
         Err(error) => Some(error),
     };
     match fault {
         None => Ok(Some(object.len() as u64)),
+        Some(error) if error.is_newer() => Err(unreadable(base, key, &error)),
         Some(error) => {
             tracing::warn!(key, base = base.url(), %error, "remaking damaged columns");
             Ok(None)
@@ -148,7 +153,7 @@ fn intact(base: &Base, key: &str, expected: &Header) -> Result<Option<u64>, Fail
 /// Reads a whole object, which must have this header. Its chunks are not checked.
 pub(crate) fn read_whole(base: &Base, key: &str, expected: &Header) -> Result<(Footer, Bytes), Failure> {
     let object = base.get(key)?;
-    let footer = Footer::read(object.len() as u64, &object).map_err(|error| damaged(base, key, &error))?;
+    let footer = Footer::read(object.len() as u64, &object).map_err(|error| unreadable(base, key, &error))?;
     check_header(base, key, &footer, expected)?;
     Ok((footer, object))
 }
@@ -156,7 +161,7 @@ pub(crate) fn read_whole(base: &Base, key: &str, expected: &Header) -> Result<(F
 fn check_header(base: &Base, key: &str, footer: &Footer, expected: &Header) -> Result<(), Failure> {
     match footer.header() == expected {
         true => Ok(()),
-        false => Err(damaged(
+        false => Err(unreadable(
             base,
             key,
             &"they are not those of this dataset, format and row group",
@@ -164,8 +169,8 @@ fn check_header(base: &Base, key: &str, footer: &Footer, expected: &Header) -> R
     }
 }
 
-pub(crate) fn damaged(base: &Base, key: &str, why: &dyn Display) -> Failure {
-    Failure::bad_data(format!("the columns {key} in {} are damaged: {why}", base.url()))
+pub(crate) fn unreadable(base: &Base, key: &str, why: &dyn Refusal) -> Failure {
+    unreadable::failure(format!("the columns {key} in {}", base.url()), "are", why)
 }
 
 /// The layout of a format's family. Fails if the format does not fit this dataset's images.

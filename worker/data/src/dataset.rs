@@ -2,6 +2,7 @@
 
 use super::base::Base;
 use super::pixels;
+use super::unreadable::{self, Refusal, check_replaceable};
 use bytes::Bytes;
 use imgcalc_codec::Picture;
 use imgcalc_shared::dataset::{Manifest, NAME_RULE, is_name, manifest_key, name_key, open_name, seal_name};
@@ -13,11 +14,11 @@ use std::ops::Range;
 
 pub fn load_manifest(base: &Base, digest: &Digest) -> Result<Manifest, Failure> {
     let key = manifest_key(digest);
-    let damaged =
-        |why: String| Failure::bad_data(format!("the manifest {key} in {} is damaged: {why}", base.url()));
-    let manifest = Manifest::from_bytes(&base.get(&key)?).map_err(|error| damaged(error.to_string()))?;
+    let refused =
+        |why: &dyn Refusal| unreadable::failure(format!("the manifest {key} in {}", base.url()), "is", why);
+    let manifest = Manifest::from_bytes(&base.get(&key)?).map_err(|error| refused(&error))?;
     if manifest.digest != *digest {
-        return Err(damaged(format!("it belongs to dataset {}", manifest.digest)));
+        return Err(refused(&format!("it belongs to dataset {}", manifest.digest)));
     }
     Ok(manifest)
 }
@@ -42,9 +43,8 @@ pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
             base.url()
         )));
     }
-    let digest = open_name(&base.get(&key)?).map_err(|error| {
-        Failure::bad_data(format!("the name {key} in {} is damaged: {error}", base.url()))
-    })?;
+    let digest = open_name(&base.get(&key)?)
+        .map_err(|error| unreadable::failure(format!("the name {key} in {}", base.url()), "is", &error))?;
     let manifest = load_manifest(base, &digest)?;
     Ok(Manifest {
         name: name.to_string(),
@@ -57,9 +57,10 @@ pub fn names(base: &Base) -> Result<Vec<String>, Failure> {
 }
 
 /// The current content of a name, or `None` if the name is free. An import reads it before it starts and
-/// passes it to [`publish`]. It is not parsed, so that a damaged name can be replaced.
+/// passes it to [`publish`]. A damaged name can be replaced, but one from a newer release cannot.
 pub fn name_now(base: &Base, name: &str) -> Result<Option<Bytes>, Failure> {
     let key = name_key(name);
+    check_replaceable(base, &key, open_name)?;
     match base.exists(&key)? {
         true => base.get(&key).map(Some),
         false => Ok(None),
@@ -72,7 +73,9 @@ pub fn name_now(base: &Base, name: &str) -> Result<Option<Bytes>, Failure> {
 /// The manifest needs no such check: two manifests with the same digest describe the same dataset, and both
 /// are complete.
 pub fn publish(base: &Base, manifest: &Manifest, before: Option<&Bytes>) -> Result<(), Failure> {
-    base.put(&manifest_key(&manifest.digest), manifest.to_bytes())?;
+    let key = manifest_key(&manifest.digest);
+    check_replaceable(base, &key, Manifest::from_bytes)?;
+    base.put(&key, manifest.to_bytes())?;
     let key = name_key(&manifest.name);
     let meaning = Bytes::from(seal_name(&manifest.digest));
     let given = match before {
@@ -115,10 +118,7 @@ pub fn load_instances(base: &Base, manifest: &Manifest) -> Result<Option<Vec<Vec
     let bytes = base.get_shared(&annotations.object)?;
     manifest.parse_instances(&bytes).map(Some).map_err(|why| {
         let key = &annotations.object.key;
-        Failure::bad_data(format!(
-            "the annotations {key} in {} are damaged: {why}",
-            base.url()
-        ))
+        unreadable::failure(format!("the annotations {key} in {}", base.url()), "are", &why)
     })
 }
 
@@ -193,7 +193,7 @@ pub(crate) fn load_part(base: &Base, manifest: &Manifest, images: &Range<u32>) -
     let object = &manifest.images[group as usize];
     let bytes = base.get_shared(object)?;
     let name = format!("{} in {}", object.key, base.url());
-    let header = pixels::Header::read(&bytes).map_err(|error| pixels::damaged(&name, error))?;
+    let header = pixels::Header::read(&bytes).map_err(|error| pixels::unreadable(&name, error))?;
     let stored = manifest.row_group_images(group);
     check_header(manifest, &name, &header, &stored)?;
     pixels::read(
@@ -231,7 +231,7 @@ fn check_header(
     let found = (header.images as usize, header.size, header.channels);
     match found == (images.len(), manifest.size, manifest.channels) {
         true => Ok(()),
-        false => Err(pixels::damaged(name, "it does not match the manifest")),
+        false => Err(pixels::unreadable(name, "it does not match the manifest")),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::encode::bits_per_pixel;
 use crate::image_file;
 use crate::local_files::{self, Job};
+use crate::printable_path;
 use anyhow::Context;
 use image::{ExtendedColorType, ImageEncoder, codecs::png::PngEncoder};
 use imgcalc_codec::{Picture, encoded};
@@ -27,8 +28,9 @@ pub struct Decoded {
 /// its file.
 pub fn decode(input: &Path, out: &Path) -> anyhow::Result<Vec<anyhow::Result<Decoded>>> {
     let jobs = local_files::jobs(input, out, &["ic"], "png")?;
-    let decode =
-        |job: &Job| decode_file(job).with_context(|| format!("{} cannot be decoded", job.input.display()));
+    let decode = |job: &Job| {
+        decode_file(job).with_context(|| format!("{} cannot be decoded", printable_path(&job.input)))
+    };
     Ok(jobs.par_iter().map(decode).collect())
 }
 

@@ -2,6 +2,7 @@
 
 use crate::image_file;
 use crate::local_files::{self, Job};
+use crate::printable_path;
 use anyhow::Context;
 use imgcalc_codec::{encoded, psnr};
 use imgcalc_shared::format::{Format, Size};
@@ -33,7 +34,8 @@ pub fn encode(
 ) -> anyhow::Result<Vec<anyhow::Result<Encoded>>> {
     let jobs = local_files::jobs(input, out, &image_file::EXTENSIONS, "ic")?;
     let encode = |job: &Job| {
-        encode_file(job, format, size).with_context(|| format!("{} cannot be encoded", job.input.display()))
+        encode_file(job, format, size)
+            .with_context(|| format!("{} cannot be encoded", printable_path(&job.input)))
     };
     Ok(jobs.par_iter().map(encode).collect())
 }

@@ -10,6 +10,7 @@
 //!
 //! Numbers are little-endian.
 
+use crate::unreadable;
 use imgcalc_codec::sealed::{BadBytes, Fields, Magic, seal};
 use imgcalc_shared::task::Failure;
 
@@ -34,7 +35,7 @@ pub fn write(files: &[Vec<u8>]) -> Vec<u8> {
 
 /// Unpacks a container. `name` is only used in errors.
 pub fn read<'a>(name: &str, bytes: &'a [u8]) -> Result<Vec<&'a [u8]>, Failure> {
-    parse(bytes).map_err(|error| Failure::bad_data(format!("the files {name} are damaged: {error}")))
+    parse(bytes).map_err(|error| unreadable::failure(format!("the files {name}"), "are", &error))
 }
 
 fn parse(bytes: &[u8]) -> Result<Vec<&[u8]>, BadBytes> {

@@ -35,6 +35,9 @@ use source::Source;
 pub use split::Split;
 use std::path::{Path, PathBuf};
 
+/// Maximum length of a class name, in bytes.
+const CLASS_BYTES_MAX: usize = 1024;
+
 /// Key prefix for pixels, labels and kept files. The rest of each key is the digest.
 pub(crate) const CONTENT: &str = "datasets/objects";
 
@@ -90,6 +93,7 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     );
     let source = open_source(options, base.folder().as_deref())
         .with_context(|| format!("cannot import {}", options.source.display()))?;
+    source.classes.iter().try_for_each(|class| check_class(class))?;
     let channels = if options.grey.unwrap_or(source.grey) { 1 } else { 3 };
     let size = options.size.unwrap_or(source.size);
     columns::check(&options.columns, size, channels)?;
@@ -120,6 +124,17 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
         resumed: written.resumed,
         columns,
     })
+}
+
+/// Refuses a class name that is too long. Readers of a dataset accept any length.
+fn check_class(name: &str) -> anyhow::Result<()> {
+    ensure!(
+        name.len() <= CLASS_BYTES_MAX,
+        "the class name {:?}… has {} bytes, but at most {CLASS_BYTES_MAX} are allowed; use a shorter one",
+        name.chars().take(40).collect::<String>(),
+        name.len()
+    );
+    Ok(())
 }
 
 /// Opens the source of an import. `written` is the folder of the base, if it has one.

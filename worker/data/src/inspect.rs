@@ -5,6 +5,7 @@ mod kinds;
 mod manifest;
 mod report;
 
+use crate::printable_path;
 use crate::{Base, Observer, dataset, local_files};
 use anyhow::bail;
 use imgcalc_shared::dataset::{is_name, manifest_key};
@@ -17,7 +18,7 @@ const BYTES_MAX: u64 = 8 << 30;
 /// Inspects a file that holds columns, pixels, an `.ic` image, a dataset manifest, weights or a package. Damage is an
 /// error.
 pub fn inspect_file(path: &Path) -> anyhow::Result<Report> {
-    let name = path.display().to_string();
+    let name = printable_path(path);
     if path.is_dir() {
         bail!("{name} is a folder; specify a file, or a base and a key in it");
     }

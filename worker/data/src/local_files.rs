@@ -2,6 +2,7 @@
 //! folder.
 
 use crate::image_file::EXTENSIONS;
+use crate::printable_path;
 use anyhow::{Context, bail, ensure};
 use std::collections::BTreeMap;
 use std::fs::{DirEntry, File, Metadata, Permissions};
@@ -45,7 +46,7 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
 
 /// Reads a whole file of at most `bytes_max` bytes.
 pub fn read(path: &Path, bytes_max: u64) -> anyhow::Result<Vec<u8>> {
-    let context = || format!("{} cannot be read", path.display());
+    let context = || format!("{} cannot be read", printable_path(path));
     let file = File::open(path).with_context(context)?;
     let length = file.metadata().with_context(context)?.len();
     let mut bytes = Vec::new();
@@ -58,7 +59,7 @@ pub fn read(path: &Path, bytes_max: u64) -> anyhow::Result<Vec<u8>> {
     ensure!(
         length.max(bytes.len() as u64) <= bytes_max,
         "{} is longer than the {bytes_max} bytes allowed for such a file",
-        path.display()
+        printable_path(path)
     );
     Ok(bytes)
 }
@@ -74,22 +75,27 @@ pub(crate) fn jobs(
     extensions: &[&str],
     new_extension: &str,
 ) -> anyhow::Result<Vec<Job>> {
-    let metadata = std::fs::metadata(input).with_context(|| format!("{} cannot be read", input.display()))?;
+    let metadata =
+        std::fs::metadata(input).with_context(|| format!("{} cannot be read", printable_path(input)))?;
     if !metadata.is_dir() {
         let name = input
             .file_stem()
-            .with_context(|| format!("{} has no name", input.display()))?;
+            .with_context(|| format!("{} has no name", printable_path(input)))?;
         let output = if out.is_dir() || out.as_os_str().as_encoded_bytes().ends_with(b"/") {
             out.join(name).with_added_extension(new_extension)
         } else {
             out.into()
         };
-        ensure!(output != input, "{} would overwrite itself", input.display());
+        ensure!(
+            output != input,
+            "{} would overwrite itself",
+            printable_path(input)
+        );
         let is_other = has_extension(&output, &EXTENSIONS) && !has_extension(&output, &[new_extension]);
         ensure!(
             !is_other,
             "{} would have the wrong extension, because its contents are .{new_extension}",
-            output.display()
+            printable_path(&output)
         );
         return Ok(vec![Job {
             input: input.into(),
@@ -99,15 +105,15 @@ pub(crate) fn jobs(
     ensure!(
         !out.exists() || out.is_dir(),
         "{} is not a folder, but {} is",
-        out.display(),
-        input.display()
+        printable_path(out),
+        printable_path(input)
     );
     let mut found = Vec::new();
     enter(input, extensions, &mut found)?;
     if found.is_empty() {
         bail!(
             "{} holds no files with a supported extension ({})",
-            input.display(),
+            printable_path(input),
             extensions.join(", ")
         );
     }
@@ -116,10 +122,10 @@ pub(crate) fn jobs(
         let below = file.strip_prefix(input).unwrap_or(&file);
         let output = out.join(below).with_extension(new_extension);
         if let Some(other) = taken.insert(output.clone(), file.clone()) {
-            let (one, two) = (other.display(), file.display());
+            let (one, two) = (printable_path(&other), printable_path(&file));
             bail!(
                 "both {one} and {two} would become {}; rename one",
-                output.display()
+                printable_path(&output)
             );
         }
     }
@@ -153,7 +159,7 @@ pub fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
             }
         }
     };
-    write().with_context(|| format!("{} cannot be written", path.display()))
+    write().with_context(|| format!("{} cannot be written", printable_path(path)))
 }
 
 /// The result of writing to stdout. It is not an error if the reader has closed the pipe, as `| head -1` does.
@@ -205,7 +211,7 @@ fn is_fixed(error: &io::Error) -> bool {
 /// The entries of a folder that are not hidden, sorted by name.
 pub(crate) fn entries(folder: &Path) -> anyhow::Result<Vec<DirEntry>> {
     let list = || -> std::io::Result<Vec<DirEntry>> { std::fs::read_dir(folder)?.collect() };
-    let mut entries = list().with_context(|| format!("{} cannot be read", folder.display()))?;
+    let mut entries = list().with_context(|| format!("{} cannot be read", printable_path(folder)))?;
     entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     entries.sort_by_key(DirEntry::file_name);
     Ok(entries)
@@ -222,7 +228,7 @@ fn enter(folder: &Path, extensions: &[&str], found: &mut Vec<PathBuf>) -> anyhow
         let path = entry.path();
         let kind = entry
             .file_type()
-            .with_context(|| format!("{} cannot be read", path.display()))?;
+            .with_context(|| format!("{} cannot be read", printable_path(&path)))?;
         if kind.is_dir() {
             enter(&path, extensions, found)?;
         } else if kind.is_file() && has_extension(&path, extensions) {

@@ -3,6 +3,7 @@
 //! A file is written before the name that refers to it, so a name never refers to a missing file.
 
 use super::base::Base;
+use super::unreadable::{self, Refusal, check_replaceable};
 use bytes::Bytes;
 use imgcalc_shared::dataset::{NAME_RULE, ObjectRef, is_name};
 use imgcalc_shared::digest::Digest;
@@ -46,7 +47,7 @@ pub fn weights_names(base: &Base) -> Result<Vec<String>, Failure> {
     base.names(WEIGHTS_NAMES)
 }
 
-/// Writes a script, then its name. An existing name is replaced.
+/// Writes a script, then its name. An existing name is replaced, unless a newer release wrote it.
 pub fn publish_script(
     base: &Base,
     name: &str,
@@ -54,11 +55,12 @@ pub fn publish_script(
     bytes: impl Into<Bytes>,
 ) -> Result<(), Failure> {
     check_name(name)?;
+    check_replaceable(base, &script_name_key(name), open_script)?;
     base.put(&script_key(&facts.digest), bytes)?;
     base.put(&script_name_key(name), seal_script(facts)).map(|_| ())
 }
 
-/// Writes a weights file, then its name. An existing name is replaced.
+/// Writes a weights file, then its name. An existing name is replaced, unless a newer release wrote it.
 pub fn publish_weights(
     base: &Base,
     name: &str,
@@ -66,6 +68,7 @@ pub fn publish_weights(
     bytes: impl Into<Bytes>,
 ) -> Result<(), Failure> {
     check_name(name)?;
+    check_replaceable(base, &weights_name_key(name), open_weights)?;
     base.put(&weights_file_key(&facts.digest), bytes)?;
     base.put(&weights_name_key(name), seal_weights(facts)).map(|_| ())
 }
@@ -102,8 +105,8 @@ fn by_name<T>(
     open: impl Fn(&[u8]) -> Result<T, BadEnvelope>,
 ) -> Result<T, Failure> {
     check_name(name)?;
-    let damaged =
-        |why: String| Failure::bad_data(format!("the name {key} in {} is damaged: {why}", base.url()));
+    let refused =
+        |why: &dyn Refusal| unreadable::failure(format!("the name {key} in {}", base.url()), "is", why);
     match base.head(key)? {
         None => {
             let folder = key.strip_suffix(&format!("/{name}")).unwrap_or_default();
@@ -118,7 +121,7 @@ fn by_name<T>(
                  `imgcalc {verb} FILE --base {url} --name {name}`"
             )))
         }
-        Some(bytes) if bytes > FACTS_BYTES_MAX => Err(damaged(format!("it has {bytes} bytes"))),
-        Some(_) => open(&base.get(key)?).map_err(|error| damaged(error.to_string())),
+        Some(bytes) if bytes > FACTS_BYTES_MAX => Err(refused(&format!("it has {bytes} bytes"))),
+        Some(_) => open(&base.get(key)?).map_err(|error| refused(&error)),
     }
 }

@@ -21,12 +21,12 @@ mod order;
 mod page;
 
 use crate::image_file::Decoded;
+use crate::unreadable::{self, Refusal};
 use bytes::Bytes;
 use imgcalc_shared::dataset::SIDE_MAX;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
 use rayon::prelude::*;
-use std::fmt::Display;
 use std::ops::Range;
 
 pub use header::{Header, MAGIC};
@@ -93,11 +93,11 @@ pub fn write(size: Size, channels: u16, images: &[Image]) -> Vec<u8> {
 /// Unpacks the images in `range`, one after the other. Image 0 is the first one in this object. `name` is
 /// only used in errors.
 pub fn read(name: &str, object: &[u8], range: Range<u32>) -> Result<Vec<u8>, Failure> {
-    let header = Header::read(object).map_err(|error| damaged(name, error))?;
+    let header = Header::read(object).map_err(|error| unreadable(name, error))?;
     check_shape(name, &header)?;
     if range.start > range.end || range.end > header.images {
         let images = header.images;
-        return Err(damaged(
+        return Err(unreadable(
             name,
             format!("it has {images} images, but {} are needed", range.end),
         ));
@@ -112,7 +112,7 @@ pub fn read(name: &str, object: &[u8], range: Range<u32>) -> Result<Vec<u8>, Fai
             let Range { start, end } = header.page(page);
             header
                 .unpack(&object[start as usize..end as usize], page, &range)
-                .map_err(|why| damaged(name, why))
+                .map_err(|why| unreadable(name, why))
         })
         .collect::<Result<_, _>>()?;
     let mut pixels = Vec::with_capacity(range.len() * image_bytes(header.size, header.channels));
@@ -131,10 +131,10 @@ pub(crate) fn read_one(
     part: impl Fn(Range<u64>) -> Result<Bytes, Failure>,
 ) -> Result<(Header, Vec<u8>), Failure> {
     let start = part(0..Header::bytes(images, PAGE_IMAGES).min(length))?;
-    let header = Header::read_start(&start, length).map_err(|error| damaged(name, error))?;
+    let header = Header::read_start(&start, length).map_err(|error| unreadable(name, error))?;
     check_shape(name, &header)?;
     if image >= header.images {
-        return Err(damaged(
+        return Err(unreadable(
             name,
             format!("it has {} images, not {images}", header.images),
         ));
@@ -142,7 +142,7 @@ pub(crate) fn read_one(
     let page = image / header.page_images;
     let stored = part(header.page(page))?;
     let unpacked = header.unpack(&stored, page, &(image..image + 1));
-    let pixels = unpacked.map_err(|why| damaged(name, why))?.concat();
+    let pixels = unpacked.map_err(|why| unreadable(name, why))?.concat();
     Ok((header, pixels))
 }
 
@@ -155,7 +155,7 @@ fn check_shape(name: &str, header: &Header) -> Result<(), Failure> {
         || !(1..=PAGE_IMAGES).contains(&header.page_images)
         || header.images as usize > images_max(header.size, header.channels)
     {
-        return Err(damaged(name, "its header specifies an impossible shape"));
+        return Err(unreadable(name, "its header specifies an impossible shape"));
     }
     Ok(())
 }
@@ -169,8 +169,8 @@ pub fn images_max(size: Size, channels: u16) -> usize {
     (BYTES_MAX / image_bytes(size, channels)).max(1)
 }
 
-pub(crate) fn damaged(name: &str, why: impl Display) -> Failure {
-    Failure::bad_data(format!("the pixel object {name} is damaged: {why}"))
+pub(crate) fn unreadable(name: &str, why: impl Refusal) -> Failure {
+    unreadable::failure(format!("the pixel object {name}"), "is", &why)
 }
 
 #[cfg(test)]

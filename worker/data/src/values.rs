@@ -1,7 +1,8 @@
 //! The values of a column object, image by image.
 
+use crate::printable_path;
 use crate::{Base, columns, local_files};
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use imgcalc_codec::Layout;
 use imgcalc_codec::column::{Footer, OBJECT_BYTES_MAX, TAIL_BYTES};
@@ -36,10 +37,16 @@ pub struct Values {
 impl Values {
     /// Reads values from a column object in a file.
     pub fn of_file(path: &Path, selection: &Selection) -> anyhow::Result<Values> {
-        let name = path.display().to_string();
+        let name = printable_path(path);
         let object = local_files::read(path, OBJECT_BYTES_MAX)?;
-        let footer = Footer::read(object.len() as u64, &object)
-            .with_context(|| format!("{name} is damaged or not a column object"))?;
+        let footer = Footer::read(object.len() as u64, &object).map_err(|error| {
+            let state = if error.is_newer() {
+                "cannot be read"
+            } else {
+                "is damaged or not a column object"
+            };
+            anyhow!("{name} {state}: {error}")
+        })?;
         Values::decode(&name, &footer, &object, selection)
     }
 

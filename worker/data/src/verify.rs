@@ -19,6 +19,10 @@ pub struct Verified {
     pub columns: Vec<ColumnsChecked>,
     /// One sentence for each damaged or missing object.
     pub damaged: Vec<String>,
+    /// How many of those are columns, which can be made again from the pixels.
+    pub damaged_columns: u64,
+    /// One sentence for each object that a newer release wrote. These cannot be checked.
+    pub newer: Vec<String>,
     /// Other keys in the folder of the dataset's columns.
     pub unknown: Vec<String>,
 }
@@ -52,6 +56,8 @@ pub fn verify(base: &Base, name: &str, observer: &dyn Observer) -> Result<Verifi
         bytes: found.bytes + manifest.to_bytes().len() as u64,
         columns: columns.collect(),
         damaged: found.damaged,
+        damaged_columns: found.damaged_columns,
+        newer: found.newer,
         unknown,
     })
 }

@@ -173,6 +173,23 @@ fn an_object_replaced_between_listing_and_reading_is_read_again() {
 }
 
 #[test]
+fn damaged_columns_are_made_again_and_only_the_new_ones_are_cached() {
+    let world = World::new();
+    let (planes, _) = world.load(&open(&world.url), "1x1-b8-k8-q20");
+    let key = column::key(&world.manifest.digest, format("1x1-b8-k15-q1"), 0);
+    let base = world.reader();
+    let good = base.get(&key).unwrap();
+    let mut damaged = good.to_vec();
+    damaged[100] ^= 1;
+    base.put(&key, damaged).unwrap();
+    assert_eq!(world.load(&base, "1x1-b8-k8-q20").0, planes);
+    assert!(base.get(&key).unwrap() == good);
+    assert_eq!(world.files().len(), 2, "the pixels and the new columns");
+    let (cached, cost) = world.load(&world.reader(), "1x1-b8-k8-q20");
+    assert_eq!((cached, cost.requests), (planes, 0));
+}
+
+#[test]
 fn a_damaged_file_is_dropped_and_the_base_is_read() {
     let world = World::new();
     let (planes, _) = world.load(&world.reader(), "1x1-b8-k8-q20");

@@ -162,11 +162,6 @@ fn only_row_groups_of_the_subset_are_made_and_only_once() {
         FailureClass::BadData
     );
     assert!(stored("1x1-b8-k4-q1", ALL).is_err());
-    let missing = load(&base, &manifest, 4, format, 16..24).unwrap_err();
-    assert!(
-        missing.class == FailureClass::BadData && missing.message.contains("rg-00002"),
-        "{missing}"
-    );
 
     let stopped = columns::make(&base, &manifest, &[format], ALL, || true).unwrap_err();
     assert_eq!(stopped.class, FailureClass::Preempted);

@@ -246,6 +246,11 @@ fn unusable_sources_are_refused_with_a_reason() {
     refused("labels.csv is UTF-16; save it as UTF-8");
     write(&path("labels.csv"), b"file,age,place\n1.png,3,here");
     refused("labels.csv has 3 columns; give the one with the classes the heading `class`");
+    write(
+        &path("labels.csv"),
+        format!("1.png,{}", "x".repeat(1025)).as_bytes(),
+    );
+    refused("has 1025 bytes, but at most 1024 are allowed");
     write(&path("a/2.png"), b"x");
     std::fs::remove_file(path("labels.csv")).unwrap();
     refused("all its images are in one class, \"a\"");

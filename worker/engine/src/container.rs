@@ -12,7 +12,9 @@
 //! The checksum covers magic, version, body and every name, shape and number, so any flipped bit is detected.
 //! Identical contents give identical bytes.
 
+use crate::EngineError;
 use crate::net::Values;
+use imgcalc_shared::envelope::{self, BadEnvelope};
 use safetensors::{Dtype, SafeTensors, tensor::TensorView};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::HashMap;
@@ -20,6 +22,7 @@ use std::collections::HashMap;
 const VERSION: u32 = 1;
 const KEY: &str = "imgcalc";
 
+/// The same in all releases. New fields belong in the body, where the checksum covers them.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Seal {
@@ -29,8 +32,69 @@ struct Seal {
     body: String,
 }
 
+/// Why bytes cannot be used.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// A newer release wrote them. Holds the sign of that.
+    Newer(String),
+    /// They are damaged, or do not fit their use. Holds the reason.
+    Bad(String),
+}
+
+impl Refusal {
+    /// The error for weights.
+    pub(crate) fn of_weights(self) -> EngineError {
+        self.of("the file of weights", EngineError::BadWeights)
+    }
+
+    /// The error for a checkpoint.
+    pub(crate) fn of_checkpoint(self) -> EngineError {
+        self.of("the checkpoint", EngineError::BadCheckpoint)
+    }
+
+    /// The error for a file that is called `subject`. `bad` makes it unless a newer release wrote the file.
+    pub(crate) fn of(self, subject: &str, bad: impl FnOnce(String) -> EngineError) -> EngineError {
+        match self {
+            Refusal::Newer(sign) => {
+                EngineError::Newer(format!("{subject} cannot be read: {}", envelope::newer(sign)))
+            }
+            Refusal::Bad(reason) => bad(reason),
+        }
+    }
+}
+
+impl From<String> for Refusal {
+    fn from(reason: String) -> Self {
+        Refusal::Bad(reason)
+    }
+}
+
+impl From<&str> for Refusal {
+    fn from(reason: &str) -> Self {
+        Refusal::Bad(reason.into())
+    }
+}
+
+impl From<BadEnvelope> for Refusal {
+    fn from(error: BadEnvelope) -> Self {
+        match error {
+            BadEnvelope::Newer { sign } => Refusal::Newer(sign),
+            other => Refusal::Bad(other.to_string()),
+        }
+    }
+}
+
 /// `magic` names the kind of file.
 pub(crate) fn write<B: Serialize>(magic: &str, body: &B, values: &Values) -> Result<Vec<u8>, String> {
+    write_version(magic, VERSION, body, values)
+}
+
+fn write_version<B: Serialize>(
+    magic: &str,
+    version: u32,
+    body: &B,
+    values: &Values,
+) -> Result<Vec<u8>, String> {
     let body = serde_json::to_string(body).map_err(|error| error.to_string())?;
     let bytes: Vec<(&String, Vec<usize>, Vec<u8>)> = values
         .iter()
@@ -48,12 +112,13 @@ pub(crate) fn write<B: Serialize>(magic: &str, body: &B, values: &Values) -> Res
     }
     let checksum = checksum(
         magic,
+        version,
         &body,
         views.iter().map(|(name, view)| (name.as_str(), view)),
     );
     let seal = Seal {
         magic: magic.into(),
-        version: VERSION,
+        version,
         checksum,
         body,
     };
@@ -64,7 +129,7 @@ pub(crate) fn write<B: Serialize>(magic: &str, body: &B, values: &Values) -> Res
 }
 
 /// Returns the body and the arrays, or what is wrong with the bytes.
-pub(crate) fn read<B: DeserializeOwned>(magic: &str, bytes: &[u8]) -> Result<(B, Values), String> {
+pub(crate) fn read<B: DeserializeOwned>(magic: &str, bytes: &[u8]) -> Result<(B, Values), Refusal> {
     let (_, header) =
         SafeTensors::read_metadata(bytes).map_err(|error| format!("no safetensors header: {error}"))?;
     let file = SafeTensors::deserialize(bytes).map_err(|error| format!("not a safetensors file: {error}"))?;
@@ -75,23 +140,25 @@ pub(crate) fn read<B: DeserializeOwned>(magic: &str, bytes: &[u8]) -> Result<(B,
         .ok_or_else(|| format!("no metadata `{KEY}`"))?;
     let seal: Seal = serde_json::from_str(seal).map_err(|error| format!("metadata `{KEY}`: {error}"))?;
     if seal.magic != magic {
-        return Err(format!("its kind is {:?}, not {magic:?}", seal.magic));
-    }
-    if seal.version != VERSION {
-        return Err(format!(
-            "it has version {}, but this program reads version {VERSION}",
-            seal.version
-        ));
+        return Err(format!("its kind is {:?}, not {magic:?}", seal.magic).into());
     }
     let mut views: Vec<(&str, TensorView)> = file.iter().collect();
     views.sort_by_key(|(name, _)| *name);
-    if let Some((name, view)) = views.iter().find(|(_, view)| view.dtype() != Dtype::F32) {
-        return Err(format!("array `{name}` has type {:?}, not F32", view.dtype()));
+    let holds = |version| {
+        let views = views.iter().map(|(name, view)| (*name, view));
+        seal.checksum == checksum(magic, version, &seal.body, views)
+    };
+    // If the checksum holds for a known version, only the number was altered.
+    if seal.version > VERSION && !(1..=VERSION).any(holds) {
+        return Err(Refusal::Newer(envelope::higher_version(seal.version, VERSION)));
     }
-    if seal.checksum != checksum(magic, &seal.body, views.iter().map(|(name, view)| (*name, view))) {
+    if let Some((name, view)) = views.iter().find(|(_, view)| view.dtype() != Dtype::F32) {
+        return Err(format!("array `{name}` has type {:?}, not F32", view.dtype()).into());
+    }
+    if !holds(seal.version) {
         return Err("the checksum does not match: the bytes are damaged".into());
     }
-    let body = serde_json::from_str(&seal.body).map_err(|error| format!("body: {error}"))?;
+    let body = envelope::parse_intact(seal.body.as_bytes())?;
     let array = |(name, view): (&str, TensorView)| {
         let shape = view.shape().iter().map(|&side| side as i64).collect();
         (name.to_string(), (shape, numbers(view.data())))
@@ -153,6 +220,7 @@ pub(crate) fn check<'a>(
 
 fn checksum<'a>(
     magic: &str,
+    version: u32,
     body: &str,
     views: impl Iterator<Item = (&'a str, &'a TensorView<'a>)>,
 ) -> String {
@@ -162,7 +230,7 @@ fn checksum<'a>(
         hasher.update(bytes);
     };
     part(magic.as_bytes());
-    part(&VERSION.to_le_bytes());
+    part(&version.to_le_bytes());
     part(body.as_bytes());
     for (name, view) in views {
         part(name.as_bytes());
@@ -175,6 +243,7 @@ fn checksum<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use imgcalc_shared::task::{Failure, FailureClass};
 
     #[test]
     fn numbers_are_stored_in_little_endian_and_read_back() {
@@ -185,13 +254,40 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_refused_by_its_number() {
-        let mut bytes = write("kind", &1, &Values::new()).unwrap();
-        let version = br#"version\":"#;
-        let at = bytes.windows(version.len()).position(|window| window == version);
-        bytes[at.unwrap() + version.len()] = b'2';
-        let refused = read::<i32>("kind", &bytes).unwrap_err();
-        assert_eq!(refused, "it has version 2, but this program reads version 1");
+    fn files_of_a_newer_release_are_told_from_damaged_ones() {
+        #[derive(Debug, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Body {}
+        let file = |version, field: Option<&str>| {
+            let body: HashMap<&str, u8> = field.map(|field| (field, 1)).into_iter().collect();
+            write_version("kind", version, &body, &Values::new()).unwrap()
+        };
+        let altered = |mut bytes: Vec<u8>, before: &[u8]| {
+            let at = bytes.windows(before.len()).position(|window| window == before);
+            bytes[at.unwrap() + before.len()] ^= 2;
+            bytes
+        };
+        for (bytes, class) in [
+            (file(1, None), None),
+            (file(2, None), Some(FailureClass::Storage)),
+            (file(1, Some("more")), Some(FailureClass::Storage)),
+            (
+                altered(file(1, None), br#"version\":"#),
+                Some(FailureClass::BadData),
+            ),
+            (
+                altered(file(1, Some("more")), b"mor"),
+                Some(FailureClass::BadData),
+            ),
+        ] {
+            let refusal = read::<Body>("kind", &bytes).err();
+            let failure = refusal.map(|refusal| Failure::from(refusal.of_checkpoint()));
+            assert_eq!(
+                failure.as_ref().map(|failure| failure.class),
+                class,
+                "{failure:?}"
+            );
+        }
     }
 
     #[test]

@@ -24,6 +24,9 @@ pub enum EngineError {
     /// The bytes given as a checkpoint are damaged or belong to another training.
     #[error("bad checkpoint: {0}")]
     BadCheckpoint(String),
+    /// A newer release wrote the weights, the checkpoint or the script. Another worker may be able to read it.
+    #[error("{0}")]
+    Newer(String),
     /// The samples, the net or the hyper-parameters contradict each other or exceed a limit.
     #[error("bad data: {0}")]
     BadData(String),
@@ -121,7 +124,9 @@ impl From<EngineError> for Failure {
             EngineError::Stopped => FailureClass::Preempted,
             EngineError::OutOfMemory(_) => FailureClass::OutOfMemory,
             EngineError::Device(_) => FailureClass::Machine,
-            EngineError::Checkpoint(_) | EngineError::Images(_) => FailureClass::Storage,
+            EngineError::Checkpoint(_) | EngineError::Images(_) | EngineError::Newer(_) => {
+                FailureClass::Storage
+            }
             EngineError::Team(_) => FailureClass::WorkerLost,
             EngineError::Torch(_) => FailureClass::Application,
         };

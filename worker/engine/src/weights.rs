@@ -4,7 +4,7 @@ mod file;
 mod pytorch;
 
 use crate::EngineError;
-use crate::container;
+use crate::container::{self, Refusal};
 use crate::data::Standardisation;
 use crate::net::{Network, Values};
 use imgcalc_shared::net::Variable;
@@ -92,7 +92,7 @@ pub(crate) fn read(
             return Err(format!(
                 "they belong to {:?} with {} channels and {} classes, not to {net:?} with {channels} and {classes}",
                 body.net, body.channels, body.classes
-            ));
+            ).into());
         }
         let standard = take_input(&mut values, channels, body.side)?;
         container::check(
@@ -107,7 +107,7 @@ pub(crate) fn read(
             representation: body.representation,
         })
     };
-    read().map_err(EngineError::BadWeights)
+    read().map_err(Refusal::of_weights)
 }
 
 pub(crate) fn put_input(values: &mut Values, input: &Standardisation) {

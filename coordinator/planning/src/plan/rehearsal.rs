@@ -1,6 +1,7 @@
 //! Runs a build on made-up results, to estimate its work before it starts.
 
-use super::{Ended, Plan, Planned, Readiness, Results, plan};
+use super::{Ended, Plan, Planned, Readiness, Results, Stage, plan};
+use crate::bucket::Choice;
 use crate::build::Build;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
@@ -12,9 +13,36 @@ use std::collections::{BTreeMap, BTreeSet};
 /// advance.
 pub const TRIALS_GUESSED: u32 = 81;
 
+/// Maximum number of formats whose trainings are rehearsed. Choosing them takes a time that grows with its square.
+const TRAININGS_MAX: usize = 10_000;
+/// Maximum product of the rounds and the formats for which buckets are chosen one by one. Each round plans all formats.
+const ROUND_FORMATS_MAX: usize = 250_000;
+
+/// The outcome of [`rehearse`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rehearsal {
+    /// The final plan.
+    pub plan: Plan,
+    /// Whether the buckets were spaced evenly in a single round, because there were too many rounds to rehearse.
+    pub is_simplified: bool,
+}
+
+/// Why a build was not rehearsed to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unrehearsed {
+    /// Holds the number of formats that the build would train.
+    #[error(
+        "the build would train {0} formats, but a dry run covers at most {TRAININGS_MAX}; lower buckets.sampled or \
+         buckets.formats_per_bucket to see a plan"
+    )]
+    Trainings(usize),
+    #[error("the dry run was stopped")]
+    Stopped,
+}
+
 /// The final plan of a build, assuming that inference time is proportional to the size of the net's input and that
-/// accuracy rises with that size.
-pub fn rehearse(build: &Build) -> Plan {
+/// accuracy rises with that size. Calls `stop` between its steps, and gives up if that returns true.
+pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unrehearsed> {
     // Budgets are in measured units, so they must not be compared with guessed times.
     let mut build = Build {
         times: Vec::new(),
@@ -31,6 +59,7 @@ pub fn rehearse(build: &Build) -> Plan {
             budget.trainings = Some(TRIALS_GUESSED);
         }
     }
+    let is_simplified = simplify(&mut build)?;
     let mut results: BTreeMap<TaskId, Ended> = BTreeMap::new();
     let end = |results: &mut BTreeMap<TaskId, Ended>, task: TaskId, outcome: Outcome| {
         let ended = Ended {
@@ -46,18 +75,54 @@ pub fn rehearse(build: &Build) -> Plan {
         end(&mut results, task, guess(&build, &training));
     }
     loop {
-        let plan = plan(&build, &results);
-        let ready = plan.tasks.iter();
-        let ready: Vec<_> = ready
-            .filter(|planned| planned.status == Readiness::Ready)
-            .collect();
-        if ready.is_empty() {
-            return plan;
+        if stop() {
+            return Err(Unrehearsed::Stopped);
         }
-        for planned in ready {
-            end(&mut results, planned.id, guess(&build, &planned.task));
+        let mut plan = plan(&build, &results);
+        // Made-up results do not depend on their parents, so all links of a round can end at once.
+        let is_due = |planned: &&Planned| match planned.status {
+            Readiness::Ready => true,
+            Readiness::Blocked => matches!(planned.stage, Stage::Chain | Stage::Compared),
+            Readiness::Done | Readiness::Quarantined => false,
+        };
+        let mut due: Vec<Planned> = plan.tasks.iter().filter(is_due).cloned().collect();
+        if due.is_empty() {
+            return Ok(Rehearsal { plan, is_simplified });
+        }
+        // A search continues from where it is, which costs far less than planning it again after every leg.
+        while !due.is_empty() && !stop() {
+            for planned in due {
+                if !results.contains_key(&planned.id) {
+                    end(&mut results, planned.id, guess(&build, &planned.task));
+                }
+            }
+            due = plan
+                .trials
+                .as_mut()
+                .map_or(Vec::new(), |trials| trials.resume(&results));
         }
     }
+}
+
+/// Spaces the sampled buckets evenly if choosing them one by one would take too long. Returns whether it did.
+fn simplify(build: &mut Build) -> Result<bool, Unrehearsed> {
+    if build.embedding.is_some() || build.sensitivity.is_some() {
+        return Ok(false);
+    }
+    let formats = build.space.split(build.size).0.len();
+    let rounds = usize::from(build.buckets_sampled).min(formats);
+    let per_bucket = formats
+        .div_ceil(build.buckets.into())
+        .min(build.formats_per_bucket.into());
+    let trainings = (rounds * per_bucket).min(formats);
+    if trainings > TRAININGS_MAX {
+        return Err(Unrehearsed::Trainings(trainings));
+    }
+    let is_long = build.choice == Choice::Bend && rounds * formats > ROUND_FORMATS_MAX;
+    if is_long {
+        build.choice = Choice::Uniform;
+    }
+    Ok(is_long)
 }
 
 /// Number of tasks that could run if those in `ending` had finished with made-up results. The build could then use that many
@@ -110,4 +175,49 @@ fn guess(build: &Build, task: &Task) -> Outcome {
             digest: Digest::of(b""),
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::testing;
+    use std::cell::Cell;
+
+    #[test]
+    fn a_rehearsal_takes_few_steps_or_is_refused_and_can_be_stopped() {
+        let build = |quants: u16, buckets: u16, formats_per_bucket: u16| {
+            let mut build = Build {
+                buckets,
+                buckets_sampled: buckets,
+                formats_per_bucket,
+                choice: Choice::Bend,
+                ..testing::build()
+            };
+            build.space.quants = (1..=quants).collect();
+            build
+        };
+        let per_quant = {
+            let one = build(1, 1, 1);
+            one.space.split(one.size).0.len()
+        };
+        let quants = |formats: usize| formats.div_ceil(per_quant) as u16;
+        let steps = Cell::new(0);
+        let count = || steps.replace(steps.get() + 1) > 20;
+
+        let many_rounds = rehearse(&build(quants(600), 500, 1), &count).unwrap();
+        assert!(many_rounds.is_simplified && many_rounds.plan.complete);
+        assert_eq!(many_rounds.plan.progress(Stage::Chain), (500, 500));
+
+        steps.set(0);
+        let long_chain = rehearse(&build(quants(100), 2, 50), &count).unwrap();
+        assert!(!long_chain.is_simplified && long_chain.plan.complete);
+        assert_eq!(long_chain.plan.progress(Stage::Chain), (100, 100));
+
+        let refused = rehearse(&build(quants(10_001), 1, 10_001), &|| false);
+        assert_eq!(refused.err(), Some(Unrehearsed::Trainings(10_001)));
+        assert_eq!(
+            rehearse(&testing::build(), &|| true).err(),
+            Some(Unrehearsed::Stopped)
+        );
+    }
 }

@@ -73,7 +73,7 @@ impl Observer for Display {
         self.bar.set_position(done);
         if self.bar.is_hidden() && self.last_line.get().elapsed() >= LINE_EVERY {
             self.last_line.set(Instant::now());
-            let left = units::duration(self.bar.eta().as_secs_f64());
+            let left = units::time_left(self.bar.eta().as_secs_f64());
             note!("{step}: {done} of {all}, about {left} left");
         }
     }

@@ -3,7 +3,7 @@
 use super::progress::Display;
 use crate::cli::output::{self, Output};
 use crate::cli::units;
-use anyhow::bail;
+use anyhow::ensure;
 use imgcalc_data::Base;
 use imgcalc_data::verify::Verified;
 
@@ -25,14 +25,34 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
         &Display::new(),
     )?;
     let printed = arguments.output.print(&found, text);
-    match found.damaged.len() {
-        0 => printed,
-        damaged => bail!(
-            "{damaged} of {} objects are damaged; damaged columns are recreated when they are needed, and importing \
-             the same source again repairs pixels, labels and kept files",
-            found.objects
+    let problems = problems(&found);
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
+    printed
+}
+
+/// What is wrong, and what follows from it.
+fn problems(found: &Verified) -> Vec<String> {
+    let (damaged, newer, all) = (found.damaged.len(), found.newer.len(), found.objects);
+    let problems = [
+        (damaged > 0, format!("{damaged} of {all} objects are damaged")),
+        (
+            damaged as u64 > found.damaged_columns,
+            "importing the same source again repairs pixels, labels and kept files".into(),
         ),
-    }
+        (
+            found.damaged_columns > 0,
+            "damaged columns are made again from the pixels by the first task that reads the damaged part"
+                .into(),
+        ),
+        (
+            newer > 0,
+            format!(
+                "{newer} of {all} objects were written by a newer release; upgrade this program to check them"
+            ),
+        ),
+    ];
+    let problems = problems.into_iter().filter(|(holds, _)| *holds);
+    problems.map(|(_, words)| words).collect()
 }
 
 fn text(found: &Verified) -> String {
@@ -47,6 +67,7 @@ fn text(found: &Verified) -> String {
         facts.push(("columns", format!("{}: {objects}", columns.stored)));
     }
     facts.extend(found.unknown.iter().map(|key| ("unknown", key.clone())));
+    facts.extend(found.newer.iter().map(|why| ("newer", why.clone())));
     facts.extend(found.damaged.iter().map(|damage| ("damaged", damage.clone())));
     if found.damaged.is_empty() {
         facts.push(("damaged", "nothing".into()));

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use imgcalc_cluster::Place;
+use imgcalc_planning::spec::toml_error;
 use imgcalc_shared::field::{FieldError, SECONDS_MAX, ensure};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
@@ -202,7 +203,7 @@ fn check_hours(field: &str, hours: Option<f64>) -> Result<(), FieldError> {
 }
 
 fn parse(text: &str) -> anyhow::Result<File> {
-    let file: File = toml::from_str(text)?;
+    let file: File = toml::from_str(text).map_err(|error| anyhow::anyhow!(toml_error(text, &error)))?;
     check_hours("hours", file.hours)?;
     let pools = &file.pool;
     for (at, pool) in pools.iter().enumerate() {

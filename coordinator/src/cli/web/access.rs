@@ -20,7 +20,7 @@ const OWN_HEADER: &str = "x-imgcalc";
 pub(super) struct Access {
     accepted: AcceptedTokens,
     port: u16,
-    read_only: bool,
+    pub(super) read_only: bool,
 }
 
 impl Access {

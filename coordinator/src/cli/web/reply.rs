@@ -16,6 +16,9 @@ use twox_hash::XxHash3_64;
 /// Responses smaller than this are not compressed.
 const COMPRESSED_BYTES_MIN: usize = 1000;
 
+/// Maximum size of the body of a request, in bytes.
+pub(super) const REQUEST_BYTES_MAX: usize = 2 << 20;
+
 /// The page uses only its own files. Dataset images arrive as Base64 inside JSON.
 const POLICY: &str =
     "default-src 'self'; img-src 'self' data:; frame-ancestors 'self'; form-action 'none'; base-uri 'none'";
@@ -69,7 +72,13 @@ impl IntoResponse for Problem {
 /// Finalises a response. If the browser already has it, it is not sent again.
 pub(super) async fn finish(request: Request, next: Next) -> Response {
     let request_headers = request.headers().clone();
-    let (mut parts, body) = next.run(request).await.into_parts();
+    let mut response = next.run(request).await;
+    if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
+        let why =
+            format!("the request is longer than the {REQUEST_BYTES_MAX} bytes allowed; send a shorter spec");
+        response = Problem::new(response.status(), why).into_response();
+    }
+    let (mut parts, body) = response.into_parts();
     let Ok(mut bytes) = to_bytes(body, usize::MAX).await else {
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     };

@@ -13,7 +13,8 @@ use imgcalc_shared::field::FieldError;
 use serde_json::json;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::task::block_in_place;
+use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
 
 pub(super) fn router() -> Router<Arc<Gateway>> {
     Router::new().route("/plan", post(dry_run))
@@ -24,9 +25,12 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
     let found = async {
         let file = parse(&text, None)?;
         let earlier = gateway.build(&file.spec.name, true).await.ok();
-        let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
         // Planning takes a while, and so does access to a base.
-        block_in_place(|| plan::dry_run(&file, None, earlier))
+        while_awaited(move |is_abandoned| {
+            let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
+            plan::dry_run(&file, None, earlier, is_abandoned)
+        })
+        .await?
     };
     let found = match found.await {
         Ok(found) => found,
@@ -40,6 +44,15 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
     Ok(Json(
         json!({ "plan": found.value, "facts": facts.collect::<Vec<_>>() }),
     ))
+}
+
+/// Runs `work` on a thread of its own. Its argument returns true once nothing waits for the result: the server drops a
+/// request when its client has gone.
+async fn while_awaited<T: Send + 'static>(
+    work: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static,
+) -> anyhow::Result<T> {
+    let (awaited, _waiting) = oneshot::channel::<()>();
+    Ok(spawn_blocking(move || work(&|| awaited.is_closed())).await?)
 }
 
 /// Parses a spec that was sent, as TOML or JSON. Paths in it are relative to `folder`, or else to this program's working
@@ -103,6 +116,23 @@ fn line_of(text: &str, field: &str) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn work_learns_when_its_request_is_dropped() {
+        let (started, has_started) = oneshot::channel();
+        let (dropped, is_dropped) = std::sync::mpsc::channel();
+        let (ended, has_ended) = oneshot::channel();
+        let request = tokio::spawn(while_awaited(move |is_abandoned| {
+            started.send(is_abandoned()).unwrap();
+            is_dropped.recv().unwrap();
+            ended.send(is_abandoned()).unwrap();
+        }));
+        assert!(!has_started.await.unwrap());
+        request.abort();
+        assert!(request.await.unwrap_err().is_cancelled());
+        dropped.send(()).unwrap();
+        assert!(has_ended.await.unwrap());
+    }
 
     #[test]
     fn errors_in_a_spec_are_found_at_their_line() {

@@ -236,7 +236,7 @@ fn assert_named(error: &ColumnError, keep: u16) {
     assert_readable(error);
     match error {
         ColumnError::Chunk { diagonal, .. } => assert!(*diagonal < keep, "{error}"),
-        ColumnError::Bytes(BadBytes::Magic(_) | BadBytes::Version { .. }) => {}
+        ColumnError::Bytes(BadBytes::Magic(_) | BadBytes::Version) | ColumnError::NewerCoding(_) => {}
         _ => panic!("{error}"),
     }
 }

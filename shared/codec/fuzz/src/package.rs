@@ -17,7 +17,7 @@ pub fn check(input: &[u8]) {
     let mut input = Input(input);
     let read = match input.byte() % 2 {
         0 => within(MEMORY_PER_BYTE * input.0.len() + 4096, "a package", || {
-            Package::open(input.0)
+            Package::open(input.0).map_err(|error| error.to_string())
         }),
         _ => serde_json::from_slice(input.0)
             .map_err(|error| error.to_string())

@@ -228,6 +228,15 @@ def test_a_flipped_bit_is_detected_and_the_error_names_the_object(damaged, at):
     ds[0]
 
 
+def test_columns_of_a_newer_release_are_not_called_damaged(damaged):
+    file = columns_of(damaged)[1]
+    content = bytearray(file.read_bytes())
+    content[14] = content[-2] = 2
+    file.write_bytes(content)
+    with pytest.raises(imgcalc.DataError, match="cannot be read: it was written by a newer release"):
+        imgcalc.Dataset(damaged, "small", format=FORMAT).arrays()
+
+
 def test_errors_name_truncated_and_missing_objects(damaged):
     ds = imgcalc.Dataset(damaged, "small", format=FORMAT)
     one, two = columns_of(damaged)[:2]

@@ -1,8 +1,8 @@
 //! Finds all faults in an object. A normal read, by contrast, stops at the first one.
 
-use super::{ColumnError, Footer, MAGIC};
+use super::{ColumnError, Footer, check_head};
 use crate::coding::{CodingError, PIECE_VALUES, RunDecoder, Workspace};
-use crate::sealed::{BadBytes, Fields, checksum};
+use crate::sealed::{BadBytes, checksum};
 
 /// Number of values to decode at a time; they are discarded.
 const AT_ONCE: usize = 64 * PIECE_VALUES;
@@ -12,7 +12,7 @@ impl Footer {
     /// in prefix order. The list is empty if the object is intact.
     pub fn faults(&self, object: &[u8]) -> Vec<ColumnError> {
         let mut faults = Vec::new();
-        faults.extend(MAGIC.check(&mut Fields(object)).err().map(ColumnError::from));
+        faults.extend(check_head(object).err().map(ColumnError::from));
         let mut workspace = Workspace::default();
         let mut values = vec![0; AT_ONCE];
         let runs = self.layout.runs(self.header.keep);
@@ -35,11 +35,8 @@ impl Footer {
                 }
                 decoder.finish()
             };
-            faults.extend(decode().err().map(|fault| ColumnError::Chunk {
-                diagonal,
-                channel,
-                fault,
-            }));
+            let fault = decode().err();
+            faults.extend(fault.map(|fault| ColumnError::of_chunk(diagonal, channel, fault)));
         }
         faults
     }

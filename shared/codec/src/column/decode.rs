@@ -4,9 +4,9 @@
 
 mod images;
 
-use super::{ColumnError, Footer, MAGIC};
+use super::{ColumnError, Footer, check_head};
 use crate::coding::{Coding, CodingError, RunDecoder, Shape, Workspace};
-use crate::sealed::{BadBytes, Fields, checksum};
+use crate::sealed::{BadBytes, checksum};
 use crate::{CodecError, Places, Quantiser};
 use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
@@ -198,7 +198,7 @@ impl Footer {
                 found: prefix.len() as u64,
             });
         }
-        MAGIC.check(&mut Fields(prefix))?;
+        check_head(prefix)?;
         let chunks = self
             .layout
             .runs(keep)
@@ -271,10 +271,6 @@ impl VerifiedChunk<'_> {
     }
 
     fn damaged(&self, fault: impl Into<CodingError>) -> ColumnError {
-        ColumnError::Chunk {
-            diagonal: self.diagonal,
-            channel: self.channel,
-            fault: fault.into(),
-        }
+        ColumnError::of_chunk(self.diagonal, self.channel, fault.into())
     }
 }

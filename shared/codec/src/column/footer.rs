@@ -26,9 +26,17 @@ pub(super) struct Chunk {
 impl Footer {
     /// Parses the footer. `tail` is at least the last [`Header::tail_bytes`] of an object of this length. If
     /// its header is unknown, [`super::TAIL_BYTES`] are always enough.
+    ///
+    /// No checksum covers the version. Only if `tail` is the whole object can an altered version be told from a newer
+    /// one, because the head then states a different version.
     pub fn read(object_length: u64, tail: &[u8]) -> Result<Footer, ColumnError> {
         let (before, trailer) = tail.split_last_chunk::<TRAILER_BYTES>().ok_or(BadBytes::Length)?;
-        MAGIC.check(&mut Fields(&trailer[TRAILER_BYTES - Magic::BYTES..]))?;
+        let magic = &trailer[TRAILER_BYTES - Magic::BYTES..];
+        let is_whole = tail.len() as u64 == object_length;
+        match MAGIC.check(&mut Fields(magic)) {
+            Err(BadBytes::Newer { .. }) if is_whole && !tail.starts_with(magic) => Err(BadBytes::Version),
+            checked => checked,
+        }?;
         let mut trailer = Fields(trailer);
         let (footer_bytes, stated) = (trailer.u32()? as usize, trailer.u64()?);
         let start = before.len().checked_sub(footer_bytes).ok_or(BadBytes::Length)?;

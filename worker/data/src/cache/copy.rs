@@ -49,6 +49,12 @@ pub(super) enum Fault {
     Io(#[from] io::Error),
 }
 
+impl Fault {
+    pub(super) fn is_newer(&self) -> bool {
+        matches!(self, Fault::Bytes(error) if error.is_newer())
+    }
+}
+
 /// An open file whose head is intact. The prefix is verified when it is read.
 #[derive(Debug)]
 pub(crate) struct Copy<'a> {
@@ -66,20 +72,22 @@ impl<'a> Copy<'a> {
         let found = file.metadata()?.len();
         let mut head = vec![0; FIXED_BYTES];
         file.read_exact_at(&mut head, 0)?;
-        let mut fields = Fields(&head);
-        MAGIC.check(&mut fields)?;
+        // A newer release may lay out the file differently. Otherwise the version is left to the checksum.
+        let of_version = MAGIC.check(&mut Fields(&head)).err();
+        let fault = |fault: Fault| of_version.map_or(fault, Fault::Bytes);
+        let mut fields = Fields(&head[Magic::BYTES..]);
         if fields.bytes(NAME_BYTES)? != name.0.to_string().as_bytes() {
-            return Err(Fault::Name);
+            return Err(fault(Fault::Name));
         }
         let (prefix_bytes, tail_bytes) = (fields.u64()?, fields.u64()?);
         if prefix_bytes > PREFIX_BYTES_MAX || tail_bytes > TAIL_BYTES_MAX {
-            return Err(Fault::Length { found });
+            return Err(fault(Fault::Length { found }));
         }
         let pages = prefix_bytes.div_ceil(PAGE_BYTES as u64);
         let prefix_at = FIXED_BYTES as u64 + 8 * pages + tail_bytes + CHECKSUM_BYTES as u64;
         // Checked before anything is allocated: the length of the file limits what its head can claim.
         if prefix_at + prefix_bytes != found {
-            return Err(Fault::Length { found });
+            return Err(fault(Fault::Length { found }));
         }
         head.resize(prefix_at as usize, 0);
         file.read_exact_at(&mut head[FIXED_BYTES..], FIXED_BYTES as u64)?;

@@ -104,6 +104,18 @@ fn every_damaged_file_is_dropped_and_never_served() {
 }
 
 #[test]
+fn a_file_of_a_newer_release_is_neither_served_nor_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let cache = Cache::open(folder.path(), 1 << 30).unwrap();
+    let path = cache.finished(&name(1));
+    let newer = [&b"imgcalc-cached\x02\0"[..], &[7; 200]].concat();
+    fs::write(&path, &newer).unwrap();
+    assert_eq!(found(&cache, &name(1), 1), None);
+    cache.put(&name(1), &content(300), b"");
+    assert_eq!(fs::read(&path).unwrap(), newer);
+}
+
+#[test]
 fn a_damaged_page_spoils_only_prefixes_that_reach_it() {
     let folder = tempfile::tempdir().unwrap();
     let cache = Cache::open(folder.path(), 1 << 30).unwrap();

@@ -1,13 +1,17 @@
 //! Loads stored columns as planes: the integers that a net sees. The engine's `Planes` then turns them into a tensor.
+//!
+//! An object that turns out to be damaged or missing is made again from the pixels, and then read.
 
 use super::ahead::{self, Gates};
+use super::many::repair;
 use super::object::Object;
 use super::{Base, layout};
 use crate::dataset::check_range;
-use imgcalc_codec::column::{Choice, Decoding, Header, key_of};
+use crate::unreadable;
+use imgcalc_codec::column::{Choice, Decoding, Footer, Header, key_of};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::Failure;
+use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
@@ -110,14 +114,22 @@ fn fill<'a>(
             key: &key_of(manifest, columns.stored, &(start..end)),
             expected: &Header::of(manifest, columns.stored, &(start..end)),
         };
-        object.decode(keep, gates, |footer, prefix| {
+        let mut planes = |footer: &Footer, prefix: &[u8]| {
             let mut buffer = free().pop().unwrap_or_default();
             for (images, out) in &mut wanted {
                 footer.planes_into(prefix, keep, quant, images.clone(), out, &mut buffer)?;
             }
             free().push(buffer);
             Ok(())
-        })
+        };
+        match object.decode(keep, gates, &mut planes) {
+            // What looks newer by its tail may be damaged too. The repair reads the whole object, and so can tell.
+            Err(failure) if failure.class == FailureClass::BadData || unreadable::is_newer(&failure) => {
+                repair(base, manifest, columns.stored, &(start..end))?;
+                object.decode(keep, gates, planes)
+            }
+            decoded => decoded,
+        }
     };
     ahead::each(jobs.into_iter().collect(), decode)
 }

@@ -6,7 +6,7 @@ use super::stored::{Stored, StoredGroup, stored};
 use super::{intact, layout};
 use crate::base::Base;
 use crate::dataset;
-use crossbeam_channel::{Sender, bounded, unbounded};
+use crossbeam_channel::{bounded, unbounded};
 use imgcalc_codec::column::{self, Header};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
@@ -14,7 +14,7 @@ use imgcalc_shared::task::{Failure, FailureClass};
 use rayon::prelude::*;
 use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Made {
@@ -65,11 +65,33 @@ pub fn make_all(
             }
             let missing = missing(base, manifest, &existing, wanted, images, &mut made)?;
             if !missing.is_empty() {
-                transform(base, manifest, images, &missing, &jobs)?;
+                transform(base, manifest, images, &missing, |job| {
+                    jobs.send(job)
+                        .map_err(|_| Failure::application("all threads that write columns have exited"))
+                })?;
             }
         }
         drop(jobs);
         finished.iter().try_for_each(|result| result.map(&mut made))
+    })
+}
+
+/// Makes one object again under its key, unless it is intact.
+pub(super) fn repair(
+    base: &Base,
+    manifest: &Manifest,
+    format: Format,
+    images: &Range<u32>,
+) -> Result<(), Failure> {
+    // A repair holds the pixels of a whole row group, and many row groups are read at once.
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let key = column::key_of(manifest, format, images);
+    if intact(base, &key, &Header::of(manifest, format, images))?.is_some() {
+        return Ok(());
+    }
+    transform(base, manifest, images, &[format], |job| {
+        job.write(base, manifest).map(drop)
     })
 }
 
@@ -143,13 +165,13 @@ fn missing(
     Ok(missing)
 }
 
-/// Transforms the images and passes the results to the writer threads.
+/// Transforms the images and passes the result for each format to `write`.
 fn transform(
     base: &Base,
     manifest: &Manifest,
     images: &Range<u32>,
     formats: &[Format],
-    jobs: &Sender<Job>,
+    write: impl Fn(Job) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let pictures = dataset::load_pictures(base, manifest, images.clone())?;
     for families in batches(formats, manifest) {
@@ -158,13 +180,11 @@ fn transform(
         for ((family, _), values) in families.into_iter().zip(all) {
             let coefficients = Arc::new(values);
             for &format in formats.iter().filter(|format| format.family() == family) {
-                let job = Job {
+                write(Job {
                     images: images.clone(),
                     format,
                     coefficients: Arc::clone(&coefficients),
-                };
-                jobs.send(job)
-                    .map_err(|_| Failure::application("all threads that write columns have exited"))?;
+                })?;
             }
         }
     }

@@ -2,13 +2,13 @@
 //! else, then one range request for each keep.
 
 use super::ahead::Gates;
-use super::{Base, Header, check_header, damaged};
+use super::{Base, Header, check_header, unreadable};
 use crate::base::Tail;
 use crate::object_version::ObjectVersion;
+use crate::unreadable::Refusal;
 use bytes::Bytes;
 use imgcalc_codec::column::{ColumnError, Footer};
 use imgcalc_shared::task::Failure;
-use std::fmt::Display;
 use std::sync::Arc;
 use tokio::sync::SemaphorePermit;
 
@@ -27,6 +27,7 @@ pub(super) struct Object<'a> {
 
 /// A prefix in memory, and the object's tail, which describes it.
 struct Read<'a> {
+    version: ObjectVersion,
     tail: Arc<Tail>,
     prefix: Bytes,
     /// Whether everything was read just now, rather than remembered from an earlier read or taken from the cache.
@@ -47,13 +48,19 @@ impl Object<'_> {
         let mut remember = true;
         loop {
             let read = self.read(keep, gates, remember)?;
-            let _core = gates.cores.pass(1);
-            match decode(&read.tail.footer, &read.prefix) {
+            let core = gates.cores.pass(1);
+            let decoded = decode(&read.tail.footer, &read.prefix);
+            drop(core);
+            match decoded {
                 Ok(()) => {
+                    // Not earlier: a repaired object can have the entity tag of the damaged one.
+                    if !read.cached {
+                        self.put(&read.version, &read.prefix, &read.tail);
+                    }
                     self.base.count_needed(read.prefix.len(), read.cached);
                     return Ok(());
                 }
-                Err(error) if read.fresh => return Err(self.damaged(&error)),
+                Err(error) if read.fresh => return Err(self.unreadable(&error)),
                 Err(_) => remember = false,
             }
         }
@@ -79,6 +86,7 @@ impl Object<'_> {
             let cached = remember.then(|| self.cached(&version, bytes)).flatten();
             if let Some(prefix) = cached {
                 return Ok(Read {
+                    version,
                     tail,
                     prefix,
                     fresh: false,
@@ -91,8 +99,8 @@ impl Object<'_> {
                 None => self.base.read_known(self.key, 0..bytes, &version)?,
             };
             if let Some(prefix) = prefix {
-                self.put(&version, &prefix, &tail);
                 return Ok(Read {
+                    version,
                     tail,
                     prefix,
                     fresh,
@@ -103,7 +111,7 @@ impl Object<'_> {
             // The object has just been replaced.
             remember = false;
         }
-        Err(self.damaged(&"another process keeps replacing them during reads; stop it, then try again"))
+        Err(self.unreadable(&"another process keeps replacing them during reads; stop it, then try again"))
     }
 
     /// The tail of the object as last seen, from memory or from the cache.
@@ -129,7 +137,7 @@ impl Object<'_> {
         let at_once = keep == self.expected.keep && length <= AT_ONCE_BYTES_MAX;
         let wanted = if at_once { length.max(own) } else { own };
         let (bytes, version) = self.base.read_end(self.key, wanted)?;
-        let footer = Footer::read(version.length, &bytes).map_err(|error| self.damaged(&error))?;
+        let footer = Footer::read(version.length, &bytes).map_err(|error| self.unreadable(&error))?;
         // Copied, so that the columns before it are not kept in memory.
         let own = Bytes::copy_from_slice(&bytes[bytes.len().saturating_sub(own as usize)..]);
         let tail = Arc::new(Tail { footer, bytes: own });
@@ -140,7 +148,7 @@ impl Object<'_> {
 
     fn prefix_bytes(&self, footer: &Footer, keep: u16) -> Result<u64, Failure> {
         check_header(self.base, self.key, footer, self.expected)?;
-        let range = footer.prefix(keep).map_err(|error| self.damaged(&error))?;
+        let range = footer.prefix(keep).map_err(|error| self.unreadable(&error))?;
         Ok(range.end)
     }
 
@@ -155,7 +163,7 @@ impl Object<'_> {
         }
     }
 
-    fn damaged(&self, why: &dyn Display) -> Failure {
-        damaged(self.base, self.key, why)
+    fn unreadable(&self, why: &dyn Refusal) -> Failure {
+        unreadable(self.base, self.key, why)
     }
 }

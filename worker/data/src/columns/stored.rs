@@ -1,6 +1,6 @@
 //! Lists the columns of a dataset in a base, and their lengths.
 
-use super::damaged;
+use super::unreadable;
 use crate::base::Base;
 use bytes::Bytes;
 use imgcalc_codec::column::{self, Footer, Header};
@@ -56,7 +56,12 @@ pub fn read_footer(
 ) -> Result<(Footer, Bytes, u64), Failure> {
     let start = length.saturating_sub(tail_bytes);
     let tail = base.get_range(key, start..length)?;
-    let footer = Footer::read(length, &tail).map_err(|error| damaged(base, key, &error))?;
+    let footer = match Footer::read(length, &tail) {
+        // Only the whole object shows whether its version is newer or altered.
+        Err(error) if error.is_newer() && start > 0 => Footer::read(length, &base.get(key)?),
+        footer => footer,
+    };
+    let footer = footer.map_err(|error| unreadable(base, key, &error))?;
     Ok((footer, tail, start))
 }
 

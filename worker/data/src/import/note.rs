@@ -1,6 +1,7 @@
 //! Notes for the manifest about what an import found or did.
 
 use imgcalc_shared::dataset::Note;
+use imgcalc_shared::envelope::shortened;
 
 /// Maximum number of cases that a note lists.
 pub(super) const EXAMPLES_MAX: usize = 20;
@@ -11,7 +12,7 @@ pub(super) fn note<T: ToString>(what: &str, cases: impl IntoIterator<Item = T>) 
     let examples: Vec<String> = cases
         .by_ref()
         .take(EXAMPLES_MAX)
-        .map(|case| case.to_string())
+        .map(|case| shortened(case.to_string()))
         .collect();
     (!examples.is_empty()).then(|| Note {
         what: what.into(),

@@ -4,12 +4,12 @@
 //! digest of everything the pixels depend on: the source's files as they are now, and the options. The same
 //! command finds these records and resumes after the last one; a different command does not, nor does the same
 //! one after the source has changed. The records are deleted when the dataset is complete. Each record is
-//! checked, and everything from the first invalid one on is imported again.
+//! checked, and everything from the first invalid one on is imported again. A record from a newer release stops the import.
 
 use super::loaded::Remarks;
 use super::source::{Part, Source};
 use super::{CONTENT, Options};
-use crate::Base;
+use crate::{Base, unreadable};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
@@ -127,6 +127,10 @@ impl Records {
         }
         let record: Record = match envelope::open(WHAT, VERSION, &base.get(key)?) {
             Ok(record) => record,
+            Err(error) if error.is_newer() => {
+                let subject = format!("the record {key} of an interrupted import in {}", base.url());
+                return Err(unreadable::failure(subject, "is", &error));
+            }
             Err(error) => return Ok(Err(error.to_string())),
         };
         let object = &record.object;

@@ -2,6 +2,7 @@
 
 use crate::image_file;
 use crate::local_files::{entries, has_extension};
+use crate::printable;
 use anyhow::ensure;
 use imgcalc_shared::dataset::Skipped;
 use std::collections::BTreeSet;
@@ -153,7 +154,7 @@ impl Scope<'_> {
         let below = path.strip_prefix(self.root).unwrap_or(path);
         let name = below.as_os_str().as_encoded_bytes();
         let slashes = |byte: &u8| if *byte == b'\\' { b'/' } else { *byte };
-        printable(&Vec::from_iter(name.iter().map(slashes)))
+        printable(Vec::from_iter(name.iter().map(slashes)))
     }
 }
 
@@ -196,23 +197,6 @@ fn file_id(metadata: &Metadata) -> FileId {
 /// Modification time of a file, in nanoseconds since 1970.
 pub(super) fn changed(metadata: &Metadata) -> i128 {
     i128::from(metadata.mtime()) * 1_000_000_000 + i128::from(metadata.mtime_nsec())
-}
-
-/// A name that can be printed on a terminal. Control characters, and bytes that are not UTF-8, are
-/// escaped.
-pub(super) fn printable(name: &[u8]) -> String {
-    let mut shown = String::new();
-    for chunk in name.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            // These ranges change the text direction.
-            match c.is_control() || matches!(c, '\u{202A}'..='\u{202E}' | '\u{2066}'..='\u{2069}') {
-                true => shown.extend(c.escape_default()),
-                false => shown.push(c),
-            }
-        }
-        shown.extend(chunk.invalid().iter().map(|byte| format!("\\x{byte:02x}")));
-    }
-    shown
 }
 
 /// The names that differ from another one only in case or in Unicode normalisation.

@@ -2,9 +2,10 @@
 
 use super::layout::split_of;
 use super::note::note;
-use super::scan::{Found, folded, printable};
+use super::scan::{Found, folded};
 use super::source::Part;
 use crate::local_files;
+use crate::printable;
 use anyhow::{Context, bail, ensure};
 use csv::{ReaderBuilder, StringRecord, Trim};
 use imgcalc_shared::dataset::Note;
@@ -149,6 +150,7 @@ fn read(file: &Found, index: &Index<'_>) -> anyhow::Result<Option<Table>> {
         match index.find(name) {
             Some(image) => {
                 let class = row.get(classes).unwrap_or_default();
+                super::check_class(class).with_context(|| format!("{} cannot be used", file.name))?;
                 table.rows.push((image, printable(class.as_bytes())));
             }
             None => table.missing.push(printable(name.as_bytes())),

@@ -3,50 +3,55 @@
 use super::report::{Parts, Report};
 use super::{columns, manifest};
 use crate::encode::bits_per_pixel;
+use crate::unreadable::{self, Refusal};
 use crate::{files, pixels};
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use imgcalc_codec::encoded::{self, Encoded};
 use imgcalc_shared::dataset::open_instances;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
-use imgcalc_shared::package::Package;
+use imgcalc_shared::package::{BadPackage, Package};
 use safetensors::SafeTensors;
 use serde_json::{Value, json};
 
 /// The first byte of an ONNX file: the protobuf tag of its format version.
 const ONNX: u8 = 8;
 
-/// Facts about an object of any kind, or how it is damaged.
+/// Facts about an object of any kind, or why it cannot be read.
 pub(super) fn report(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
-    let damaged = || format!("{name} is damaged");
     let starts = |magic: &str| bytes.starts_with(magic.as_bytes());
     if bytes.is_empty() {
         bail!("{name} is empty");
     } else if starts("imgcalc-column") {
-        columns::report(name, bytes).with_context(damaged)
+        columns::report(name, bytes).map_err(|error| refused(name, &error))
     } else if starts("imgcalc-image") {
-        image(name, bytes).with_context(damaged)
+        image(name, bytes).map_err(|error| refused(name, &error))
     } else if pixels::MAGIC.names(bytes) {
         pixel_report(name, bytes)
     } else if files::MAGIC.names(bytes) {
         kept_files(name, bytes)
     } else if starts("imgcalc-manifest ") {
-        manifest::report(name, bytes).with_context(damaged)
+        manifest::report(name, bytes).map_err(|error| refused(name, &error))
     } else if starts("imgcalc-annotations ") {
-        annotations(name, bytes).with_context(damaged)
+        annotations(name, bytes).map_err(|error| refused(name, &error))
     } else if let Some(what) = sealed(bytes) {
-        value(name, what, bytes).with_context(damaged)
+        value(name, what, bytes).map_err(|error| refused(name, &error))
     } else if bytes.get(8) == Some(&b'{') {
-        tensors(name, bytes).with_context(damaged)
+        tensors(name, bytes).with_context(|| format!("{name} is damaged"))
     } else if bytes[0] == ONNX {
-        package(name, bytes)
-            .map_err(anyhow::Error::msg)
-            .with_context(|| format!("{name} is not a package"))
+        package(name, bytes).map_err(|error| match error {
+            BadPackage::Newer { .. } => anyhow!("{name} cannot be read: {error}"),
+            BadPackage::Invalid(_) => anyhow!("{name} is not a package: {error}"),
+        })
     } else {
         bail!(
             "{name} is of an unknown kind: it does not start like columns, pixels, an .ic image, a manifest, weights or a package"
         )
     }
+}
+
+fn refused(name: &str, why: &dyn Refusal) -> anyhow::Error {
+    anyhow!(unreadable::failure(name, "is", why).message)
 }
 
 fn image(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
@@ -74,7 +79,7 @@ fn image(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
     Ok(report)
 }
 
-fn package(name: &str, bytes: &[u8]) -> Result<Report, String> {
+fn package(name: &str, bytes: &[u8]) -> Result<Report, BadPackage> {
     let package = Package::open(bytes)?;
     let mut report = Report::new(name, "package", bytes.len());
     report
@@ -92,7 +97,7 @@ fn package(name: &str, bytes: &[u8]) -> Result<Report, String> {
 }
 
 fn pixel_report(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
-    let header = pixels::Header::read(bytes).with_context(|| format!("{name} is damaged"))?;
+    let header = pixels::Header::read(bytes).map_err(|error| refused(name, &error))?;
     pixels::read(name, bytes, 0..header.images)?;
     let mut report = Report::new(name, "pixels", bytes.len());
     report

@@ -60,8 +60,8 @@ pub(super) fn check_objects(
         return Ok(());
     };
     let found = check::objects(base, &manifest, &check::named(&manifest), observer)?;
-    if let Some(damage) = found.damaged.first() {
-        bail!("{damage}");
+    if let Some(why) = found.damaged.first().or(found.newer.first()) {
+        bail!("{why}");
     }
     report.fact("objects checked", found.objects);
     Ok(())

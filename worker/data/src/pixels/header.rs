@@ -73,14 +73,15 @@ impl Header {
 
     /// Reads the header from the start of an object, and checks that it matches `length`, the length of the whole object.
     pub(super) fn read_start(start: &[u8], length: u64) -> Result<Header, BadBytes> {
-        let mut fields = Fields(start);
-        MAGIC.check(&mut fields)?;
+        // The version is left to the checksum, if the header is long enough to have one.
+        let short = MAGIC.check(&mut Fields(start)).err().unwrap_or(BadBytes::Length);
+        let mut fields = Fields(start.get(Magic::BYTES..FIXED_BYTES).ok_or(short)?);
         let (images, height, width) = (fields.u32()?, fields.u32()?, fields.u32()?);
         let (channels, page_images) = (fields.u32()? as u16, fields.u32()?);
         let count = images.div_ceil(page_images.max(1));
         let end = Header::bytes(images, page_images);
         // This verifies the checksum: only now are these numbers known to be right.
-        let mut table = MAGIC.open(start.get(..end as usize).ok_or(BadBytes::Length)?)?;
+        let mut table = MAGIC.open(start.get(..end as usize).ok_or(short)?)?;
         table.bytes(FIXED_BYTES - Magic::BYTES)?;
         let page = |_| {
             let (bytes, checksum) = (table.u32()?, table.u64()?);

@@ -3,8 +3,8 @@
 use super::key::Key;
 use super::notes::{self, Note};
 use super::{BuildNeeds, Needs};
-use crate::Base;
 use crate::base::Object;
+use crate::{Base, unreadable};
 use imgcalc_shared::dataset::{Manifest, open_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope::BadEnvelope;
@@ -23,7 +23,7 @@ pub struct Contents {
     pub(super) names: BTreeMap<String, Digest>,
     pub(super) datasets: BTreeMap<Digest, Dataset>,
     pub(super) notes: BTreeMap<String, Note>,
-    /// Names, manifests and notes that cannot be read, each with the reason.
+    /// Names, manifests and notes that are damaged or from a newer release, each with a sentence that says so.
     pub damaged: BTreeMap<String, String>,
 }
 
@@ -118,7 +118,7 @@ impl Dataset {
     fn of(manifest: Option<Manifest>) -> Dataset {
         let Some(manifest) = manifest else {
             return Dataset {
-                name: "damaged".into(),
+                name: "unreadable".into(),
                 keys: None,
             };
         };
@@ -147,7 +147,11 @@ fn read<T>(
     match open(&bytes) {
         Ok(value) => Ok(Some(value)),
         Err(error) => {
-            damaged.insert(key.to_string(), error.to_string());
+            let subject = format!("{key} in {}", base.url());
+            damaged.insert(
+                key.to_string(),
+                unreadable::failure(subject, "is", &error).message,
+            );
             Ok(None)
         }
     }

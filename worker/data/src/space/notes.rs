@@ -2,6 +2,7 @@
 
 use super::BuildNeeds;
 use crate::Base;
+use crate::unreadable::check_replaceable;
 use imgcalc_shared::envelope::{self, BadEnvelope};
 use imgcalc_shared::task::Failure;
 use serde::{Deserialize, Serialize};
@@ -23,9 +24,11 @@ pub struct Note {
     pub needs: BuildNeeds,
 }
 
-/// Leaves a note about a build in the base. An earlier one from the same ledger is replaced.
+/// Leaves a note about a build in the base. An earlier one from the same ledger is replaced, unless a newer release
+/// wrote it.
 pub fn note(base: &Base, note: &Note) -> Result<(), Failure> {
     let key = format!("{FOLDER}/{}/{:x}", note.needs.build, note.ledger);
+    check_replaceable(base, &key, open)?;
     base.put(&key, envelope::seal(WHAT, VERSION, note)).map(|_| ())
 }
 

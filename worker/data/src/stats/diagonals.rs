@@ -45,7 +45,7 @@ pub(super) fn of(
     for group in &stored.groups {
         step.check()?;
         let (footer, object) = columns::read_whole(base, &group.key, &stored.header(manifest, group))?;
-        add(&mut all, &footer, &object).map_err(|error| columns::damaged(base, &group.key, &error))?;
+        add(&mut all, &footer, &object).map_err(|error| columns::unreadable(base, &group.key, &error))?;
         step.add(footer.header().images.into());
     }
     let images = stored.images() as f64;

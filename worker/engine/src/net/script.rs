@@ -7,7 +7,9 @@
 
 use super::graph::Pass;
 use crate::EngineError;
+use crate::container::Refusal;
 use crate::error::is_out_of_memory;
+use imgcalc_shared::envelope::higher_version;
 use imgcalc_shared::net::{Role, SCRIPT_BYTES_MAX, Variable};
 use imgcalc_shared::training::Normalisation;
 use std::cell::{Cell, RefCell};
@@ -45,10 +47,13 @@ impl Script {
         let module = CModule::load_data_on_device(&mut &*bytes, device)
             .map_err(|error| fault("cannot be read", error))?;
         match module.method_is::<IValue>(MARK, &[]) {
-            Ok(IValue::Int(VERSION)) => {}
+            Ok(IValue::Int(1..=VERSION)) => {}
+            Ok(IValue::Int(found)) if found > VERSION => {
+                return Err(Refusal::Newer(higher_version(found, VERSION)).of("the script", bad));
+            }
             Ok(other) => {
                 return Err(bad(format!(
-                    "its export version is {other:?}, not {VERSION}: {EXPORT} from this release"
+                    "its export version is {other:?}, not a number from 1 to {VERSION}: {EXPORT}"
                 )));
             }
             Err(_) => {

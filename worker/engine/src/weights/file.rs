@@ -5,6 +5,7 @@
 //! Prefixes that wrappers such as PyTorch's `DataParallel` add to all names are removed.
 
 use super::{Body, MAGIC, MEAN, SCALE};
+use crate::container::Refusal;
 use crate::net::{Network, Values, seeded};
 use crate::{Definition, EngineError, container, device};
 use imgcalc_shared::net::{self, Layer, Variable};
@@ -55,7 +56,7 @@ pub fn weights_file_of(
             detector.backbone.net().name()
         )));
     }
-    let values = arrays(bytes, net).map_err(EngineError::BadWeights)?;
+    let values = arrays(bytes, net).map_err(Refusal::of_weights)?;
     let ends = Ends::of(net)?;
     let values = unwrapped(values, &ends.first);
     let side = |name: &str, axis: usize| {
@@ -75,7 +76,7 @@ pub fn representation_of(bytes: &[u8]) -> Result<Representation, EngineError> {
     if !container::is_sealed(bytes) {
         return Ok(Representation::Picture(Normalisation::default()));
     }
-    let (body, _) = container::read::<Body>(MAGIC, bytes).map_err(EngineError::BadWeights)?;
+    let (body, _) = container::read::<Body>(MAGIC, bytes).map_err(Refusal::of_weights)?;
     Ok(body.representation)
 }
 
@@ -84,7 +85,7 @@ pub(crate) fn read(bytes: &[u8], net: &Net, variables: &[Variable], seed: u64) -
     if let Some(detector) = net.detector() {
         // The file has the whole backbone, of which a detector uses the first layers. Its heads start from the seed.
         let backbone = detector.backbone.net();
-        let values = arrays(bytes, &backbone).map_err(EngineError::BadWeights)?;
+        let values = arrays(bytes, &backbone).map_err(Refusal::of_weights)?;
         let mut values = unwrapped(values, &Ends::of(&backbone)?.first);
         let start = |variable: &Variable| match variable.name.starts_with(net::Heads::PREFIX) {
             true => Some((
@@ -96,7 +97,7 @@ pub(crate) fn read(bytes: &[u8], net: &Net, variables: &[Variable], seed: u64) -
         let values = variables.iter().filter_map(start).collect();
         return fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights);
     }
-    let values = arrays(bytes, net).map_err(EngineError::BadWeights)?;
+    let values = arrays(bytes, net).map_err(Refusal::of_weights)?;
     let values = unwrapped(values, variables.first().map_or("", |variable| &variable.name));
     fit(values, variables, &Ends::of(net)?, seed).map_err(EngineError::BadWeights)
 }
@@ -152,11 +153,11 @@ impl Ends {
 }
 
 /// All float arrays in a file, except those specific to our own weights files.
-fn arrays(bytes: &[u8], net: &Net) -> Result<Values, String> {
+fn arrays(bytes: &[u8], net: &Net) -> Result<Values, Refusal> {
     if container::is_sealed(bytes) {
         let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
         if body.net != *net {
-            return Err(format!("they belong to {:?}, not to {net:?}", body.net));
+            return Err(format!("they belong to {:?}, not to {net:?}", body.net).into());
         }
         values.remove(MEAN);
         values.remove(SCALE);

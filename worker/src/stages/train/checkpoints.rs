@@ -125,8 +125,8 @@ pub(in crate::stages) struct Found {
 
 impl Found {
     /// Passes each checkpoint to `run` in turn until one is intact, and returns its result, or `None`
-    /// if there is no such checkpoint. Fails if the base is not responding, because that is no reason to start
-    /// over.
+    /// if there is no such checkpoint. Fails if the base is not responding or a newer release wrote the checkpoint,
+    /// because neither is a reason to start over.
     pub(in crate::stages) fn resume<T>(
         self,
         mut run: impl FnMut(&[u8]) -> Result<T, EngineError>,

@@ -9,6 +9,16 @@ use imgcalc_shared::net;
 use imgcalc_shared::training::{Detector, Hyper, Net};
 
 pub(super) fn net(net: &Net) -> Result<(), FieldError> {
+    fields(net)?;
+    if matches!(net, Net::Torchscript { .. }) {
+        return Ok(());
+    }
+    // The net checks its own limits, and its error names the one that is exceeded.
+    let size = net::parameters(net, 1, 1).map(drop);
+    size.map_err(|error| FieldError::new("net", net.name(), error.to_string()))
+}
+
+fn fields(net: &Net) -> Result<(), FieldError> {
     let (width, blocks) = match net {
         Net::SmallResnet { width, blocks } => (width, blocks),
         Net::Torchscript { script } => {
@@ -16,16 +26,10 @@ pub(super) fn net(net: &Net) -> Result<(), FieldError> {
         }
         Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => {
             within("net.proposals", detector.proposals, Detector::PROPOSALS)?;
-            return self::net(&detector.backbone.net()).map_err(|error| FieldError {
+            return fields(&detector.backbone.net()).map_err(|error| FieldError {
                 field: error.field.replacen("net", "net.backbone", 1),
                 ..error
             });
-        }
-        Net::ResnetLike { .. } | Net::MobileLike { .. } => {
-            // The net checks its own limits, and its error names the one that is exceeded.
-            let error = net::parameters(net, 1, 1).err().map(|error| error.to_string());
-            let allowed = error.as_deref().unwrap_or_default();
-            return ensure(error.is_none(), "net", net.name(), allowed);
         }
         _ => return Ok(()),
     };

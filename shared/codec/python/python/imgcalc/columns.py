@@ -37,15 +37,24 @@ class Columns:
     def planes(self, group: int) -> Planes:
         """Reads the planes of the selected images in a row group. `group` is relative to the first selected row group."""
         key, first, last, length = self._objects[group]
-        with named(f"the columns {key} in {self._base.url} are damaged"):
+        with named(f"the columns {key} in {self._base.url}", "are"):
             footer = self._footers.get(group)
             if footer is None:
-                tail = max(0, length - Footer.tail_bytes(self._manifest, self.stored))
-                footer = Footer.read(length, self._base.get_range(key, tail, length))
+                footer = self._footer(key, length)
                 footer.check(self._manifest, self.stored, first, last)
                 self._footers[group] = footer
             planes = footer.planes(self._base.get_range(key, 0, footer.prefix(self._format.keep)), self._format)
         return planes[max(self._start - first, 0) : self._start + self.images - first]
+
+    def _footer(self, key: str, length: int) -> Footer:
+        tail = max(0, length - Footer.tail_bytes(self._manifest, self.stored))
+        try:
+            return Footer.read(length, self._base.get_range(key, tail, length))
+        except DataError as error:
+            if not _is_newer(error):
+                raise
+        # Only the whole object shows whether its version is newer or altered.
+        return Footer.read(length, self._base.get_range(key, 0, length))
 
     def _lacking(self, there: list[str], start: int, end: int) -> DataError:
         format, url = self._format, self._base.url
@@ -69,9 +78,14 @@ class Columns:
 
 
 @contextmanager
-def named(what: str) -> Iterator[None]:
-    """Adds `what` to the message of a `DataError`."""
+def named(subject: str, verb: str) -> Iterator[None]:
+    """Names the object in the message of a `DataError`. `verb` is "is" or "are"."""
     try:
         yield
     except DataError as error:
-        raise DataError(f"{what}: {error}") from None
+        state = "cannot be read" if _is_newer(error) else f"{verb} damaged"
+        raise DataError(f"{subject} {state}: {error}") from None
+
+
+def _is_newer(error: DataError) -> bool:
+    return "written by a newer release" in str(error)

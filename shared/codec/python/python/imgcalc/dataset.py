@@ -218,7 +218,7 @@ class Dataset:
 
     def _labels(self) -> Labels:
         key = self._manifest.labels_key
-        with named(f"the labels {key} in {self.base.url} are damaged"):
+        with named(f"the labels {key} in {self.base.url}", "are"):
             labels = self._manifest.labels(self.base.get_range(key, 0, self._manifest.labels_bytes))
         return labels[self._first : self._first + self._count].copy()
 
@@ -234,11 +234,11 @@ def find(base: Base, name: str | None) -> Manifest:
         known = _names(base)
         if name not in known:
             raise DataError(f"there is no dataset {name} in {base.url}: {_listed(known)}")
-        with named(f"the name {key} in {base.url} is damaged"):
+        with named(f"the name {key} in {base.url}", "is"):
             digest = _imgcalc.named_digest(base.get(key))
     key = _imgcalc.manifest_key(digest)
     found = base.get(key)
-    with named(f"the manifest {key} in {base.url} is damaged"):
+    with named(f"the manifest {key} in {base.url}", "is"):
         manifest = Manifest(found.tobytes())
         if manifest.digest != digest:
             raise DataError(f"it belongs to dataset {manifest.digest}")

@@ -3,6 +3,7 @@
 //! state.
 
 use super::{OPTIMIZER, Run};
+use crate::container::Refusal;
 use crate::net::Values;
 use crate::{EngineError, container, optimizer};
 use imgcalc_codec::Picture;
@@ -65,7 +66,7 @@ pub(super) fn write(run: &Run) -> Result<Vec<u8>, EngineError> {
 }
 
 pub(in crate::embed) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
-    let (body, values) = read(bytes, run).map_err(EngineError::BadCheckpoint)?;
+    let (body, values) = read(bytes, run).map_err(Refusal::of_checkpoint)?;
     run.network.fill(&values)?;
     run.optimizer.fill(&run.network, &values)?;
     run.curve = body.curve;
@@ -73,7 +74,7 @@ pub(in crate::embed) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), Engin
     Ok(())
 }
 
-fn read(bytes: &[u8], run: &Run) -> Result<(Body, Values), String> {
+fn read(bytes: &[u8], run: &Run) -> Result<(Body, Values), Refusal> {
     let (body, values) = container::read::<Body>(MAGIC, bytes)?;
     if body.identity != run.identity {
         return Err("it belongs to another embedding: its settings, formats or images differ".into());

@@ -6,6 +6,7 @@
 //! uses different hyper-parameters from that point on.
 
 use super::{PartialEpoch, Run};
+use crate::container::Refusal;
 use crate::data::{Blocks, Feeds};
 use crate::net::Values;
 use crate::train::Course;
@@ -144,7 +145,7 @@ pub(crate) fn restore(bytes: &[u8], run: &mut Run) -> Result<(), EngineError> {
             )),
         }
     });
-    let (body, values) = read.map_err(EngineError::BadCheckpoint)?;
+    let (body, values) = read.map_err(Refusal::of_checkpoint)?;
     put(body, &values, run)
 }
 
@@ -155,7 +156,7 @@ pub(crate) fn spread(run: &mut Run, team: &Team) -> Result<(), EngineError> {
     if team.leads() {
         return Ok(());
     }
-    let (body, values) = read(&bytes, run, |_, _| Ok(())).map_err(EngineError::BadCheckpoint)?;
+    let (body, values) = read(&bytes, run, |_, _| Ok(())).map_err(Refusal::of_checkpoint)?;
     put(body, &values, run)
 }
 
@@ -176,8 +177,9 @@ pub(crate) fn continue_from(bytes: &[u8], run: &mut Run) -> Result<(), EngineErr
             )),
         }
     });
-    let (body, values) =
-        read.map_err(|reason| EngineError::BadWeights(format!("the state of a training: {reason}")))?;
+    let subject = "the state of a training";
+    let bad = |reason| EngineError::BadWeights(format!("{subject}: {reason}"));
+    let (body, values) = read.map_err(|refusal| refusal.of(subject, bad))?;
     put(body, &values, run)
 }
 
@@ -186,7 +188,7 @@ fn read(
     bytes: &[u8],
     run: &Run,
     check: impl FnOnce(&Body, &Run) -> Result<(), String>,
-) -> Result<(Body, Values), String> {
+) -> Result<(Body, Values), Refusal> {
     let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
     check(&body, run)?;
     let TrainingInputs {
