@@ -53,7 +53,7 @@ demo: build
 		--classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
 	target/release/imgcalc --data-dir $(DEMO) build coordinator/examples/fashion-mnist.toml --report $(DEMO)/report.html
 
-# The seed is fixed, so that a test that passed once also passes the next time. `make faults` and `make simulate` try other seeds.
+# The seed is fixed, so that a test that passed once also passes the next time. CI, `make faults` and `make simulate` try others.
 test: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
 test: export PROPTEST_RNG_SEED := $(IMGCALC_TEST_SEED)
 # Lets Python cache its bytecode. Otherwise, servers and scripts take twice as long to start.

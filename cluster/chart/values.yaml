@@ -15,7 +15,8 @@ credentials:
 coordinators:
   # 1, 3 or 5. A group of 3 survives the loss of one. The number cannot be changed after installation.
   count: 3
-  # Size of each coordinator's volume. If null, the ledger is lost with its pod, so use null only to try things out.
+  # Size of each coordinator's volume. If null, the ledger is lost when most pods are replaced at once, so use null
+  # only to try things out.
   storage: 10Gi
   storageClassName: null
   resources:

@@ -6,6 +6,7 @@ mod candidate;
 mod certs;
 mod classify;
 mod control;
+mod copy;
 mod data;
 mod data_dir;
 mod decode;
@@ -23,6 +24,7 @@ mod inspect;
 mod local;
 mod logs;
 mod ls;
+mod maintain;
 mod missing_worker;
 mod named;
 mod net_search;
@@ -35,6 +37,7 @@ mod profile;
 mod progress;
 mod recommendation;
 mod refine;
+mod repair;
 mod report;
 mod rm;
 mod scale;
@@ -115,6 +118,14 @@ enum Verb {
     Priority(control::PriorityArgs),
     /// Retry tasks that a build has given up on; links that had to start from other weights are retrained.
     Retry(control::RetryArgs),
+    /// Check the weights of a build, and make those that are missing or damaged again.
+    Repair(repair::Args),
+    /// Save all builds and results to one file; coordinators may keep running.
+    Backup(maintain::FileArgs),
+    /// Load a backup into a new data directory or a new group.
+    Restore(maintain::FileArgs),
+    /// Tell all builds that their base has moved.
+    Relocate(maintain::RelocateArgs),
     /// Show how much space is used in the data directory and in bases.
     Df(df::Args),
     /// Remove builds, datasets, nets or weights, and delete the data that only they need.
@@ -198,6 +209,10 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Cancel(arguments) => control::run(arguments, Wanted::Cancel, &target()?).await,
             Verb::Priority(arguments) => control::priority(arguments, &target()?).await,
             Verb::Retry(arguments) => control::retry(arguments, &target()?).await,
+            Verb::Repair(arguments) => repair::run(arguments, &target()?).await,
+            Verb::Backup(arguments) => maintain::backup(arguments, &target()?).await,
+            Verb::Restore(arguments) => maintain::restore(arguments, &target()?).await,
+            Verb::Relocate(arguments) => maintain::relocate(arguments, &target()?).await,
             Verb::Df(arguments) => df::run(arguments, &target()?).await,
             Verb::Rm(arguments) => rm::run(arguments, &target()?).await,
             Verb::Gc(arguments) => gc::run(arguments, &target()?).await,

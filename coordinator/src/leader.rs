@@ -7,12 +7,14 @@
 
 mod agenda;
 mod attempts;
+mod builds;
 mod core;
 mod display;
 mod exclusions;
 mod held;
 mod leases;
 mod logbook;
+mod maintenance;
 mod pools;
 mod registration;
 mod removal;
@@ -20,10 +22,12 @@ mod request;
 mod scaling;
 mod schedule;
 mod troubles;
+mod versions;
 mod workers;
 
 pub(crate) use core::{Answer, Core, Decided};
 pub(crate) use logbook::{Logbook, read as log_lines};
+pub use maintenance::Maintenance;
 #[cfg(test)]
 pub(crate) use pools::Pools;
 pub use request::{Directive, LeaderError, Lease, ProgressUpdate, WorkReply, WorkerFacts, WorkerId};

@@ -5,15 +5,19 @@
 //! commands with a single sync (group commit), and only then answers. If the log cannot be written, the peer
 //! stops, acknowledges nothing more, and reports the reason: nothing acknowledged is lost.
 
+pub mod admission;
 #[cfg(test)]
 mod confirmed;
 mod drive;
 mod entry;
 mod input;
 pub(crate) mod node;
+mod offline;
 mod pulse;
 #[cfg(test)]
 mod removal;
+#[cfg(test)]
+mod rollback;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -21,23 +25,25 @@ mod waiting;
 
 pub use node::NodeError;
 
-pub(crate) use entry::read_batch;
+pub(crate) use node::Greeting;
+pub(crate) use offline::{Contents, contents, read_state, read_whole_log};
 
 use crate::leader::{
-    Directive, LeaderError, LeaseTerms, Lines, ProgressUpdate, Reply, Request, WorkReply, WorkerFacts,
-    WorkerId, log_lines,
+    Directive, LeaderError, LeaseTerms, Lines, Maintenance, ProgressUpdate, Reply, Request, WorkReply,
+    WorkerFacts, WorkerId, log_lines,
 };
 use crate::ledger::{Record, State, Wanted};
-use crate::replica::log::{EntryKind, FolderDisk, Log, LogError, Recovered};
-use crate::replica::{self, Change, Identity, IdentityError, Message, Timing};
+use crate::replica::log::FolderDisk;
+use crate::replica::{Change, Identity, IdentityError, Message, Timing};
 use crate::view::{BuildView, Demand, Members, Metrics, Overview, PoolView, Removal};
+use admission::Standing;
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_proto::security::Credentials;
 use imgcalc_shared::attempt::{Reads, Verdict};
 use imgcalc_shared::task::{Failure, Outcome, TaskId};
 use input::Input;
-use node::{Node, unreadable};
+use node::Node;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -82,45 +88,6 @@ pub(crate) fn log_folder(data_dir: &Path) -> PathBuf {
     data_dir.join("logs")
 }
 
-/// Reads the state from a data directory that no running peer has open. For a standalone peer this is the
-/// whole state; for a member of a group, it is what this peer knows to be committed.
-pub(crate) fn read_state(data_dir: &Path) -> Result<State, NodeError> {
-    let recovered = Log::read(&FolderDisk::at(ledger_folder(data_dir)))?;
-    let identity = Identity::read(data_dir).ok().flatten();
-    let commit = last_committed(&recovered, &identity.unwrap_or_else(Identity::alone))?;
-    let Recovered {
-        snapshot, entries, ..
-    } = recovered;
-    let mut state = match &snapshot {
-        Some(snapshot) => {
-            entry::read_image(&snapshot.data).map_err(|error| unreadable(snapshot.index, error))?
-        }
-        None => State::default(),
-    };
-    let committed = entries
-        .iter()
-        .filter(|entry| entry.kind == EntryKind::Commands)
-        .take_while(|entry| entry.index <= commit);
-    for entry in committed {
-        for command in read_batch(&entry.data).map_err(|error| unreadable(entry.index, error))? {
-            state.apply(&command);
-        }
-    }
-    Ok(state)
-}
-
-/// Index of the last entry in a log that is known to be committed. If the peer has been the only voter since the
-/// snapshot, everything that it has written is committed, and the result is `u64::MAX`.
-fn last_committed(log: &Recovered, peer: &Identity) -> Result<u64, LogError> {
-    let members = match &log.snapshot {
-        Some(snapshot) => replica::Members::read(&snapshot.members)?,
-        None => peer.members(),
-    };
-    let is_alone =
-        members.is_only(peer.id) && log.entries.iter().all(|entry| entry.kind == EntryKind::Commands);
-    Ok(if is_alone { u64::MAX } else { log.hard_state.commit })
-}
-
 impl Peer {
     /// Opens a data directory and joins its group. Call it inside a tokio runtime.
     pub fn start(options: Options) -> Result<Peer, StartError> {
@@ -137,8 +104,8 @@ impl Peer {
         let node = Node::open(disk, identity, *terms, *timing, Some(log_folder(data_dir)))?;
         let (inputs, receiver) = mpsc::channel(QUEUE_MAX);
         let (stop, stopped) = watch::channel(None);
-        let transport = transport::Transport::new(&options, inputs.clone());
-        tokio::spawn(drive::drive(node, transport, *timing, receiver, stop));
+        let transport = transport::Transport::new(&options, node.greeting(), inputs.clone());
+        tokio::spawn(drive::drive(node, transport, options.clone(), receiver, stop));
         Ok(Peer {
             inputs,
             stopped,
@@ -178,17 +145,22 @@ impl Peer {
     }
 
     /// Delivers a message from another peer to this one.
-    pub(crate) async fn message(&self, message: Message) -> Result<(), LeaderError> {
+    pub(crate) async fn message(&self, message: Message, greeting: Greeting) -> Result<(), LeaderError> {
         self.inputs
-            .send(Input::Message(message))
+            .send(Input::Message(message, Box::new(greeting)))
             .await
             .map_err(|_| self.gone_error())
     }
 
     /// The members of the group, as far as this peer knows.
     pub async fn members(&self) -> Result<Members, LeaderError> {
+        Ok(self.standing().await?.members)
+    }
+
+    /// The members of the group and its history, as far as this peer knows.
+    pub(crate) async fn standing(&self) -> Result<Standing, LeaderError> {
         let (reply, answer) = oneshot::channel();
-        let sent = self.inputs.send(Input::Members(reply)).await;
+        let sent = self.inputs.send(Input::Standing(reply)).await;
         sent.map_err(|_| self.gone_error())?;
         answer.await.map_err(|_| self.gone_error())
     }
@@ -219,6 +191,17 @@ impl Peer {
             reply,
         })
         .await
+    }
+
+    /// Repairs, moves, forks or restores the ledger.
+    pub async fn maintain(&self, job: Maintenance) -> Result<(), LeaderError> {
+        let random = RandomState::new().hash_one(());
+        self.ask(|reply| Request::Maintain { job, random, reply }).await
+    }
+
+    /// A copy of the whole state.
+    pub async fn backup(&self) -> Result<State, LeaderError> {
+        self.ask(|reply| Request::Backup { reply }).await
     }
 
     /// What the builds need from their bases.

@@ -19,6 +19,8 @@ mod image;
 mod logger;
 mod members;
 mod message;
+mod roster;
+pub mod stamp;
 mod store;
 mod timing;
 mod turn;
@@ -27,6 +29,7 @@ pub use identity::{Identity, IdentityError};
 pub use image::{Applied, Image};
 pub use members::{Change, Members, PeerId, Step};
 pub use message::{BadMessage, Message};
+pub use roster::Roster;
 pub use timing::Timing;
 pub use turn::{Committed, NotTaken, RaftRole, Turn};
 
@@ -56,6 +59,7 @@ pub struct Replica<D: Disk> {
     id: PeerId,
     applied: u64,
     removed: bool,
+    rolled_back: bool,
 }
 
 impl<D: Disk> Replica<D> {
@@ -117,6 +121,7 @@ impl<D: Disk> Replica<D> {
             id,
             applied,
             removed: false,
+            rolled_back: false,
         };
         Ok((replica, snapshot.map(|snapshot| snapshot.data)))
     }
@@ -138,6 +143,21 @@ impl<D: Disk> Replica<D> {
     /// it.
     pub fn removed(&self) -> bool {
         self.removed
+    }
+
+    /// Whether another peer has shown that this one has lost part of its past. It then ignores all messages.
+    pub fn rolled_back(&self) -> bool {
+        self.rolled_back
+    }
+
+    /// Notes that another peer knows this one with a different disk.
+    pub fn note_rollback(&mut self) {
+        self.rolled_back = true;
+    }
+
+    /// Whether this peer has seen an election.
+    pub fn has_begun(&self) -> bool {
+        self.hard_state.term > 0
     }
 
     pub fn status(&self) -> RaftRole {
@@ -190,6 +210,11 @@ impl<D: Disk> Replica<D> {
 
     /// Handles a message from another peer.
     pub fn message(&mut self, message: Message) {
+        let raft = &self.node.raft;
+        self.rolled_back |= message.confirms_beyond(raft.term, raft.raft_log.last_index());
+        if self.rolled_back {
+            return;
+        }
         // Raft rejects messages that do not fit its state. That is normal.
         if let Err(error) = self.node.step(message.0) {
             tracing::debug!("dropped a raft message: {error}");

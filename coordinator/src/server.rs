@@ -10,6 +10,7 @@ mod workers;
 
 use crate::leader::LeaderError;
 use crate::peer::Peer;
+use crate::replica::Identity;
 use anyhow::Context;
 use auth::Auth;
 use axum::routing::get;
@@ -41,24 +42,56 @@ pub async fn listen(address: SocketAddr, credentials: Option<&Credentials>) -> a
 pub async fn serve(peer: Peer, listener: TcpListener) -> anyhow::Result<SocketAddr> {
     let credentials = peer.options().credentials.clone();
     let address = listener.local_addr()?;
+    start(
+        routes(peer),
+        credentials.as_ref(),
+        listener,
+        std::future::pending(),
+    )?;
+    Ok(address)
+}
+
+/// Answers for a coordinator that is not a member yet, until `end` is ready. `empty` is its identity if its disk is empty.
+pub fn serve_candidate(
+    empty: Option<Identity>,
+    credentials: Option<&Credentials>,
+    listener: TcpListener,
+    end: impl Future<Output = ()> + Send + 'static,
+) -> anyhow::Result<()> {
+    let calls = Routes::new(PeersServer::new(peers::Candidate(empty))).into_axum_router();
+    let others = || async { peers::not_a_member().into_http::<axum::body::Body>() };
+    start(
+        Routes::from(calls.fallback(others)).prepare(),
+        credentials,
+        listener,
+        end,
+    )
+}
+
+fn start(
+    routes: Routes,
+    credentials: Option<&Credentials>,
+    listener: TcpListener,
+    end: impl Future<Output = ()> + Send + 'static,
+) -> anyhow::Result<()> {
     let mut server = Server::builder()
         // Prometheus reads the metrics over HTTP/1; gRPC always uses HTTP/2.
         .accept_http1(true)
         .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEP_ALIVE_LIMIT));
-    if let Some(credentials) = &credentials {
+    if let Some(credentials) = credentials {
         server = server.tls_config(server_tls(credentials)?)?;
     }
-    let guarded = Auth::of(credentials.as_ref())?.guard(routes(peer));
+    let guarded = Auth::of(credentials)?.guard(routes);
     // Without `TCP_NODELAY`, a small reply waits for an acknowledgement that the other side delays, by 40 ms
     // on Linux.
     let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
     tokio::spawn(async move {
-        if let Err(error) = server.serve_with_incoming(guarded, incoming).await {
+        if let Err(error) = server.serve_with_incoming_shutdown(guarded, incoming, end).await {
             tracing::error!("the gRPC server stopped: {error}");
         }
     });
-    Ok(address)
+    Ok(())
 }
 
 fn routes(peer: Peer) -> Routes {

@@ -2,7 +2,8 @@
 //! on simulated disks, and workers, people and operators that follow their protocols.
 //!
 //! At first, faults of every kind occur (safety). Then all of them are healed, and every build must end
-//! (liveness). `oracle.rs` checks the invariants. A failing seed prints the command that replays it:
+//! (liveness). Depending on the seed, disks are also wiped (`wipes.rs`), and peers and workers are upgraded in the
+//! middle of the run (`releases.rs`). `oracle.rs` checks the invariants. A failing seed prints the command that replays it:
 //!
 //! ```text
 //! make simulate FROM=17 SEEDS=1
@@ -33,8 +34,10 @@ mod oracle;
 mod pace;
 mod peers;
 mod person;
+mod releases;
 mod stalls;
 mod tests;
+mod wipes;
 mod worker;
 mod world;
 
@@ -70,6 +73,8 @@ struct Options {
     grace_forgotten: bool,
     /// Deliberate fault: when a worker asks for work, the leader treats all other workers as gone.
     workers_forgotten: bool,
+    /// Deliberate fault: a peer with a wiped disk takes part as its former self.
+    wipes_ignored: bool,
 }
 
 /// The results of a run.
@@ -81,6 +86,10 @@ struct Report {
     reads: usize,
     /// Attempts taken from workers that were still working on them.
     taken_alive: usize,
+    /// Peers that joined as new members after their disk was wiped.
+    rejoined: usize,
+    /// How often a build moved to a later version of a kind of task.
+    raises: usize,
 }
 
 impl Default for Options {
@@ -104,6 +113,7 @@ impl Default for Options {
             disks_ignore_syncs: false,
             grace_forgotten: false,
             workers_forgotten: false,
+            wipes_ignored: false,
         }
     }
 }
@@ -199,6 +209,8 @@ impl World {
             entries: self.peers.values().map(|peer| peer.seen).max().unwrap_or(0),
             reads: self.oracle.reads,
             taken_alive: self.oracle.taken_alive,
+            rejoined: self.operator.rejoined,
+            raises: self.oracle.raises,
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::replica::PeerId;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Ended, Plan, Planned, Results, plan};
 use imgcalc_shared::attempt::{Progress, Reads};
-use imgcalc_shared::task::{FailureClass, TaskId};
+use imgcalc_shared::task::{FailureClass, TaskId, Versions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -126,6 +126,9 @@ pub struct MemberView {
     pub entry: Option<u64>,
     /// Whether it was heard from recently; `None` unless the leader answered.
     pub heard: Option<bool>,
+    /// The highest format of the ledger that it reads; `None` if it has sent nothing to the peer that answered.
+    #[serde(default)]
+    pub format: Option<u32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -146,6 +149,12 @@ pub struct WorkerView {
     pub reads: Reads,
     /// Problems that prevent it from getting some or all tasks.
     pub troubles: Vec<Trouble>,
+    /// The version that it runs of each kind of task; `None` until it has registered with a new leader.
+    #[serde(default)]
+    pub versions: Option<Versions>,
+    /// Which tasks of running builds it cannot run, and why.
+    #[serde(default)]
+    pub left_out: Vec<String>,
 }
 
 /// Something that is wrong with a worker or its machine.
@@ -184,6 +193,8 @@ impl WorkerView {
             draining: false,
             reads: Default::default(),
             troubles: Vec::new(),
+            versions: None,
+            left_out: Vec::new(),
         }
     }
 

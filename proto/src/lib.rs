@@ -21,7 +21,8 @@ pub mod inference {
 
 pub use convert::{BadField, from_wire, required, task_id_from_wire, to_wire};
 
-/// Version of the protocol. Both sides must use the same one.
+/// Version of the protocol. Both sides must use the same one, so raising it would rule out rolling upgrades. Add
+/// optional fields and new methods instead.
 pub const PROTOCOL: u32 = 1;
 
 /// Maximum size of a message in bytes. The view of a build with ten thousand trainings is smaller.

@@ -1,11 +1,11 @@
 //! One unit of work for a worker, and its outcome.
 //!
-//! A task's id is the hash of all its inputs and of the code version of its kind. Identical work therefore has
+//! A task's id is the hash of all its inputs and of the version of its kind ([`Versions`]). Identical work therefore has
 //! the same id in every build, and a committed result is never computed again.
 //!
 //! Each kind of task has its own inputs, its own outcome and an implementation of `Kind`, which
 //! contains everything that the rest of the system needs to know about the task. To add a kind, add a variant to [`Task`] and
-//! to [`Outcome`]; the compiler then reports the other places to change.
+//! to [`Outcome`], and its name to `task/versions.rs`; the compiler then reports the other places to change.
 
 mod columns;
 mod display;
@@ -18,6 +18,7 @@ mod kind;
 mod nets;
 mod profile;
 mod train;
+mod versions;
 
 pub use columns::{ColumnsMade, ColumnsTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
@@ -28,6 +29,7 @@ pub use input::{Input, Start};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
 pub use train::{EpochPoint, EpochRange, TrainTask, Trained};
+pub use versions::Versions;
 
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
@@ -36,7 +38,7 @@ use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess};
 use kind::Kind;
 use serde::{Deserialize, Serialize};
 
-/// Id of a task: the hash of its inputs and of the code version of its kind.
+/// Id of a task: the hash of its inputs and of the version of its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TaskId(pub Digest);
@@ -113,13 +115,29 @@ impl Task {
         }
     }
 
-    /// Hashes the inputs and the code version of the kind.
+    /// The name of its kind, as in its JSON.
+    pub fn kind_name(&self) -> &'static str {
+        match self {
+            Task::Columns(_) => "columns",
+            Task::ProfileAccess(_) => "profile_access",
+            Task::ProfileExecute(_) => "profile_execute",
+            Task::ProfileFiles(_) => "profile_files",
+            Task::ProfileTraining(_) => "profile_training",
+            Task::Proxies(_) => "proxies",
+            Task::Supernet(_) => "supernet",
+            Task::Train(_) => "train",
+            Task::Embed(_) => "embed",
+        }
+    }
+
+    /// Its id at the version that this program runs. A build may use another version, so coordinators ask the build.
     pub fn id(&self) -> TaskId {
-        TaskId(Digest::of_value(&(
-            "imgcalc-task",
-            self.kind().facts().code_version,
-            self,
-        )))
+        self.id_at(Versions::current().of(self.kind_name()))
+    }
+
+    /// Hashes the inputs and a version of the kind.
+    pub fn id_at(&self, version: u32) -> TaskId {
+        TaskId(Digest::of_value(&("imgcalc-task", version, self)))
     }
 
     /// The dataset that the task reads, if any.
@@ -249,8 +267,8 @@ mod tests {
 
     #[test]
     fn ids_are_stable_across_releases() {
-        // Changing this value invalidates every committed result. Raise the code version of one kind instead.
-        assert_eq!(columns(8).id().to_string()[..16], *"c92dbba63eaacdf0");
+        // Builds find their results by these ids. A new field of a task must be left out while it has its default.
+        assert_eq!(columns(8).id_at(1).to_string()[..16], *"c92dbba63eaacdf0");
     }
 
     #[test]

@@ -108,6 +108,11 @@ impl<'a> Group<'a> {
         self.start_coordinator(id);
     }
 
+    /// Adds a flag to the command of a coordinator, from its next start on.
+    pub fn add_flag(&mut self, id: u64, flag: &str) {
+        self.party(id).command.push(flag.into());
+    }
+
     /// Starts a coordinator and waits until it is listening.
     ///
     /// # Panics

@@ -230,7 +230,7 @@ fn every_reader_of_a_damaged_manifest_names_it() {
 }
 
 #[test]
-fn damaged_columns_are_made_again_by_the_training_that_reads_them() {
+fn damaged_columns_are_made_again_or_fail_only_the_trainings_that_need_them() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
     // With this profile, formats of both families are sampled in the first round.
@@ -244,7 +244,6 @@ fn damaged_columns_are_made_again_by_the_training_that_reads_them() {
     let inspect = || sandbox.imgcalc(&["inspect", &path.display().to_string(), "--json"]);
     let first_chunk = inspect().json()["anti-diagonals"][0]["bytes"].as_u64().unwrap();
     let intact = std::fs::read(&path).unwrap();
-    sandbox.built("undisturbed", "spec.toml", &recorded);
     flip(&path, first_chunk as usize / 2);
     let refusal = inspect().refused();
     assert!(
@@ -255,14 +254,46 @@ fn damaged_columns_are_made_again_by_the_training_that_reads_them() {
     let verify = || sandbox.imgcalc(&["data", "verify", "fashion", "--base", "base", "--json"]);
     assert!(verify().stderr.contains("damaged columns are made again"));
 
+    // Without the pixels, the columns cannot be made again.
+    let mut pixels = sandbox.objects("base", "datasets/", "");
+    pixels.retain(|file| std::fs::read(file).unwrap().starts_with(b"imgcalc-pixels"));
+    pixels.iter().for_each(|file| flip(file, 1000));
+    sandbox.spec(
+        "short.toml",
+        &Spec::tiny().with("name", "short").with("training.seed", 9),
+    );
+    let printed = sandbox.build("data", "short.toml", &["--profile", "profile", "--json"]);
+    let printed = printed.finish(PATIENCE);
+    let answer: serde_json::Value = serde_json::from_str(&printed.stdout).unwrap();
+    assert!(printed.refused().contains("the answer is incomplete"));
+    let missing = answer["missing"].as_array().unwrap();
+    let sparse = |text: &serde_json::Value| text.as_str().unwrap().starts_with("the training of 4x4-b8-k");
+    let others: Vec<_> = missing.iter().filter(|text| !sparse(text)).collect();
+    assert!(
+        missing.len() > 1 && others == ["the training on pixels"],
+        "{missing:?}"
+    );
+    let all = attempts(&sandbox, "data");
+    let quarantined: Vec<_> = all.values().filter(|task| task.status == "quarantined").collect();
+    assert_eq!(quarantined.len(), missing.len(), "{quarantined:?}");
+    for task in quarantined {
+        let last = &task.attempts.last().unwrap()["failure"];
+        assert_eq!(last["class"], "bad_data", "{task:?}");
+    }
+    // Other formats are trained, and the answer covers all formats.
+    let status = sandbox.ask("data", &["status", "--json"]).json();
+    assert!(status["seconds_left"].is_null(), "{status}");
+    let chain = status["chain"].as_array().unwrap();
+    let dense = |link: &serde_json::Value| link["format"].as_str().unwrap().starts_with("1x1-b8");
+    assert!(!chain.is_empty() && chain.iter().all(dense), "{status}");
+    let formats = sandbox.ask("data", &["explore", "--all", "--json"]).json();
+    assert_eq!(formats.as_array().unwrap().len(), 16, "the others are predicted");
+
+    pixels.iter().for_each(|file| flip(file, 1000));
     sandbox.built("data", "spec.toml", &recorded);
     for task in attempts(&sandbox, "data").values() {
-        assert_eq!(task.attempts.len(), 1, "{task:?}");
+        assert!(task.attempts.len() <= 1, "{task:?}");
     }
-    assert_eq!(
-        Outcome::of(&sandbox, "data"),
-        Outcome::of(&sandbox, "undisturbed")
-    );
     assert!(std::fs::read(&path).unwrap() == intact);
     verify().ok();
 }

@@ -89,6 +89,20 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
         "{}",
         status["budgets"]
     );
+
+    // The new pod has an empty volume.
+    cluster
+        .kubectl(&["delete", "pod", "imgcalc-2", "--wait=false"])
+        .ok();
+    let answer = |arguments: &[&str]| (scenario.ask)(arguments).finish(programs::PATIENCE).json();
+    scenario.wait("the coordinator has rejoined", || {
+        let members = list(&answer(&["peers", "list", "--json"])["members"]);
+        let voters = members.iter().filter(|member| member["votes"] == true);
+        voters
+            .map(|member| &member["id"])
+            .eq(&[json!(1), json!(3), json!(4)])
+    });
+    assert_eq!(answer(&["status", "--json"])["attempts"], status["attempts"]);
 }
 
 /// Makes the API server refuse the Jobs that carry the labels of the pool `wrong`.

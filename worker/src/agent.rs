@@ -8,6 +8,7 @@
 //! and the agent hands back the attempt and signs off. The process exits within its grace period, whether or
 //! not a coordinator has answered.
 
+mod assignment;
 mod attempt;
 mod child;
 mod hand_over;
@@ -27,14 +28,13 @@ use crate::stages::Cadence;
 use child::{Recipe, Runner};
 use home::Home;
 use idle::IdleClock;
+use imgcalc_proto::PROTOCOL;
 use imgcalc_proto::client::CallError;
 use imgcalc_proto::security::{Credentials, CredentialsError, LineError, Role};
 use imgcalc_proto::v1::workers_client::WorkersClient;
 use imgcalc_proto::v1::{Assignment, LeaseRequest, RegisterRequest};
-use imgcalc_proto::{BadField, PROTOCOL, from_wire};
 use imgcalc_shared::attempt::Reads;
-use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task};
+use imgcalc_shared::task::{Failure, FailureClass, Outcome, Versions};
 use leftovers::Leftovers;
 use link::{CALL_LIMIT, Link, Patience};
 pub use notice::Cloud;
@@ -230,6 +230,7 @@ async fn start_and_work(
         // Process ids are not enough: processes in different containers may have the same id.
         process: RandomState::new().hash_one(std::process::id()) as u32,
         temporary: options.idle.is_some(),
+        versions: Versions::current().0.clone().into_iter().collect(),
     };
     let recipe = Recipe {
         program: options.program,
@@ -337,14 +338,10 @@ impl Agent {
     }
 
     async fn serve(&mut self, assignment: Assignment) -> Result<(), CallError> {
-        let (task, weights) = match read(&assignment) {
+        let (task, weights) = match assignment::read(&assignment) {
             Ok(read) => read,
-            Err(what) => {
+            Err(failure) => {
                 let Assignment { task, token, .. } = assignment;
-                let message = format!(
-                    "the worker cannot read the task; do the worker and coordinator versions differ? {what}"
-                );
-                let failure = Failure::machine(message);
                 return hand_over::fail(&self.link, &task, token, failure, Reads::default()).await;
             }
         };
@@ -421,13 +418,4 @@ async fn cool(warm: &mut Option<Warm>) {
     if let Some(warm) = warm.take() {
         warm.runner.end().await;
     }
-}
-
-fn read(assignment: &Assignment) -> Result<(Task, Option<ObjectRef>), BadField> {
-    let weights = assignment.weights_json.as_deref();
-    let weights = weights.map(|json| from_wire("weights_json", json));
-    Ok((
-        from_wire("task_json", &assignment.task_json)?,
-        weights.transpose()?,
-    ))
 }

@@ -39,7 +39,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ .Values.coordinators.count }}
-  # A pod's ordinal is its coordinator id, and ids start at 1.
+  # A pod's ordinal is its coordinator's first id, and ids start at 1.
   ordinals: { start: 1 }
   podManagementPolicy: Parallel
   selector:
@@ -59,6 +59,8 @@ spec:
         - serve
         - --id=$(ID)
         - --peers={{ join "," $peers }}
+        # A pod whose volume was replaced or restored joins the group as a new member.
+        - --rejoin
         - --listen=0.0.0.0:4700
         - --data-dir=/var/lib/imgcalc
         - --credentials=/etc/imgcalc/credentials

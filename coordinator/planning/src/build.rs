@@ -6,6 +6,7 @@ use crate::embedding::EmbeddingSearch;
 use crate::search::{Budget, HyperSearch, NetSearch, PARALLEL_MAX, Slots};
 use crate::sensitivity::Sensitivity;
 use crate::time_budget::TimeBudget;
+use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
@@ -85,6 +86,9 @@ pub struct Build {
     /// Requests made after the build was submitted, in order. Not part of the identity: they add to the build's
     /// findings but never change them.
     pub amendments: Vec<Amendment>,
+    /// The versions of its tasks. Not part of the identity: the same spec means the same build in every release.
+    #[serde(default, skip_serializing_if = "BuildVersions::is_unstated")]
+    pub versions: BuildVersions,
 }
 
 /// A request that goes beyond the spec of a build.
@@ -124,6 +128,7 @@ impl Build {
             base: String::new(),
             dataset_name: String::new(),
             amendments: Vec::new(),
+            versions: BuildVersions::default(),
             ..self.clone()
         };
         let digest = Digest::of_value(&("imgcalc-build", 1, &identity)).to_string();
@@ -227,9 +232,9 @@ impl Build {
         self.amendments.iter().fold(budget, raise)
     }
 
-    /// Adds an amendment. Returns false if earlier requests already cover it.
-    pub fn amend(&mut self, amendment: &Amendment) -> bool {
-        let is_covered = match amendment {
+    /// Whether earlier requests already cover an amendment.
+    pub fn covers(&self, amendment: &Amendment) -> bool {
+        match amendment {
             Amendment::Refine { .. } => self.amendments.iter().any(|earlier| earlier.covers(amendment)),
             Amendment::Budget(more) => self
                 .search_budget()
@@ -239,7 +244,12 @@ impl Build {
                 let now = self.search_slots().map(|slots| slots.now());
                 now == Some(usize::from(*slots))
             }
-        };
+        }
+    }
+
+    /// Adds an amendment. Returns false if earlier requests already cover it.
+    pub fn amend(&mut self, amendment: &Amendment) -> bool {
+        let is_covered = self.covers(amendment);
         if !is_covered {
             self.amendments.push(amendment.clone());
         }

@@ -14,6 +14,8 @@ pub mod search;
 pub mod embedding;
 pub mod sensitivity;
 
+pub mod versions;
+
 pub mod build;
 pub mod spec;
 

@@ -115,10 +115,11 @@ impl Planned {
     /// the task that makes the columns it reads.
     fn of(id: TaskId, task: Task, stage: Stage, columns: Option<TaskId>, results: &dyn Results) -> Planned {
         let needs: Vec<TaskId> = columns.into_iter().chain(task.parent()).collect();
+        let is_at_hand = |need: &TaskId| results.outcome(need).is_some() && !results.is_lost(need);
         let status = match results.ended(&id) {
             Some(ended) if ended.outcome.is_some() => Readiness::Done,
             Some(_) => Readiness::Quarantined,
-            None if needs.iter().all(|need| results.outcome(need).is_some()) => Readiness::Ready,
+            None if needs.iter().all(is_at_hand) => Readiness::Ready,
             None => Readiness::Blocked,
         };
         Planned {
@@ -223,6 +224,15 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         Some(_) => {}
     }
     let (mut tasks, findings) = draft.finish();
+    // Only now, so that lost weights change neither the choice of tasks nor the findings.
+    for planned in tasks.iter_mut().filter(|planned| results.is_lost(&planned.id)) {
+        let waits = planned.needs.iter().any(|need| results.is_lost(need));
+        planned.status = if waits {
+            Readiness::Blocked
+        } else {
+            Readiness::Ready
+        };
+    }
     path::weigh(build, &mut tasks, ahead);
     let complete = refused.is_some() || (complete && tasks.iter().all(Planned::has_ended));
     Plan {

@@ -5,11 +5,12 @@ use super::local::LocalCoordinator;
 use super::output::note;
 use super::recommendation::AnswerArgs;
 use super::target::Target;
-use super::{first_weights, profile, space, spec_file};
-use crate::ledger::{Command, State};
+use super::{first_weights, profile, repair, space, spec_file};
+use crate::ledger::Record;
 use anyhow::bail;
 use imgcalc_cluster::hardware_class;
-use imgcalc_planning::plan::{Stage, plan};
+use imgcalc_planning::plan::{Ended, Stage, plan};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
@@ -51,12 +52,16 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(records) = &records
         && build.hardware != hardware
     {
-        let mut state = State::default();
-        state.apply(&Command::Adopt {
-            records: records.clone(),
-            at_ms: 0,
-        });
-        let (profiled, profiles) = plan(&build, &state).progress(Stage::Profile);
+        let ended = |record: &Record| Ended {
+            order: 0,
+            took: None,
+            outcome: Some(record.outcome.clone()),
+        };
+        let results: BTreeMap<_, _> = records
+            .iter()
+            .map(|record| (record.task.id(), ended(record)))
+            .collect();
+        let (profiled, profiles) = plan(&build, &results).progress(Stage::Profile);
         anyhow::ensure!(
             profiled == profiles,
             "the recorded profile has only {profiled} of the {profiles} results for {}, but this machine is {hardware}; \
@@ -89,5 +94,6 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     );
 
     let view = here.run(&id, workers, file.spec.workers.threads).await?;
+    repair::warn_of_missing(&view);
     arguments.answer.give(&view, None, target)
 }

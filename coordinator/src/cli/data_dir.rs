@@ -43,6 +43,12 @@ impl DataDir {
         Ok(DataDir(share.join("imgcalc")))
     }
 
+    /// Where it is, in a form that is clear on any machine.
+    pub(super) fn place(&self) -> String {
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        format!("{}:{}", host.trim(), self.0.display())
+    }
+
     pub(super) fn ledger(&self) -> PathBuf {
         crate::peer::ledger_folder(&self.0)
     }

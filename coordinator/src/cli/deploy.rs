@@ -245,6 +245,10 @@ impl Args {
         let deployed = deployed.with_context(|| {
             format!("the final training of {format} failed; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again")
         })?;
+        let weights = &deployed.trained.weights;
+        block_in_place(|| Base::open_existing(&after.build.base)?.get_verified(weights)).with_context(
+            || format!("the weights cannot be read; if they are lost, run `imgcalc repair {id}`"),
+        )?;
         Ok((after, deployed))
     }
 

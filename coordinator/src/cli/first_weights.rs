@@ -36,8 +36,9 @@ pub(super) fn check(view: &BuildView) -> anyhow::Result<()> {
             let took = view.results.get(&parent).and_then(|ended| ended.took.as_ref());
             let owner = took.map_or(&view.id, |(owner, _)| owner);
             bail!(
-                "the next trainings start from weights that are not in {url}: {key}\n  they were trained for build {owner}; copy the \
-                 `tasks` folder from that build's base, or train them again with another --data-dir"
+                "the next trainings start from weights that are not in {url}: {key}\n  they were trained for build {owner}; \
+                 `imgcalc repair {}` copies them from that build's base, or trains them again",
+                view.id
             );
         }
     }

@@ -13,7 +13,8 @@ use crate::view::{BuildView, Scope, TaskStatus, WorkerView};
 use anyhow::bail;
 use imgcalc_cluster::{Place, Pool, Report, Worker};
 use imgcalc_planning::build::BuildId;
-use imgcalc_shared::task::{Failure, FailureClass};
+use imgcalc_shared::envelope;
+use imgcalc_shared::task::{Failure, FailureClass, Versions};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
@@ -61,6 +62,7 @@ impl LocalCoordinator {
         workers: u16,
         threads: u16,
     ) -> anyhow::Result<Box<BuildView>> {
+        refuse_newer_tasks(&self.peer.view(id.clone()).await?)?;
         let mut pool = self.pool(workers, threads)?;
         let end = watch(&self.peer, id, &mut pool).await;
         tokio::task::block_in_place(|| pool.stop(GRACE));
@@ -112,6 +114,19 @@ impl LocalCoordinator {
     }
 }
 
+/// Local workers are of this release, and a build never goes back to an earlier version.
+fn refuse_newer_tasks(view: &BuildView) -> anyhow::Result<()> {
+    let mut versions = view.build.versions.now.0.iter();
+    match versions.find(|(kind, version)| **version > Versions::current().of(kind)) {
+        Some((kind, version)) if view.phase == BuildPhase::Running => bail!(
+            "build {} cannot continue: {}",
+            view.id,
+            envelope::newer(format_args!("its `{kind}` tasks have version {version}"))
+        ),
+        _ => Ok(()),
+    }
+}
+
 /// Restarts workers that have exited, and releases their tasks.
 async fn restart_ended(peer: &Peer, pool: &mut Pool, say: impl Fn(&str)) -> anyhow::Result<()> {
     for report in pool.check() {
@@ -151,6 +166,7 @@ pub(super) async fn open_alone(data_dir: &DataDir) -> anyhow::Result<Peer> {
             started => {
                 let peer = started?;
                 peer.leads().await?;
+                super::copy::make_original(&peer, data_dir, false).await?;
                 return Ok(peer);
             }
         }

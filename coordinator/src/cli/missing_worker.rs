@@ -2,7 +2,8 @@
 
 use crate::view::{BuildView, Overview, PoolView, WorkerView};
 use imgcalc_data::printable;
-use imgcalc_planning::plan::{Plan, Planned, Readiness};
+use imgcalc_planning::plan::{Plan, Planned, Readiness, Results};
+use imgcalc_shared::task::Versions;
 use std::collections::BTreeSet;
 
 /// Maximum number of worker problems listed.
@@ -54,9 +55,24 @@ pub(super) fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> O
             list(classes.collect())
         ));
     }
+    let version = |planned: &Planned| view.results.version_of(&planned.task, &view.build.versions);
+    let can_run = |planned: &Planned, worker: &WorkerView| {
+        let runs = |versions: &Versions| versions.runs(planned.task.kind_name(), version(planned));
+        is_of_class(planned, worker) && worker.versions.as_ref().is_none_or(runs)
+    };
+    if !suitable
+        .iter()
+        .any(|worker| ready.iter().any(|planned| can_run(planned, worker)))
+    {
+        return Some(format!(
+            "a worker that runs version {} of `{}` tasks: the registered workers are of other releases, see `imgcalc workers list`",
+            version(ready[0]),
+            ready[0].task.kind_name()
+        ));
+    }
     let mut troubles = Vec::new();
     for worker in suitable {
-        for planned in ready.iter().filter(|planned| is_of_class(planned, worker)) {
+        for planned in ready.iter().filter(|planned| can_run(planned, worker)) {
             let mut known = worker.troubles.iter();
             let trouble = known.find(|trouble| trouble.concerns(&planned.id, base))?;
             troubles.push(printable(format!("{}: {}", worker.name, trouble.what)));

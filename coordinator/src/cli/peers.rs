@@ -66,7 +66,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     Ok(())
 }
 
-async fn add(
+pub(super) async fn add(
     group: &LeaderClient,
     (id, address): (PeerId, String),
     replace: Option<PeerId>,
@@ -140,7 +140,7 @@ async fn settled(group: &LeaderClient) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn change(group: &LeaderClient, steps: Vec<Step>) -> anyhow::Result<()> {
+pub(super) async fn change(group: &LeaderClient, steps: Vec<Step>) -> Result<(), CallError> {
     let change_json = to_wire(&Change { steps });
     let change = group.call(PeersClient::change, ChangeRequest { change_json });
     change.await?;
@@ -199,8 +199,9 @@ fn table(members: &Members) -> Table {
             status.into(),
             heard.into(),
             member.entry.map_or("-".into(), |entry| entry.to_string()),
+            member.format.map_or("-".into(), |format| format.to_string()),
         ]
     };
-    let headings = "peer | address | state | heard from | >entry";
+    let headings = "peer | address | state | heard from | >entry | >reads format";
     output::table(headings, members.members.iter().map(row))
 }

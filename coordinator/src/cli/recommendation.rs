@@ -41,8 +41,8 @@ impl AnswerArgs {
     }
 
     /// Prints the answer of a build that has ended, and writes its report. `changed` is the effect of a
-    /// refinement: its JSON replaces that of the answer, and its text is printed above the answer. Without `changed`,
-    /// this fails if a search or the chain has no result.
+    /// refinement: its JSON replaces that of the answer, and its text is printed above the answer. This fails
+    /// afterwards if any result is missing.
     pub(super) fn give(
         self,
         view: &BuildView,
@@ -71,6 +71,11 @@ impl AnswerArgs {
         ensure!(
             amended || plan.chain_expected == 0 || !answer.chain.is_empty(),
             "every training of the chain failed; `missing` above says why"
+        );
+        ensure!(
+            answer.missing.is_empty(),
+            "the answer is incomplete; `missing` above says what it lacks, and `imgcalc retry {}` tries failed tasks again",
+            view.id
         );
         Ok(())
     }

@@ -65,7 +65,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 async fn remove_builds(builds: &[String], delete: Delete, target: &Target) -> anyhow::Result<()> {
-    let mut source = target.source().await?;
+    let mut source = target.owner().await?;
     let mut ids = BTreeSet::new();
     for build in builds {
         ids.insert(source.find(Some(build)).await?);

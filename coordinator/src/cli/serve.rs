@@ -1,18 +1,25 @@
 //! `imgcalc serve`: runs one coordinator of a group until it is stopped.
 
+mod candidate;
+
+use super::copy::make_original;
 use super::output::note;
 use super::target::Target;
 use crate::leader::LeaseTerms;
-use crate::peer::{Options, Peer};
+use crate::peer::{Contents, Options, Peer, contents};
+use crate::replica::stamp::{self, Origin};
 use crate::replica::{Identity, PeerId, Timing};
 use crate::server;
 use anyhow::{Context, bail};
+use candidate::Candidate;
 use imgcalc_proto::client::{CallError, LeaderClient};
 use imgcalc_proto::v1::MembersRequest;
 use imgcalc_proto::v1::peers_client::PeersClient;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::pin::pin;
 use std::time::Duration;
+use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Default address of a coordinator without peers.
@@ -32,6 +39,10 @@ pub(super) struct Args {
     /// `imgcalc peers add`.
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT,…", requires = "id")]
     join: Vec<String>,
+    /// If this coordinator's disk was replaced or restored, take its place in the group as a new member instead of
+    /// refusing to start. A new group then starts only once all of its peers are running.
+    #[arg(long)]
+    rejoin: bool,
     /// Address to listen on [default: this peer's address in --peers, or 127.0.0.1:4700 without peers].
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
@@ -64,12 +75,55 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         arguments.election_ms,
         arguments.heartbeat_ms
     );
-    let (identity, listen) = identity(&arguments, target).await?;
+    let (mut identity, listen) = identity(&arguments, target).await?;
     let data_dir = &target.data_dir;
     let what = format!("imgcalc serve --id {}", identity.id);
     let lock = data_dir.lock(&what)?;
     // Listen before the peer starts, because starting a peer binds the data directory to its id for good.
     let listener = server::listen(resolve(&listen)?, target.credentials()).await?;
+    let address = listener.local_addr()?;
+    let announce = |identity: &Identity| {
+        lock.announce(address, &what, target.credentials().is_some())?;
+        note!(
+            "peer {} of group {} listens on {address}; data directory {}",
+            identity.id,
+            identity.group,
+            data_dir.0.display()
+        );
+        anyhow::Ok(())
+    };
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut stop = pin!(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    });
+    identity.claim(&data_dir.0, &data_dir.ledger())?;
+    let contents = contents(&data_dir.0, &identity)?;
+    let is_candidate = match contents {
+        Contents::Empty => true,
+        Contents::Standalone => false,
+        Contents::Member => stamp::origin(&data_dir.0)? == Origin::Copy,
+    };
+    let listener = listener.into_std()?;
+    if is_candidate {
+        announce(&identity)?;
+        let candidate = Candidate {
+            identity,
+            is_empty: contents == Contents::Empty,
+            listen,
+            arguments: &arguments,
+            target,
+        };
+        identity = tokio::select! {
+            admitted = candidate.run(TcpListener::from_std(listener.try_clone()?)?) => admitted?,
+            () = &mut stop => return Ok(()),
+        };
+    }
+    if contents != Contents::Standalone {
+        stamp::renew(&data_dir.0)?;
+    }
     let seconds = Duration::from_secs;
     let millis = Duration::from_millis;
     let peer = Peer::start(Options {
@@ -87,18 +141,19 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         timing: Timing::of(millis(arguments.heartbeat_ms), millis(arguments.election_ms)),
         credentials: target.credentials().cloned(),
     })?;
-    let address = server::serve(peer.clone(), listener).await?;
-    lock.announce(address, &what, target.credentials().is_some())?;
-    note!(
-        "peer {} of group {} listens on {address}; data directory {}",
-        identity.id,
-        identity.group,
-        data_dir.0.display()
-    );
-    let mut terminate = signal(SignalKind::terminate())?;
+    if contents == Contents::Standalone {
+        peer.leads().await?;
+        make_original(&peer, data_dir, true).await?;
+    }
+    server::serve(peer.clone(), TcpListener::from_std(listener)?).await?;
+    if !is_candidate {
+        announce(&identity)?;
+    }
+    if identity.seat.is_some() {
+        tokio::spawn(candidate::become_voter(peer.clone()));
+    }
     tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
+        () = stop => {}
         why = peer.stopped() => bail!("{why}"),
     }
     let members = peer.members().await.map_or(Vec::new(), |view| view.members);
@@ -130,29 +185,40 @@ async fn identity(arguments: &Args, target: &Target) -> anyhow::Result<(Identity
             .clone()
             .context("--join needs --listen: the address at which the others reach this coordinator")?;
         // A peer that joined earlier knows its group, even if no other coordinator is responding now.
-        if let Some(known) = known.filter(|known| known.id == id) {
+        if let Some(known) = known.filter(|known| known.seat() == id) {
             return Ok((known, listen));
         }
         let (group, founders) = group_of(arguments, target).await?;
-        return Ok((Identity { group, id, founders }, listen));
+        return Ok((
+            Identity {
+                group,
+                id,
+                founders,
+                seat: None,
+            },
+            listen,
+        ));
     }
     if founders.is_empty() {
         let identity = known.unwrap_or_else(Identity::alone);
         if let Some(id) = arguments.id {
             anyhow::ensure!(
-                id == identity.id,
+                id == identity.seat(),
                 "without --peers, the coordinator in {} is peer {}, not {id}; name all peers with --peers to start a group",
                 target.data_dir.0.display(),
                 identity.id
             );
         }
-        let own = identity.founders.get(&identity.id).filter(|own| !own.is_empty());
+        let own = identity
+            .founders
+            .get(&identity.seat())
+            .filter(|own| !own.is_empty());
         let listen = arguments.listen.clone().or_else(|| own.cloned());
         return Ok((identity, listen.unwrap_or_else(|| LISTEN_ALONE.into())));
     }
     let id = match (arguments.id, &known) {
         (Some(id), _) => id,
-        (None, Some(known)) => known.id,
+        (None, Some(known)) => known.seat(),
         (None, None) => bail!("--peers needs --id: which of the peers is this coordinator?"),
     };
     let own = founders.get(&id).with_context(|| {
@@ -163,7 +229,9 @@ async fn identity(arguments: &Args, target: &Target) -> anyhow::Result<(Identity
         )
     })?;
     let listen = arguments.listen.clone().unwrap_or_else(|| own.clone());
-    Ok((Identity::new(&arguments.group, id, founders), listen))
+    let founder = Identity::new(&arguments.group, id, founders);
+    let successor = known.filter(|known| known.seat == Some(id) && known.group == founder.group);
+    Ok((successor.unwrap_or(founder), listen))
 }
 
 /// Asks the coordinators in `--join` for the id and the founders of their group.

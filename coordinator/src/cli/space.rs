@@ -6,7 +6,7 @@ use super::units;
 use crate::view::build_needs;
 use anyhow::Context;
 use imgcalc_data::Base;
-use imgcalc_data::space::{Case, Contents, Needs, Note, Sorted, Unused, What};
+use imgcalc_data::space::{BuildNeeds, Case, Contents, Needs, Note, Sorted, Unused, What};
 use imgcalc_planning::build::Build;
 use imgcalc_shared::task::Failure;
 use serde::Serialize;
@@ -100,18 +100,25 @@ pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
 
 /// Leaves a note about a build in its base, so that other users of the base keep the objects that the build needs.
 pub(super) fn leave_note(build: &Build, needs: &Needs, target: &Target) {
-    let note = Note {
-        ledger: *needs.tokens.start(),
-        place: target.place(),
-        needs: build_needs(&build.id(), build),
-    };
-    let left = block_in_place(|| imgcalc_data::space::note(&Base::open_existing(&build.base)?, &note));
-    if let Err(failure) = left {
-        note!(
-            "warning: {}; `imgcalc rm` and `imgcalc gc` with other data directories will not know that the build uses \
-             its dataset",
-            failure.message
-        );
+    leave_notes(&[build_needs(&build.id(), build)], needs, &target.place());
+}
+
+/// Like [`leave_note`], for several builds of the ledger at `place`.
+pub(super) fn leave_notes(builds: &[BuildNeeds], needs: &Needs, place: &str) {
+    for build in builds {
+        let note = Note {
+            ledger: *needs.tokens.start(),
+            place: place.into(),
+            needs: build.clone(),
+        };
+        let left = block_in_place(|| imgcalc_data::space::note(&Base::open_existing(&build.base)?, &note));
+        if let Err(failure) = left {
+            note!(
+                "warning: {}; `imgcalc rm` and `imgcalc gc` with other data directories will not know that the build uses \
+                 its dataset",
+                failure.message
+            );
+        }
     }
 }
 

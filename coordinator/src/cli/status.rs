@@ -87,6 +87,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             facts.push(("accuracy", LEARNED_NOTHING.into()));
         }
         facts.extend(explore::doubt(&answer).map(|doubt| ("doubtful", doubt)));
+        let raises = view.build.versions.raises.iter();
+        facts.extend(raises.map(|raise| ("upgraded", raise.to_string())));
         facts.extend(waits.map(|waits| ("waits for", waits)));
         let running = view.running.iter().map(progress::running_words);
         facts.extend(running.map(|words| ("running", words)));
@@ -144,6 +146,7 @@ pub(super) fn value(
         "search": answer.hyper,
         "times_doubtful": answer.doubtful().0,
         "missing": answer.missing,
+        "versions": view.build.versions,
         "attempts": view.attempts,
         "quarantined": view.quarantined().collect::<Vec<_>>(),
     })

@@ -10,6 +10,9 @@ use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::security::Credentials;
 use std::path::PathBuf;
 
+/// The start of the place of a ledger that is known by its addresses.
+pub(super) const COORDINATORS: &str = "coordinators ";
+
 /// Where to find coordinators, as given by [`TargetArgs`].
 #[derive(Debug)]
 pub(super) struct Target {
@@ -103,10 +106,9 @@ impl Target {
     /// Where the ledger is, in a form that is clear on any machine.
     pub(super) fn place(&self) -> String {
         if !self.is_local() {
-            return format!("coordinators {}", self.to.join(","));
+            return format!("{COORDINATORS}{}", self.to.join(","));
         }
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        format!("{}:{}", host.trim(), self.data_dir.0.display())
+        self.data_dir.place()
     }
 
     /// Whether the data directory on this machine is used.
@@ -121,12 +123,25 @@ impl Target {
         }
     }
 
+    /// Like [`Target::source`], for commands that decide which objects in a base are this ledger's own.
+    pub(super) async fn owner(&self) -> anyhow::Result<Source> {
+        let mut source = self.source().await?;
+        if let Source::Offline(state) = &mut source {
+            super::copy::anticipate(state, &self.data_dir)?;
+        }
+        Ok(source)
+    }
+
+    pub(super) fn has_ledger(&self) -> anyhow::Result<bool> {
+        Ok(!self.is_local() || self.data_dir.holder()?.is_some() || self.data_dir.ledger().exists())
+    }
+
     /// What the builds need from their bases; `None` if there is no ledger.
     pub(super) async fn needs(&self) -> anyhow::Result<Option<Needs>> {
-        if self.is_local() && self.data_dir.holder()?.is_none() && !self.data_dir.ledger().exists() {
+        if !self.has_ledger()? {
             return Ok(None);
         }
-        self.source().await?.needs().await.map(Some)
+        self.owner().await?.needs().await.map(Some)
     }
 
     /// The build that `build` refers to, as described in [`Source::find`].

@@ -19,6 +19,8 @@ pub(super) struct Watch {
     stages: BTreeMap<Stage, (usize, usize)>,
     /// What the build was waiting for when last checked, and whether that has been printed.
     waits: Option<(String, bool)>,
+    /// Number of the build's raised versions that have been reported.
+    raises: usize,
 }
 
 struct Bars {
@@ -46,6 +48,7 @@ impl Watch {
             reported: None,
             stages: BTreeMap::new(),
             waits: None,
+            raises: 0,
         }
     }
 
@@ -72,6 +75,10 @@ impl Watch {
 
     pub(super) fn show(&mut self, view: &BuildView) {
         let plan = view.plan();
+        for raise in view.build.versions.raises.iter().skip(self.raises) {
+            self.say(&raise.to_string());
+        }
+        self.raises = view.build.versions.raises.len();
         self.report_finished(view, &plan);
         let Some(bars) = &mut self.bars else { return };
         let left = left_words(view, &plan);

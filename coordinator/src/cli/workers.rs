@@ -61,6 +61,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 
 fn table(workers: &[WorkerView]) -> Table {
     let row = |worker: &WorkerView| {
+        let troubles = worker.troubles.iter().map(words);
+        let troubles: Vec<String> = troubles.chain(worker.left_out.iter().cloned()).collect();
         [
             worker.name.clone(),
             worker.machine.clone(),
@@ -68,9 +70,10 @@ fn table(workers: &[WorkerView]) -> Table {
             if worker.draining { "draining" } else { "active" }.into(),
             worker.task.clone().unwrap_or_else(|| "-".into()),
             progress::reads_words(&worker.reads).unwrap_or_else(|| "-".into()),
-            match worker.troubles.as_slice() {
-                [] => "-".into(),
-                troubles => troubles.iter().map(words).collect::<Vec<_>>().join("\n"),
+            if troubles.is_empty() {
+                "-".into()
+            } else {
+                troubles.join("\n")
             },
         ]
     };

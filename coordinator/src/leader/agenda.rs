@@ -209,8 +209,8 @@ impl Agenda {
                 Some(_) => return false,
                 None => {}
             }
-            // A search continues from trainings that have ended, so only the columns can be missing.
-            if planned.status == Readiness::Blocked {
+            // A search continues from trainings that have ended, so only columns or lost weights can be missing.
+            if planned.status == Readiness::Blocked || results.is_lost(&planned.id) {
                 return false;
             }
             let at = self.tasks.len();

@@ -8,16 +8,17 @@ use super::logbook::Logbook;
 use super::pools::Pools;
 use super::request::{Directive, LeaderError, Reply, Request};
 use super::workers::Workers;
-use crate::ledger::{BuildPhase, Command, Effect, State, Wanted};
+use crate::ledger::{BuildPhase, Command, Effect, Logged, State};
 use crate::replica::log::ENTRY_BYTES_MAX;
 use crate::view::{self, BuildView};
-use imgcalc_planning::build::{Amendment, BuildId};
-use imgcalc_shared::task::TaskId;
+use imgcalc_planning::build::BuildId;
+use imgcalc_planning::plan::Results;
+use imgcalc_shared::task::{TaskId, Versions};
 use std::collections::BTreeMap;
 
 /// Interval between checks for changes that happen without a request, in ms; a quarter of a heartbeat if that is shorter.
 const LOOK_MS: u64 = 50;
-/// Maximum size of a command, in bytes of JSON: it must fit in one log entry, together with a version.
+/// Maximum size of a command, in bytes of JSON: it must fit in one log entry, together with a version and a decision.
 const COMMAND_BYTES_MAX: usize = ENTRY_BYTES_MAX - 1024;
 
 /// An answer that is sent once the commands that it depends on are durable.
@@ -25,8 +26,10 @@ pub(crate) type Answer = Box<dyn FnOnce(Result<(), LeaderError>) + Send>;
 
 /// The leader's decisions since the previous call to [`Core::take`].
 pub(crate) struct Decided {
+    /// The format in which the commands are to be written.
+    pub(crate) format: u32,
     /// To be proposed in this order.
-    pub(crate) commands: Vec<Command>,
+    pub(crate) commands: Vec<Logged>,
     /// To be sent when the commands are durable.
     pub(crate) answers: Vec<Answer>,
     /// Answers to reports that change nothing; they are not urgent.
@@ -41,6 +44,10 @@ pub(crate) struct Core {
     /// The term in which it leads.
     pub(super) term: u64,
     pub(super) terms: LeaseTerms,
+    /// The versions of tasks in this coordinator's release.
+    pub(super) versions: Versions,
+    /// Time of its first decision.
+    pub(super) began_at_ms: u64,
     pub(super) workers: Workers,
     pub(super) pools: Pools,
     /// The agendas of builds that have not ended. If one is missing, the build is planned again.
@@ -54,7 +61,7 @@ pub(crate) struct Core {
     /// Whether a request has come in, or a plan has changed, since the last assignment of work.
     must_assign: bool,
     /// Commands that are applied but not yet proposed.
-    commands: Vec<Command>,
+    commands: Vec<Logged>,
     /// See [`Decided::answers`].
     answers: Vec<Answer>,
     /// See [`Decided::reports`].
@@ -79,6 +86,8 @@ impl Core {
             logbook,
             term,
             terms,
+            versions: Versions::current().clone(),
+            began_at_ms: u64::MAX,
             workers,
             pools: Pools::default(),
             agendas: BTreeMap::new(),
@@ -96,6 +105,7 @@ impl Core {
     /// Takes the commands to propose and the answers that are waiting for them.
     pub(crate) fn take(&mut self) -> Decided {
         Decided {
+            format: self.state.format(),
             commands: std::mem::take(&mut self.commands),
             answers: std::mem::take(&mut self.answers),
             reports: std::mem::take(&mut self.reports),
@@ -132,20 +142,8 @@ impl Core {
                 tokens_after,
                 reply,
             } => {
-                let id = build.id();
-                let effect = self.propose(Command::Submit {
-                    build,
-                    priority,
-                    tokens_after,
-                    at_ms: now_ms,
-                });
-                if let Effect::Refused { reason } = effect {
-                    return self.reply(reply, Err(LeaderError::Refused(reason)));
-                }
-                let known = matches!(effect, Effect::Submitted { known: true, .. });
-                let words = if known { "submitted again" } else { "submitted" };
-                self.logbook.write(&id, "coordinator", words);
-                self.reply(reply, Ok((id, known)));
+                let outcome = self.submit(build, priority, tokens_after, now_ms);
+                self.reply(reply, outcome);
             }
             Request::Direct {
                 build,
@@ -176,6 +174,11 @@ impl Core {
                 let outcome = self.remove(&builds, dry_run, now_ms);
                 self.reply(reply, outcome);
             }
+            Request::Maintain { job, random, reply } => {
+                let outcome = self.maintain(job, random, now_ms);
+                self.reply(reply, outcome);
+            }
+            Request::Backup { reply } => self.reply(reply, Ok(self.state.clone())),
             Request::Needs { reply } => {
                 let needs = view::needs(&self.state);
                 self.reply(reply, Ok(needs));
@@ -304,6 +307,7 @@ impl Core {
         if time_passed {
             self.expire(now_ms);
             self.workers.expire_questions(now_ms);
+            self.raise_versions(now_ms);
         }
         if std::mem::take(&mut self.must_assign) || time_passed {
             let planned = self.replan(now_ms);
@@ -331,14 +335,23 @@ impl Core {
             );
             return vec![Effect::Refused { reason }];
         }
-        let effects = self.state.apply(&command);
+        let logged = match self.state.decide(command, &self.versions_of_new_builds()) {
+            Ok(logged) => logged,
+            Err(reason) => return vec![Effect::Refused { reason }],
+        };
+        let replaces = matches!(&logged.command, Command::Complete { task, .. } if self.state.is_lost(task));
+        let effects = self.state.replay(&logged);
+        // The new result may differ from the one that the plans followed from.
+        if replaces {
+            self.agendas.clear();
+        }
         let changes_nothing =
             |effect: &Effect| matches!(effect, Effect::Refused { .. } | Effect::AlreadyCommitted { .. });
         if !effects.iter().all(changes_nothing) {
             for effect in &effects {
                 self.note(effect);
             }
-            self.commands.push(command);
+            self.commands.push(logged);
         }
         effects
     }
@@ -364,64 +377,13 @@ impl Core {
                 self.agendas.remove(build);
             }
             Effect::Removed { builds, .. } => self.agendas.retain(|id, _| !builds.contains(id)),
-            Effect::Retried { .. } => self.agendas.clear(),
+            Effect::Retried { .. } | Effect::Changed => self.agendas.clear(),
             Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}
         }
     }
 
     pub(super) fn reply<T: Send + 'static>(&mut self, reply: Reply<T>, outcome: Result<T, LeaderError>) {
         self.answers.push(answer(reply, outcome));
-    }
-
-    fn direct(
-        &mut self,
-        build: &BuildId,
-        wanted: Option<Wanted>,
-        priority: Option<i32>,
-        now_ms: u64,
-    ) -> Result<(), LeaderError> {
-        let command = Command::Direct {
-            build: build.clone(),
-            wanted,
-            priority,
-            at_ms: now_ms,
-        };
-        if let Effect::Refused { reason } = self.propose(command) {
-            return Err(LeaderError::Refused(reason));
-        }
-        let words = match wanted {
-            Some(Wanted::Run) => "resumed",
-            Some(Wanted::Pause) => "paused",
-            Some(Wanted::Cancel) => "cancelled",
-            None => "priority changed",
-        };
-        self.logbook.write(build, "coordinator", words);
-        if wanted == Some(Wanted::Cancel) {
-            self.logbook.end(build);
-        }
-        Ok(())
-    }
-
-    /// Amends a build. Returns whether the build already covered the amendment.
-    pub(super) fn amend(
-        &mut self,
-        build: BuildId,
-        amendment: Amendment,
-        now_ms: u64,
-    ) -> Result<bool, LeaderError> {
-        let words = format!("asked for {amendment}");
-        let command = Command::Amend {
-            build: build.clone(),
-            amendment,
-            at_ms: now_ms,
-        };
-        match self.propose(command) {
-            Effect::Refused { reason } => Err(LeaderError::Refused(reason)),
-            effect => {
-                self.logbook.write(&build, "coordinator", &words);
-                Ok(matches!(effect, Effect::Amended { known: true, .. }))
-            }
-        }
     }
 }
 

@@ -69,6 +69,8 @@ impl Core {
                 task: task.map(|held| held.what.clone()),
                 draining: self.workers.is_draining(name),
                 reads: self.workers.reads(name),
+                versions: facts.map(|facts| facts.versions.clone()),
+                left_out: facts.map_or(Vec::new(), |facts| self.left_out(facts)),
             }
         };
         names.into_iter().map(view).collect()

@@ -1,12 +1,13 @@
 //! Requests to the leader, and its answers.
 
-use crate::ledger::{Record, Wanted};
+use super::Maintenance;
+use crate::ledger::{Record, State, Wanted};
 use crate::view::{BuildView, Demand, Metrics, Overview, PoolView, Removal};
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_shared::attempt::{Progress, Reads, Verdict};
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::task::{Failure, Outcome, Task, TaskId};
+use imgcalc_shared::task::{Failure, Outcome, Task, TaskId, Versions};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -57,6 +58,8 @@ pub struct WorkerFacts {
     pub base: Option<Arc<str>>,
     /// Whether it should shut down when no task for it is expected soon.
     pub temporary: bool,
+    /// The version that it runs of each kind of task.
+    pub versions: Versions,
 }
 
 /// Answer to a worker that asks for work.
@@ -85,6 +88,7 @@ pub struct Directive {
 /// A task that is leased to a worker, with everything that the worker needs to start.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lease {
+    pub id: TaskId,
     pub task: Task,
     /// Fencing token.
     pub token: u64,
@@ -151,6 +155,15 @@ pub(crate) enum Request {
         /// Whether to change nothing.
         dry_run: bool,
         reply: Reply<Removal>,
+    },
+    Maintain {
+        job: Maintenance,
+        /// Decides where new tokens start.
+        random: u64,
+        reply: Reply<()>,
+    },
+    Backup {
+        reply: Reply<State>,
     },
     Needs {
         reply: Reply<Needs>,
@@ -245,7 +258,8 @@ impl Request {
             Request::Submit { reply, .. } => say(reply, error),
             Request::Direct { reply, .. } | Request::Fail { reply, .. } => say(reply, error),
             Request::Gone { reply, .. } | Request::Leave { reply, .. } => say(reply, error),
-            Request::Register { reply, .. } => say(reply, error),
+            Request::Register { reply, .. } | Request::Maintain { reply, .. } => say(reply, error),
+            Request::Backup { reply } => say(reply, error),
             Request::Retry { reply, .. } | Request::Adopt { reply, .. } => say(reply, error),
             Request::Remove { reply, .. } => say(reply, error),
             Request::Needs { reply } => say(reply, error),

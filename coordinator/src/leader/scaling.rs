@@ -246,6 +246,7 @@ mod tests {
             hardware: "other".into(),
             base: Some("elsewhere".into()),
             temporary,
+            versions: imgcalc_shared::task::Versions::current().clone(),
         }
     }
 

@@ -100,9 +100,15 @@ impl Core {
         self.not_before_ms.get(task).is_none_or(|at| *at <= now_ms)
     }
 
-    /// Ready tasks by build, enough for `room` workers. The builds are in order of priority, then of
+    /// Whether a worker runs the version that a task of a build has.
+    fn runs(&self, worker: &str, build: &BuildId, planned: &Planned) -> bool {
+        let versions = &self.workers.known[worker].facts.versions;
+        versions.runs(planned.task.kind_name(), self.version(build, planned))
+    }
+
+    /// Ready tasks by build, enough for these workers. The builds are in order of priority, then of
     /// submission. A task that several builds with the same base want is assigned to the first of them.
-    fn ready(&self, room: usize, now_ms: u64) -> Vec<(BuildId, Vec<&Planned>)> {
+    fn ready(&self, workers: &BTreeSet<String>, now_ms: u64) -> Vec<(BuildId, Vec<&Planned>)> {
         let mut builds: Vec<&BuildId> = self.running_agendas().map(|(id, _)| id).collect();
         builds.sort_by_key(|id| {
             let state = &self.state.builds()[*id];
@@ -110,19 +116,32 @@ impl Core {
         });
         // A worker may be able to use only one of the bases, so a task counts once for each.
         let mut seen = BTreeSet::new();
+        // One worker of each release stands for all of them.
+        let mut releases: Vec<&String> = Vec::new();
+        for worker in workers {
+            let versions = |name: &String| &self.workers.known[name].facts.versions;
+            if !releases.iter().any(|other| versions(other) == versions(worker)) {
+                releases.push(worker);
+            }
+        }
         let mut of_build = |build: &BuildId| {
             let base = &self.state.builds()[build].build.base;
             let mut tasks = Vec::new();
             for queue in self.agendas[build].ready() {
-                let mut left = room;
+                let mut left = workers.len();
                 for planned in queue {
                     if left == 0 {
                         break;
                     }
-                    if self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
+                    let able = releases
+                        .iter()
+                        .filter(|worker| self.runs(worker, build, planned))
+                        .count();
+                    if able > 0 && self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
                         tasks.push(planned);
-                        // A task that failed somewhere may not suit every worker, so it does not count against `room`.
-                        left -= usize::from(self.exclusions.failed_on(&planned.id).next().is_none());
+                        // A task that may not suit every worker does not count.
+                        let has_failed = self.exclusions.failed_on(&planned.id).next().is_some();
+                        left -= usize::from(able == releases.len() && !has_failed);
                     }
                 }
             }
@@ -139,7 +158,7 @@ impl Core {
             return;
         }
         let candidates = self.workers.candidates(now_ms);
-        let ready = self.ready(candidates.len(), now_ms);
+        let ready = self.ready(&candidates, now_ms);
         let at_hand = || ready.iter().flat_map(|(_, tasks)| tasks);
         if at_hand().next().is_none() {
             return;
@@ -191,7 +210,9 @@ impl Core {
                     problem.failed.extend(workers.map(|(at, _)| (task, at)));
                 }
                 let troubles = &self.exclusions.troubles;
-                let kept = |name: &str| troubles.keep_from(name, &planned.id, &base, now_ms);
+                let kept = |name: &str| {
+                    troubles.keep_from(name, &planned.id, &base, now_ms) || !self.runs(name, build, planned)
+                };
                 let workers = names.iter().enumerate().filter(|(_, name)| kept(name));
                 problem.excluded.extend(workers.map(|(at, _)| (task, at)));
                 problem.tasks.push(Ready::of(planned, index, &base));
@@ -290,6 +311,7 @@ impl Core {
         };
         let base = self.state.builds()[&build].build.base.clone();
         let lease = Lease {
+            id,
             weights: self.first_weights(&task),
             task,
             token,

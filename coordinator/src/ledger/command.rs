@@ -1,6 +1,8 @@
 //! The commands of the ledger. The state machine has no clock, so the leader puts the time into each command.
 
+use super::{FIRST_FORMAT, State};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::versions::Raise;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId};
 use serde::{Deserialize, Serialize};
 
@@ -86,6 +88,42 @@ pub enum Command {
         failure: Failure,
         at_ms: u64,
     },
+    /// Moves the ledger to a later format, which every peer can read.
+    Upgrade { format: u32 },
+    /// Moves a build to a later version of one kind of task.
+    Raise { build: BuildId, raise: Raise },
+    /// Lets tasks run again because the objects of their results are gone. A build that has ended runs again.
+    Redo { build: BuildId, tasks: Vec<TaskId> },
+    /// Gives a new base to the builds that use the base `from`.
+    Relocate { from: String, to: String },
+    /// Makes a copy a ledger of its own: its attempts get tokens, and therefore keys, that the original never uses.
+    Fork { tokens_after: u64 },
+    /// Adds the builds and tasks of a part of a backup.
+    Restore { part: Box<State> },
+}
+
+impl Command {
+    /// The first format of the ledger that can hold this command.
+    pub fn format(&self) -> u32 {
+        match self {
+            Command::Submit { .. }
+            | Command::Direct { .. }
+            | Command::Amend { .. }
+            | Command::Retry { .. }
+            | Command::Finish { .. }
+            | Command::Remove { .. }
+            | Command::Adopt { .. }
+            | Command::Lease { .. }
+            | Command::Complete { .. }
+            | Command::Fail { .. } => FIRST_FORMAT,
+            Command::Upgrade { .. }
+            | Command::Raise { .. }
+            | Command::Redo { .. }
+            | Command::Relocate { .. }
+            | Command::Fork { .. }
+            | Command::Restore { .. } => 2,
+        }
+    }
 }
 
 /// The phase that a user requests for a build that has not ended.

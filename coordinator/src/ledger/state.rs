@@ -2,42 +2,28 @@
 
 mod builds;
 mod check;
+mod maintenance;
+mod record;
 
-use super::{Command, Effect, Ending, Record};
+pub use record::{Attempt, TaskRecord, TaskState};
+
+use super::{Command, Decision, Effect, Ending, FIRST_FORMAT, Logged, Record};
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Ended, Results};
 use imgcalc_planning::search::MachineTime;
-use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task, TaskId};
+use imgcalc_shared::task::{Failure, Outcome, Task, TaskId, Versions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// Number of failures of a class after which a task is quarantined; `None` means no limit.
-///
-/// Pre-emption and problems with a worker's machine or its access to the base are never the task's
-/// fault. A lost worker seldom is, but a task that kills every runner must be stopped at some point. A numeric
-/// failure is deterministic, so a second attempt would fail the same way.
-pub fn budget(class: FailureClass) -> Option<usize> {
-    match class {
-        FailureClass::Preempted | FailureClass::Storage | FailureClass::Machine => None,
-        FailureClass::WorkerLost => Some(20),
-        FailureClass::Numeric => Some(1),
-        FailureClass::OutOfMemory | FailureClass::BadData | FailureClass::Application => Some(3),
-    }
-}
-
-/// Whether failures of one class, given by the names of their workers, use up the budget of the class. Data counts as
-/// damaged once two workers report it; a single worker may just have a bad copy.
-fn is_spent(class: FailureClass, workers: &[&str]) -> bool {
-    let confirmed = class == FailureClass::BadData && workers.iter().any(|worker| *worker != workers[0]);
-    confirmed || budget(class).is_some_and(|budget| workers.len() >= budget)
-}
-
 /// The state after all commands in the log so far.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct State {
+    /// See [`State::format`]; `None` is the first format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    format: Option<u32>,
     /// The tokens of this ledger are above this random number. Several ledgers may use one base; this way, the
     /// same task has attempts with different tokens, and therefore different keys, in each of them.
     tokens_after: u64,
@@ -80,104 +66,23 @@ pub enum BuildPhase {
     },
 }
 
-/// A task that was leased at least once, or whose result was adopted.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TaskRecord {
-    pub task: Task,
-    pub state: TaskState,
-    /// In order of their tokens.
-    pub attempts: Vec<Attempt>,
-    /// This many attempts, counted from the first, no longer count against the failure budgets.
-    pub forgiven: usize,
-    /// Token of the attempt whose result was committed; `None` for an adopted result.
-    pub committed: Option<u64>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TaskState {
-    Open,
-    /// Leased to the last attempt.
-    Leased,
-    /// Done if it has an outcome, otherwise quarantined. A quarantined task still accepts a late result.
-    Ended(Box<Ended>),
-}
-
-/// One lease of a task to one worker.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Attempt {
-    /// Fencing token; it increases across all attempts at all tasks.
-    pub token: u64,
-    pub worker: String,
-    /// Distinguishes processes that used the worker's name.
-    pub process: u32,
-    pub machine: String,
-    /// The build for which the task was leased.
-    pub build: BuildId,
-    /// Number of the worker's request that the lease answered; 0 if the worker does not number its requests.
-    pub sequence: u64,
-    /// Milliseconds since 1970.
-    pub started_at_ms: u64,
-    pub failure: Option<Failure>,
-    /// Milliseconds since 1970.
-    pub failed_at_ms: Option<u64>,
-}
-
-impl TaskRecord {
-    fn new(task: &Task) -> TaskRecord {
-        TaskRecord {
-            task: task.clone(),
-            state: TaskState::Open,
-            attempts: Vec::new(),
-            forgiven: 0,
-            committed: None,
-        }
-    }
-
-    /// `None` while the task is open or leased.
-    pub fn ended(&self) -> Option<&Ended> {
-        match &self.state {
-            TaskState::Ended(ended) => Some(ended),
-            TaskState::Open | TaskState::Leased => None,
-        }
-    }
-
-    /// Fencing token of the current lease.
-    pub fn lease(&self) -> Option<u64> {
-        match self.state {
-            TaskState::Leased => self.attempts.last().map(|attempt| attempt.token),
-            TaskState::Open | TaskState::Ended(_) => None,
-        }
-    }
-
-    /// The workers of all attempts that count towards the budget of a class, oldest first.
-    pub fn workers_failed(&self, class: FailureClass) -> Vec<&str> {
-        let counted = self.attempts.iter().skip(self.forgiven);
-        let of_class = counted.filter(|attempt| {
-            let failure = attempt.failure.as_ref();
-            failure.is_some_and(|failure| failure.class == class)
-        });
-        of_class.map(|attempt| attempt.worker.as_str()).collect()
-    }
-
-    /// Whether it used up a failure budget and has no result.
-    pub fn is_quarantined(&self) -> bool {
-        self.ended().is_some_and(|ended| ended.outcome.is_none())
-    }
-
-    pub fn is_done(&self) -> bool {
-        self.ended().is_some_and(|ended| ended.outcome.is_some())
-    }
-}
-
 impl Results for State {
     fn ended(&self, task: &TaskId) -> Option<&Ended> {
-        self.tasks.get(task)?.ended()
+        let record = self.tasks.get(task)?;
+        record.ended().or(record.lost.as_deref())
+    }
+
+    fn is_lost(&self, task: &TaskId) -> bool {
+        self.tasks.get(task).is_some_and(|record| record.lost.is_some())
     }
 }
 
 impl State {
+    /// The format in which its commands and snapshots are written.
+    pub fn format(&self) -> u32 {
+        self.format.unwrap_or(FIRST_FORMAT)
+    }
+
     /// How long each worker has spent on tasks, in ms, including tasks that were removed. An attempt counts when it ends.
     pub fn worked_ms(&self) -> &BTreeMap<String, u64> {
         &self.worked_ms
@@ -199,6 +104,11 @@ impl State {
         &self.builds
     }
 
+    /// Order of the last task that has ended.
+    pub fn last_order(&self) -> u64 {
+        self.ended
+    }
+
     /// The fencing tokens that this ledger has given to attempts.
     pub fn tokens(&self) -> RangeInclusive<u64> {
         self.tokens_after + 1..=self.token
@@ -215,54 +125,82 @@ impl State {
         record.is_none_or(|record| record.state == TaskState::Open)
     }
 
-    /// Applies one command. The same commands in the same order give the same state and effects on every peer.
+    /// Decides on a command as this release does, and replays it.
     pub fn apply(&mut self, command: &Command) -> Vec<Effect> {
-        match command {
-            Command::Submit {
-                build,
-                priority,
-                tokens_after,
-                at_ms,
-            } => {
+        match self.decide(command.clone(), Versions::current()) {
+            Ok(logged) => self.replay(&logged),
+            Err(reason) => vec![refused(reason)],
+        }
+    }
+
+    /// Applies one command of the log. The same commands in the same order give the same state and effects on every
+    /// peer, whichever release it runs.
+    pub fn replay(&mut self, logged: &Logged) -> Vec<Effect> {
+        let Logged { command, decision } = logged;
+        let decision = decision.clone().unwrap_or_else(|| self.implied(command));
+        let effect = match (command, decision) {
+            (
+                Command::Submit {
+                    build,
+                    priority,
+                    tokens_after,
+                    at_ms,
+                },
+                Decision::Submit { build: id },
+            ) => {
                 if self.token == 0 {
                     (self.tokens_after, self.token) = (*tokens_after, *tokens_after);
                 }
-                vec![self.submit(build, *priority, *at_ms)]
+                self.submit(id, build, *priority, *at_ms)
             }
-            Command::Direct {
-                build,
-                wanted,
-                priority,
-                ..
-            } => vec![self.direct(build, *wanted, *priority)],
-            Command::Amend { build, amendment, .. } => vec![self.amend(build, amendment)],
-            Command::Retry { tasks, builds, .. } => {
+            (
+                Command::Direct {
+                    build,
+                    wanted,
+                    priority,
+                    ..
+                },
+                _,
+            ) => self.direct(build, *wanted, *priority),
+            (Command::Amend { build, amendment, .. }, Decision::Amend { known }) => {
+                self.amend(build, amendment, known)
+            }
+            (Command::Retry { tasks, builds, .. }, _) => {
                 let mut effects: Vec<Effect> = tasks.iter().map(|task| self.retry(*task)).collect();
                 let is_retried = |effect: &Effect| matches!(effect, Effect::Retried { .. });
                 if tasks.is_empty() || effects.iter().any(is_retried) {
                     effects.extend(self.reopen(builds));
                 }
-                effects
+                return effects;
             }
-            Command::Finish {
-                build,
-                ending,
-                tasks,
-                at_ms,
-            } => vec![self.finish(build, ending, *tasks, *at_ms)],
-            Command::Remove { builds, tasks, at_ms } => vec![self.remove(builds, tasks, *at_ms)],
-            Command::Adopt { records, .. } => records.iter().map(|record| self.adopt(record)).collect(),
-            Command::Lease {
-                task,
-                build,
-                worker,
-                process,
-                machine,
-                sequence,
-                at_ms,
-            } => {
+            (
+                Command::Finish {
+                    build,
+                    ending,
+                    tasks,
+                    at_ms,
+                },
+                _,
+            ) => self.finish(build, ending, *tasks, *at_ms),
+            (Command::Remove { builds, tasks, at_ms }, _) => self.remove(builds, tasks, *at_ms),
+            (Command::Adopt { records, .. }, Decision::Adopt { tasks }) => {
+                let adopt = |(id, record)| self.adopt(id, record);
+                return tasks.into_iter().zip(records).map(adopt).collect();
+            }
+            (
+                Command::Lease {
+                    task,
+                    build,
+                    worker,
+                    process,
+                    machine,
+                    sequence,
+                    at_ms,
+                },
+                Decision::Lease { task: id, token },
+            ) => {
                 let attempt = Attempt {
-                    token: self.token + 1,
+                    token,
                     worker: worker.clone(),
                     process: *process,
                     machine: machine.clone(),
@@ -272,21 +210,46 @@ impl State {
                     failure: None,
                     failed_at_ms: None,
                 };
-                vec![self.lease(task, attempt)]
+                self.lease(id, task, attempt)
             }
-            Command::Complete {
-                task,
-                token,
-                outcome,
-                at_ms,
-            } => vec![self.complete(*task, *token, outcome, *at_ms)],
-            Command::Fail {
-                task,
-                token,
-                failure,
-                at_ms,
-            } => vec![self.fail(*task, *token, failure, *at_ms)],
-        }
+            (
+                Command::Complete {
+                    task,
+                    token,
+                    outcome,
+                    at_ms,
+                },
+                _,
+            ) => self.complete(*task, *token, outcome, *at_ms),
+            (
+                Command::Fail {
+                    task,
+                    token,
+                    failure,
+                    at_ms,
+                },
+                Decision::Fail { quarantines },
+            ) => self.fail(*task, *token, failure, quarantines, *at_ms),
+            (Command::Upgrade { format }, _) => self.upgrade(*format),
+            (Command::Raise { build, raise }, _) => self.raise(build, raise),
+            (Command::Redo { build, tasks }, _) => self.redo(build, tasks),
+            (Command::Relocate { from, to }, _) => self.relocate(from, to),
+            (Command::Fork { tokens_after }, _) => self.fork(*tokens_after),
+            (Command::Restore { part }, _) => self.restore(part),
+            (
+                Command::Submit { .. }
+                | Command::Amend { .. }
+                | Command::Adopt { .. }
+                | Command::Lease { .. }
+                | Command::Fail { .. },
+                other,
+            ) => refused(format!("the decision {other:?} belongs to another command")),
+        };
+        vec![effect]
+    }
+
+    fn is_done(&self, task: &TaskId) -> bool {
+        self.tasks.get(task).is_some_and(|record| record.is_done())
     }
 
     fn retry(&mut self, id: TaskId) -> Effect {
@@ -301,19 +264,10 @@ impl State {
         }
     }
 
-    fn adopt(&mut self, recorded: &Record) -> Effect {
+    fn adopt(&mut self, id: TaskId, recorded: &Record) -> Effect {
         let Record { task, outcome } = recorded;
-        let id = task.id();
-        if self.outcome(&id).is_some() {
+        if self.is_done(&id) {
             return Effect::AlreadyCommitted { task: id };
-        }
-        if !task.is_profile() {
-            return refused(format!(
-                "{task} is not a profile; only recorded profiles are adopted"
-            ));
-        }
-        if !task.accepts(outcome) {
-            return refused(format!("the recorded result of {task} does not match the task"));
         }
         if self.tasks.get(&id).is_some_and(|record| record.lease().is_some()) {
             return refused(format!("{task} is being measured"));
@@ -325,9 +279,8 @@ impl State {
         Effect::Committed { task: id }
     }
 
-    fn lease(&mut self, task: &Task, attempt: Attempt) -> Effect {
-        let id = task.id();
-        if self.outcome(&id).is_some() {
+    fn lease(&mut self, id: TaskId, task: &Task, attempt: Attempt) -> Effect {
+        if self.is_done(&id) {
             return Effect::AlreadyCommitted { task: id };
         }
         let build = &attempt.build;
@@ -359,14 +312,21 @@ impl State {
         if record.is_done() {
             return Effect::AlreadyCommitted { task: id };
         }
-        if !record.attempts.iter().any(|attempt| attempt.token == token) {
+        let Some(at) = record.attempts.iter().position(|attempt| attempt.token == token) else {
             return refused(format!("no attempt at {} has token {token}", record.task));
-        }
-        if !record.task.accepts(outcome) {
-            return refused(format!("the result does not match {}", record.task));
+        };
+        // A repeated message must not bring back the result that is being replaced.
+        if record.lost.is_some() && at < record.forgiven {
+            return Effect::AlreadyCommitted { task: id };
         }
         record.committed = Some(token);
         charge(&mut self.worked_ms, record, at_ms);
+        if let Some(mut ended) = record.lost.take() {
+            // It keeps its order and its time, because searches have based their decisions on them.
+            ended.outcome = Some(outcome.clone());
+            record.state = TaskState::Ended(ended);
+            return Effect::Committed { task: id };
+        }
         self.end(id, Some((token, at_ms)), Some(outcome));
         Effect::Committed { task: id }
     }
@@ -385,7 +345,7 @@ impl State {
         }
     }
 
-    fn fail(&mut self, id: TaskId, token: u64, failure: &Failure, at_ms: u64) -> Effect {
+    fn fail(&mut self, id: TaskId, token: u64, failure: &Failure, quarantines: bool, at_ms: u64) -> Effect {
         let record = self.tasks.get_mut(&id).map(Arc::make_mut);
         let Some(record) = record.filter(|record| record.lease() == Some(token)) else {
             return refused(format!("token {token} does not hold task {id}"));
@@ -396,8 +356,12 @@ impl State {
         }
         charge(&mut self.worked_ms, record, at_ms);
         record.state = TaskState::Open;
-        if is_spent(failure.class, &record.workers_failed(failure.class)) {
-            self.end(id, Some((token, at_ms)), None);
+        if quarantines {
+            match record.lost.take() {
+                // The result still counts, although its objects cannot be made again.
+                Some(ended) => record.state = TaskState::Ended(ended),
+                None => self.end(id, Some((token, at_ms)), None),
+            }
             return Effect::Quarantined { task: id };
         }
         Effect::Reopened { task: id, token }

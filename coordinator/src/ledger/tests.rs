@@ -1,6 +1,7 @@
 //! The state machine under random commands.
 
 mod again;
+mod releases;
 
 use super::{BuildPhase, Command, Effect, Ending, Record, State, Wanted};
 use imgcalc_planning::build::{Amendment, Build};

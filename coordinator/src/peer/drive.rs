@@ -1,11 +1,12 @@
 //! The task that owns a node. It passes requests, messages and time to the node, and sends the node's outgoing messages.
 
+use super::Options;
 use super::input::Input;
-use super::node::Node;
+use super::node::{Node, NodeError};
 use super::pulse::Pulse;
 use super::transport::Transport;
 use crate::replica::log::{Disk, LogError};
-use crate::replica::{Image, Timing};
+use crate::replica::{Image, stamp};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -19,10 +20,11 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 pub(super) async fn drive<D: Disk + Send + 'static>(
     mut node: Node<D>,
     mut transport: Transport,
-    timing: Timing,
+    options: Options,
     mut inputs: mpsc::Receiver<Input>,
     stop: watch::Sender<Option<String>>,
 ) {
+    let Options { timing, data_dir, .. } = options;
     let pulse = Pulse::start(timing.tick * timing.heartbeat_ticks as u32);
     let mut ticks = tokio::time::interval(timing.tick);
     // If the whole process was paused, skip the missed ticks: a burst of them would make the leader appear silent.
@@ -55,10 +57,16 @@ pub(super) async fn drive<D: Disk + Send + 'static>(
                 }
                 node.decide(now_ms());
             });
-            transport.update(&node.replica().members().addresses);
+            transport.update(&node.addresses(), node.greeting());
             node.flush(now_ms(), &mut |message| transport.send(message))
         });
         if let Err(error) = turn {
+            // Otherwise it could vote after a restart, before it hears from a leader again.
+            if matches!(error, NodeError::RolledBack(_))
+                && let Err(error) = stamp::revoke(&data_dir)
+            {
+                tracing::error!("{error}");
+            }
             let why = error.to_string();
             tracing::error!("{why}");
             images.shutdown().await;
@@ -99,8 +107,8 @@ fn take<D: Disk>(node: &mut Node<D>, input: Input, closing: &mut Vec<oneshot::Se
     match input {
         Input::Request(request) => node.request(request, now_ms()),
         Input::Change { change, reply } => node.change(&change, reply),
-        Input::Members(reply) => drop(reply.send(node.members())),
-        Input::Message(message) => node.replica().message(message),
+        Input::Standing(reply) => drop(reply.send(node.standing())),
+        Input::Message(message, greeting) => node.hear(message, *greeting),
         Input::Unreachable(peer) => node.replica().unreachable(peer),
         Input::SnapshotSent { peer, arrived } => node.replica().snapshot_sent(peer, arrived),
         Input::Close(done) => closing.push(done),

@@ -1,28 +1,21 @@
-//! The contents of the replicated log: batches of commands, and snapshots of the whole state.
+//! The contents of the replicated log: batches of commands, and snapshots of the whole state. The version of each is the
+//! ledger's format.
+//!
+//! ```text
+//! {"version": 1, "commands": [COMMAND, …]}
+//! {"version": 2, "commands": [{"command": COMMAND, "decision": DECISION}, …]}
+//! ```
 
-use crate::ledger::{Command, State};
-use imgcalc_shared::envelope;
+use crate::ledger::{Command, FIRST_FORMAT, Logged, State};
+use imgcalc_shared::envelope::{self, BadEnvelope};
 use serde::{Deserialize, Serialize};
 
 const IMAGE: &str = "imgcalc-state";
-const IMAGE_VERSION: u32 = 1;
-/// A peer that encounters any other version stops rather than guess.
-const BATCH_VERSION: u32 = 1;
 
-/// Log data that this release cannot read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}; the ledger was written by another release: use that release or a newer one")]
-pub(crate) struct Unreadable(String);
-
-#[derive(Serialize)]
-struct BatchOut<'a> {
+#[derive(Serialize, Deserialize)]
+struct Batch<T> {
     version: u32,
-    commands: &'a [Command],
-}
-
-#[derive(Deserialize)]
-struct BatchIn {
-    commands: Vec<Command>,
+    commands: Vec<T>,
 }
 
 #[derive(Deserialize)]
@@ -31,35 +24,43 @@ struct Version {
 }
 
 /// Encodes a batch of commands as one entry: either all of them are committed or none.
-pub(crate) fn write_batch(commands: &[Command]) -> Vec<u8> {
-    let batch = BatchOut {
-        version: BATCH_VERSION,
-        commands,
+pub(crate) fn write_batch(version: u32, batch: &[Logged]) -> Vec<u8> {
+    let written = if version == FIRST_FORMAT {
+        let commands = batch.iter().map(|logged| &logged.command).collect();
+        serde_json::to_vec(&Batch { version, commands })
+    } else {
+        let commands = batch.iter().collect();
+        serde_json::to_vec(&Batch { version, commands })
     };
-    serde_json::to_vec(&batch).expect("commands serialise")
+    written.expect("commands serialise")
 }
 
-/// Decodes the commands of an entry. The empty entry that begins a leader's term has none.
-pub(crate) fn read_batch(data: &[u8]) -> Result<Vec<Command>, Unreadable> {
+/// Decodes the commands of an entry, for a release that reads formats up to `format`. The empty entry that begins a
+/// leader's term has none.
+pub(crate) fn read_batch(data: &[u8], format: u32) -> Result<Vec<Logged>, BadEnvelope> {
     if data.is_empty() {
         return Ok(Vec::new());
     }
-    let unreadable = |error: serde_json::Error| Unreadable(error.to_string());
-    let Version { version } = serde_json::from_slice(data).map_err(unreadable)?;
-    if version != BATCH_VERSION {
-        return Err(Unreadable(format!(
-            "it has version {version}, but this release reads version {BATCH_VERSION}"
-        )));
+    let Version { version } = envelope::parse_intact(data)?;
+    if version > format {
+        let sign = envelope::higher_version(version, format);
+        return Err(BadEnvelope::Newer { sign });
     }
-    let batch: BatchIn = serde_json::from_slice(data).map_err(unreadable)?;
-    Ok(batch.commands)
+    if version > FIRST_FORMAT {
+        return envelope::parse_intact(data).map(|batch: Batch<Logged>| batch.commands);
+    }
+    let batch: Batch<Command> = envelope::parse_intact(data)?;
+    let undecided = |command| Logged {
+        command,
+        decision: None,
+    };
+    Ok(batch.commands.into_iter().map(undecided).collect())
 }
 
 pub(crate) fn write_image(state: &State) -> Vec<u8> {
-    envelope::seal_densely(IMAGE, IMAGE_VERSION, state)
+    envelope::seal_densely(IMAGE, state.format(), state)
 }
 
-pub(crate) fn read_image(image: &[u8]) -> Result<State, Unreadable> {
-    envelope::open_long(IMAGE, IMAGE_VERSION, image)
-        .map_err(|error| Unreadable(format!("the snapshot is invalid: {error}")))
+pub(crate) fn read_image(image: &[u8], format: u32) -> Result<State, BadEnvelope> {
+    envelope::open_long(IMAGE, format, image)
 }

@@ -1,8 +1,9 @@
 //! What the task that owns a node receives from handles and from the transport.
 
+use super::Greeting;
+use super::admission::Standing;
 use crate::leader::{Reply, Request};
 use crate::replica::{Change, Message, PeerId};
-use crate::view::Members;
 use tokio::sync::oneshot;
 
 #[derive(Debug)]
@@ -11,10 +12,10 @@ pub(super) enum Input {
     Request(Request),
     /// A request for a membership change.
     Change { change: Change, reply: Reply<()> },
-    /// A request for the list of members.
-    Members(oneshot::Sender<Members>),
+    /// A request for the members and the history of the group.
+    Standing(oneshot::Sender<Standing>),
     /// A message from another peer.
-    Message(Message),
+    Message(Message, Box<Greeting>),
     /// Another peer cannot be reached.
     Unreachable(PeerId),
     /// A snapshot was sent to a peer, or could not be sent.

@@ -7,16 +7,24 @@
 //! speculative state. An answer is sent only after everything it reflects is committed. The answer to a read also
 //! waits until a majority has confirmed that this peer was still the leader when the request arrived.
 
-use super::entry::{Unreadable, read_batch, read_image, write_batch, write_image};
+mod group;
+
+pub(crate) use group::Greeting;
+
+use super::entry::{read_batch, read_image, write_batch, write_image};
 use super::waiting::Waiting;
-use crate::leader::{Answer, Core, Decided, LeaderError, LeaseTerms, Logbook, Reply, Request};
-use crate::ledger::{Command, State};
+#[cfg(test)]
+use crate::leader::Answer;
+use crate::leader::{Core, Decided, LeaderError, LeaseTerms, Logbook, Request};
+use crate::ledger::{FIRST_FORMAT, FORMAT, Logged, State};
 use crate::replica::log::ENTRY_BYTES_MAX;
 use crate::replica::log::{Disk, LogError};
 use crate::replica::{
-    Applied, Change, Committed, Identity, Image, Message, PeerId, RaftRole, Replica, Step, Timing,
+    Applied, Committed, Identity, Image, Message, PeerId, RaftRole, Replica, Roster, Timing,
 };
-use crate::view::{MemberView, Members};
+use imgcalc_shared::envelope::BadEnvelope;
+use imgcalc_shared::task::Versions;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The log is replaced by an image of the state after it has grown by this many bytes.
@@ -33,15 +41,36 @@ pub enum NodeError {
     Unreadable {
         /// Index of the entry, or of the last entry that an unreadable snapshot covers.
         index: u64,
-        why: String,
+        why: BadEnvelope,
     },
+    #[error(
+        "the group remembers more of peer {0} than its disk does, so the disk was restored or replaced; start this \
+         coordinator again with --rejoin, and it joins the group as a new member"
+    )]
+    RolledBack(PeerId),
     #[error("peer {0} was removed from its group; its data directory is no longer needed")]
     Removed(PeerId),
+}
+
+/// What distinguishes one release from another. The simulation runs several side by side.
+#[derive(Clone, Debug)]
+pub(crate) struct Release {
+    /// The highest format of the ledger that it reads.
+    pub(crate) format: u32,
+    pub(crate) versions: Versions,
 }
 
 /// See the module documentation.
 pub(crate) struct Node<D: Disk> {
     replica: Replica<D>,
+    release: Release,
+    disk: D,
+    roster: Roster,
+    roster_is_stored: bool,
+    /// The latest greeting of each peer.
+    greetings: BTreeMap<PeerId, Greeting>,
+    /// Peers whose roster contradicts this one's.
+    ignored: BTreeSet<PeerId>,
     group: String,
     state: State,
     role: Role,
@@ -104,13 +133,25 @@ impl<D: Disk> Node<D> {
         timing: Timing,
         log_folder: Option<PathBuf>,
     ) -> Result<Node<D>, NodeError> {
-        let (replica, image) = Replica::open(disk, identity.id, &identity.members(), timing)?;
+        let (replica, image) = Replica::open(disk.clone(), identity.id, &identity.members(), timing)?;
         let state = match image {
-            Some(image) => read_image(&image).map_err(|error| unreadable(replica.applied(), error))?,
+            Some(image) => {
+                read_image(&image, FORMAT).map_err(|error| unreadable(replica.applied(), error))?
+            }
             None => State::default(),
         };
+        let stored = Roster::read(&disk)?;
         Ok(Node {
+            roster_is_stored: stored.is_some(),
+            roster: stored.unwrap_or_else(|| Roster::new(identity.id, replica.has_begun())),
             replica,
+            release: Release {
+                format: FORMAT,
+                versions: Versions::current().clone(),
+            },
+            disk,
+            greetings: BTreeMap::new(),
+            ignored: BTreeSet::new(),
             group: identity.group.clone(),
             state,
             role: Role::Following,
@@ -145,6 +186,12 @@ impl<D: Disk> Node<D> {
         self.log_bytes_max = bytes;
     }
 
+    /// Makes this node behave like another release. One that reads only the first format stores no roster.
+    #[cfg(test)]
+    pub(crate) fn set_release(&mut self, release: Release) {
+        self.release = release;
+    }
+
     #[cfg(test)]
     pub(crate) fn set_bugs(&mut self, bugs: Bugs) {
         self.bugs = bugs;
@@ -155,70 +202,6 @@ impl<D: Disk> Node<D> {
         match &mut self.role {
             Role::Leading { core, .. } => core.handle(request, now_ms),
             Role::Following => request.refuse(self.not_leader()),
-        }
-    }
-
-    /// The members of the group, as far as this peer knows. This also works on followers.
-    pub(crate) fn members(&self) -> Members {
-        let members = self.replica.members();
-        let progress = self.replica.progress();
-        let leader = match self.replica.status() {
-            RaftRole::Leader { .. } => Some(self.replica.id()),
-            RaftRole::Follower { leader } => leader,
-        };
-        let view = |(id, address): (&PeerId, &String)| {
-            let known = progress.iter().find(|(peer, ..)| peer == id);
-            MemberView {
-                id: *id,
-                address: address.clone(),
-                votes: members.voters.contains(id),
-                leads: leader == Some(*id),
-                entry: known.map(|(_, entry, _)| *entry),
-                heard: known.map(|(.., heard)| *heard),
-            }
-        };
-        Members {
-            group: self.group.clone(),
-            answered_by: self.replica.id(),
-            changing: !members.outgoing.is_empty(),
-            members: members.addresses.iter().map(view).collect(),
-        }
-    }
-
-    /// Changes the group's membership.
-    pub(crate) fn change(&mut self, change: &Change, reply: Reply<()>) {
-        let refused = if !self.leads() {
-            Some(self.not_leader())
-        } else if let Some(objection) = self.replica.members().objection(change) {
-            Some(LeaderError::Refused(objection))
-        } else if change.steps.contains(&Step::Remove {
-            peer: self.replica.id(),
-        }) {
-            let only = self.replica.members().is_only(self.replica.id());
-            if only {
-                let words = "this is the only peer that votes; add another peer first, then remove this one";
-                Some(LeaderError::Refused(words.into()))
-            } else {
-                // A leader cannot remove itself; the next leader does it.
-                self.replica.hand_over();
-                Some(LeaderError::NotLeader { leader: None })
-            }
-        } else {
-            None
-        };
-        if let Some(error) = refused {
-            let _ = reply.send(Err(error));
-            return;
-        }
-        match self.replica.change(change) {
-            Ok(index) => {
-                let answer: Answer = Box::new(move |durable| drop(reply.send(durable)));
-                self.waiting.for_entry(index, vec![answer]);
-            }
-            Err(_) => {
-                let busy = "a membership change is in progress; try again in a moment";
-                let _ = reply.send(Err(LeaderError::Refused(busy.into())));
-            }
         }
     }
 
@@ -238,6 +221,13 @@ impl<D: Disk> Node<D> {
 
     /// Makes the decisions durable, sends messages, and sends the answers that are ready.
     pub(super) fn flush(&mut self, now_ms: u64, send: &mut dyn FnMut(Message)) -> Result<(), NodeError> {
+        if self.replica.rolled_back() {
+            return Err(NodeError::RolledBack(self.replica.id()));
+        }
+        if !self.roster_is_stored && self.release.format > FIRST_FORMAT {
+            self.roster.write(&self.disk)?;
+            self.roster_is_stored = true;
+        }
         let turn = self.replica.turn(send)?;
         for committed in turn.committed {
             self.apply(committed)?;
@@ -290,6 +280,7 @@ impl<D: Disk> Node<D> {
         };
         core.advance(now_ms);
         let Decided {
+            format,
             commands,
             answers,
             reports,
@@ -302,7 +293,7 @@ impl<D: Disk> Node<D> {
         if commands.is_empty() {
             self.waiting.for_majority(answers);
         } else {
-            match self.propose(&commands) {
+            match self.propose(format, &commands) {
                 Some(index) => self.waiting.for_entry(index, answers),
                 None => {
                     // Leadership was lost or is being handed over, so these commands will not be committed.
@@ -328,16 +319,16 @@ impl<D: Disk> Node<D> {
     }
 
     /// Returns the index of the last entry, or `None` if this peer is no longer the leader.
-    fn propose(&mut self, commands: &[Command]) -> Option<u64> {
-        let entry = write_batch(commands);
+    fn propose(&mut self, format: u32, commands: &[Logged]) -> Option<u64> {
+        let entry = write_batch(format, commands);
         // A longer entry would stop every peer that received it.
         if entry.len() <= ENTRY_BYTES_MAX {
             return self.replica.propose(entry).ok();
         }
         let (first, rest) = commands.split_at(commands.len() / 2);
         assert!(!first.is_empty(), "the core never proposes a command this long");
-        self.propose(first)?;
-        self.propose(rest)
+        self.propose(format, first)?;
+        self.propose(format, rest)
     }
 
     fn apply(&mut self, committed: Committed) -> Result<(), NodeError> {
@@ -346,13 +337,15 @@ impl<D: Disk> Node<D> {
             Committed::Data { index, .. }
                 if self.bugs.skips_entries && self.replica.id() == 2 && index.is_multiple_of(16) => {}
             Committed::Data { index, data } => {
-                let commands = read_batch(&data).map_err(|error| unreadable(index, error))?;
+                let commands =
+                    read_batch(&data, self.release.format).map_err(|error| unreadable(index, error))?;
                 for command in &commands {
-                    self.state.apply(command);
+                    self.state.replay(command);
                 }
             }
             Committed::Image { index, data } => {
-                self.state = read_image(&data).map_err(|error| unreadable(index, error))?;
+                self.state =
+                    read_image(&data, self.release.format).map_err(|error| unreadable(index, error))?;
             }
         }
         Ok(())
@@ -371,10 +364,18 @@ impl<D: Disk> Node<D> {
         {
             let logbook = Logbook::new(self.log_folder.clone());
             let mut core = Box::new(Core::new(self.state.clone(), logbook, term, self.terms));
+            core.set_versions(self.release.versions.clone());
             tracing::info!(peer = self.replica.id(), term, "became the leader");
             // This only restarts the leases. Plans are derived in `decide`, during which heartbeats continue.
             core.expire(now_ms);
             self.role = Role::Leading { core, term };
+        }
+        // Before any request is served, so that a standalone coordinator never decides in an earlier format.
+        if self.state.format() < self.release.format {
+            let format = self.common_format();
+            if let Role::Leading { core, .. } = &mut self.role {
+                core.upgrade(format);
+            }
         }
         self.waiting.release(self.replica.applied());
         #[cfg(debug_assertions)]
@@ -416,9 +417,6 @@ impl<D: Disk> Node<D> {
     }
 }
 
-pub(super) fn unreadable(index: u64, error: Unreadable) -> NodeError {
-    NodeError::Unreadable {
-        index,
-        why: error.to_string(),
-    }
+pub(super) fn unreadable(index: u64, why: BadEnvelope) -> NodeError {
+    NodeError::Unreadable { index, why }
 }

@@ -3,7 +3,8 @@
 mod removed;
 mod workers;
 
-use super::{Options, Peer, last_committed};
+use super::offline::last_committed;
+use super::{Options, Peer};
 use crate::leader::{
     Directive, LeaderError, Lease, LeaseTerms, ProgressUpdate, WorkReply, WorkerFacts, WorkerId,
 };
@@ -90,6 +91,7 @@ async fn register(leader: &Peer, name: &str, machine: &str) {
         hardware: "cpu".into(),
         base: None,
         temporary: false,
+        versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await.unwrap();
 }

@@ -1,17 +1,17 @@
 //! Messages to the other peers: one task and one stream per peer. A message that cannot be sent is dropped.
 //! Raft tolerates this, but is notified so that it can react.
 
-use super::Options;
 use super::input::Input;
 use super::pulse::Heartbeats;
-use crate::replica::{Message, PeerId};
+use super::{Greeting, Options};
+use crate::replica::{Message, PeerId, Roster};
 use imgcalc_proto::security::{self, Credentials};
-use imgcalc_proto::v1::PeerFrame;
 use imgcalc_proto::v1::peers_client::PeersClient;
+use imgcalc_proto::v1::{self, PeerFrame};
 use imgcalc_proto::{MESSAGE_BYTES_MAX, PROTOCOL};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Maximum number of messages queued for one peer; further ones are dropped.
@@ -35,16 +35,18 @@ struct Line {
     group: String,
     id: PeerId,
     credentials: Option<Credentials>,
+    greeting: watch::Sender<Greeting>,
     inputs: mpsc::WeakSender<Input>,
 }
 
 impl Transport {
-    pub(super) fn new(options: &Options, inputs: mpsc::Sender<Input>) -> Transport {
+    pub(super) fn new(options: &Options, greeting: Greeting, inputs: mpsc::Sender<Input>) -> Transport {
         Transport {
             line: Line {
                 group: options.identity.group.clone(),
                 id: options.identity.id,
                 credentials: options.credentials.clone(),
+                greeting: watch::Sender::new(greeting),
                 // A strong sender would keep the peer alive after its last outside handle is gone.
                 inputs: inputs.downgrade(),
             },
@@ -52,9 +54,11 @@ impl Transport {
         }
     }
 
-    /// Starts and stops streams so that they match the current members and their addresses.
-    pub(super) fn update(&mut self, addresses: &BTreeMap<PeerId, String>) {
+    /// Starts and stops streams so that they match the current members and their addresses. Messages carry this
+    /// greeting from now on.
+    pub(super) fn update(&mut self, addresses: &BTreeMap<PeerId, String>, greeting: Greeting) {
         let line = &self.line;
+        line.greeting.send_replace(greeting);
         self.peers
             .retain(|id, (address, _)| addresses.get(id).is_some_and(|now| now == address));
         for (id, address) in addresses {
@@ -153,13 +157,15 @@ impl Line {
         let bytes = message.encode();
         let mut pieces = bytes.chunks(PIECE_BYTES_MAX).peekable();
         while let Some(piece) = pieces.next() {
+            let more = pieces.peek().is_some();
             let frame = PeerFrame {
                 group: self.group.clone(),
                 protocol: PROTOCOL,
                 from: self.id,
                 to: peer,
                 piece: piece.to_vec(),
-                more: pieces.peek().is_some(),
+                more,
+                greeting: (!more).then(|| self.greeting.borrow().clone().into()),
             };
             if frames.send(frame).await.is_err() {
                 return false;
@@ -193,6 +199,26 @@ impl Line {
     async fn report(&self, input: Input) {
         if let Some(inputs) = self.inputs.upgrade() {
             let _ = inputs.send(input).await;
+        }
+    }
+}
+
+impl From<Greeting> for v1::Greeting {
+    fn from(greeting: Greeting) -> Self {
+        v1::Greeting {
+            format: greeting.format,
+            address: greeting.address.unwrap_or_default(),
+            disks: greeting.roster.0.into_iter().collect(),
+        }
+    }
+}
+
+impl From<v1::Greeting> for Greeting {
+    fn from(sent: v1::Greeting) -> Self {
+        Greeting {
+            format: sent.format,
+            address: Some(sent.address).filter(|address| !address.is_empty()),
+            roster: Roster(sent.disks.into_iter().collect()),
         }
     }
 }

@@ -10,7 +10,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 const KIND: &str = "imgcalc-peer";
-const VERSION: u32 = 1;
+/// Version 2 has a seat.
+const VERSION: u32 = 2;
 const FILE: &str = "peer";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +23,9 @@ pub struct Identity {
     /// The first members of the group with their addresses. Every peer starts its log with this membership, even if
     /// it joins later.
     pub founders: BTreeMap<PeerId, String>,
+    /// If this peer has rejoined under a new id: the id with which it is still started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seat: Option<PeerId>,
 }
 
 /// Why a peer cannot use a data directory.
@@ -51,6 +55,9 @@ pub enum IdentityError {
     /// The file that names the owner is damaged.
     #[error("{path} is damaged: {what}; restore it from a backup")]
     Damaged { path: PathBuf, what: String },
+    /// The file that names the owner is from a newer release.
+    #[error("{path} cannot be read: {what}")]
+    Newer { path: PathBuf, what: String },
     /// A file cannot be read or written.
     #[error("{path} cannot be used: {error}")]
     Disk { path: PathBuf, error: std::io::Error },
@@ -61,12 +68,22 @@ impl Identity {
     pub fn new(name: &str, id: PeerId, founders: BTreeMap<PeerId, String>) -> Identity {
         let text = serde_json::to_string(&(name, &founders)).expect("text serialises");
         let group = Digest::of(text.as_bytes()).short().to_string();
-        Identity { group, id, founders }
+        Identity {
+            group,
+            id,
+            founders,
+            seat: None,
+        }
     }
 
     /// The identity of a standalone peer that no other peer can reach: a group of one.
     pub fn alone() -> Identity {
         Identity::new("alone", 1, BTreeMap::from([(1, String::new())]))
+    }
+
+    /// The id with which this peer is started.
+    pub fn seat(&self) -> PeerId {
+        self.seat.unwrap_or(self.id)
     }
 
     /// The initial membership of this group's log.
@@ -78,14 +95,13 @@ impl Identity {
     pub fn read(folder: &Path) -> Result<Option<Identity>, IdentityError> {
         let path = folder.join(FILE);
         match std::fs::read(&path) {
-            Ok(bytes) => {
-                envelope::open(KIND, VERSION, &bytes)
-                    .map(Some)
-                    .map_err(|error| IdentityError::Damaged {
-                        path,
-                        what: error.to_string(),
-                    })
-            }
+            Ok(bytes) => envelope::open(KIND, VERSION, &bytes).map(Some).map_err(|error| {
+                let what = error.to_string();
+                if error.is_newer() {
+                    return IdentityError::Newer { path, what };
+                }
+                IdentityError::Damaged { path, what }
+            }),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(IdentityError::Disk { path, error }),
         }
@@ -103,18 +119,29 @@ impl Identity {
                 wanted_group: self.group.clone(),
             }),
             None if ledger.exists() => Err(IdentityError::Missing { path: folder.into() }),
-            None => self.write(folder).map_err(|error| IdentityError::Disk {
-                path: folder.join(FILE),
-                error,
-            }),
+            None => self.take_over(folder),
         }
+    }
+
+    /// Makes this peer the owner of a data directory, whoever owned it before.
+    pub fn take_over(&self, folder: &Path) -> Result<(), IdentityError> {
+        self.write(folder).map_err(|error| IdentityError::Disk {
+            path: folder.join(FILE),
+            error,
+        })
+    }
+
+    /// Leaves a data directory without an owner.
+    pub fn release(folder: &Path) -> std::io::Result<()> {
+        std::fs::remove_file(folder.join(FILE))
     }
 
     fn write(&self, folder: &Path) -> std::io::Result<()> {
         create_folder(folder)?;
         let part = folder.join("peer.part");
         let mut file = std::fs::File::create(&part)?;
-        file.write_all(&envelope::seal(KIND, VERSION, self))?;
+        let version = if self.seat.is_some() { 2 } else { 1 };
+        file.write_all(&envelope::seal(KIND, version, self))?;
         file.sync_all()?;
         std::fs::rename(&part, folder.join(FILE))?;
         std::fs::File::open(folder)?.sync_all()

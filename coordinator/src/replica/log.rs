@@ -4,6 +4,7 @@
 //! ledger/
 //!   lock                            held while the log is open; empty
 //!   made                            marks that a log was created here; empty
+//!   roster                          the peers that have taken part; see `roster.rs`
 //!   segment-00000000000000000007    usually 8 MiB, with zeros where nothing has been written yet
 //!   segment-00000000000000000008    the last one is being written
 //!   snapshot-00000000000000000007   the log starts after it; newer ones have higher numbers
@@ -94,7 +95,7 @@ const VERSION: u32 = 1;
 /// A disk writes this many bytes completely or not at all.
 const SECTOR_BYTES: u64 = 512;
 /// Suffix of unfinished files.
-const UNFINISHED: &str = ".new";
+pub(super) const UNFINISHED: &str = ".new";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {

@@ -1,6 +1,7 @@
 //! The members of a group, their addresses, and changes to them.
 
 use super::log::LogError;
+use imgcalc_shared::envelope;
 use prost_of_raft::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};
 use serde::{Deserialize, Serialize};
@@ -151,10 +152,8 @@ impl Members {
 
     /// Reads the members stored in a log snapshot.
     pub fn read(bytes: &[u8]) -> Result<Members, LogError> {
-        serde_json::from_slice(bytes).map_err(|error| LogError::Damaged {
-            path: "ledger".into(),
-            what: format!("the members in the snapshot cannot be read: {error}"),
-        })
+        envelope::parse_intact(bytes)
+            .map_err(|error| LogError::unopened("the members in the snapshot".into(), error))
     }
 }
 

@@ -52,6 +52,12 @@ impl Message {
         self.0.get_msg_type() == MessageType::MsgSnapshot
     }
 
+    /// Whether it is a heartbeat of this term or a later one that commits more than `last`. A leader's heartbeat
+    /// commits only entries that the receiver has acknowledged.
+    pub(super) fn confirms_beyond(&self, term: u64, last: u64) -> bool {
+        self.0.get_msg_type() == MessageType::MsgHeartbeat && self.0.term >= term && self.0.commit > last
+    }
+
     /// Whether it carries entries from the leader.
     #[cfg(test)]
     pub(crate) fn is_append(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Access control: a single table of who may call each method, checked in front of all services.
 //!
 //! There are two factors: the certificate, verified by TLS, names the caller's role, and each call
-//! carries a token. Peers need no token; their certificate allows only two methods. A method that is not in
+//! carries a token. Peers need no token; their certificate allows only the methods of `Peers`. A method that is not in
 //! the table is refused, so a new method cannot be called until it is added.
 
 use super::metrics;
@@ -26,10 +26,10 @@ pub fn callers_of(path: &str) -> &'static [Role] {
         }
         Some(("Builds", "Submit" | "Direct" | "Amend" | "Retry" | "Remove" | "Needs")) => &[Role::Client],
         Some(("Builds", "Drain" | "Adopt" | "Overview" | "Scale" | "Get" | "Logs")) => &[Role::Client],
+        Some(("Builds", "Redo" | "Relocate" | "Backup" | "Restore")) => &[Role::Client],
         Some(("Peers", "Deliver")) => &[Role::Peer],
-        // A joining peer asks for the members of the group.
-        Some(("Peers", "Members")) => &[Role::Client, Role::Peer],
-        Some(("Peers", "Change")) => &[Role::Client],
+        // A joining peer asks for the members of the group, and one that rejoins replaces its former self.
+        Some(("Peers", "Members" | "Change")) => &[Role::Client, Role::Peer],
         _ => &[],
     }
 }

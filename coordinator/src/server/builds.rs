@@ -1,13 +1,15 @@
 //! The service for clients.
 
 use super::status;
-use crate::ledger::Wanted;
+use crate::leader::Maintenance;
+use crate::ledger::{Wanted, backup};
 use crate::peer::Peer;
 use imgcalc_planning::build::BuildId;
 use imgcalc_proto::v1::builds_server::Builds;
 use imgcalc_proto::v1::{self, *};
-use imgcalc_proto::{from_wire, to_wire};
+use imgcalc_proto::{from_wire, task_id_from_wire, to_wire};
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -64,6 +66,48 @@ impl Builds for Service {
         Ok(Response::new(RemoveReply {
             removal_json: to_wire(&removal),
         }))
+    }
+
+    async fn redo(&self, request: Request<RedoRequest>) -> Result<Response<RedoReply>, Status> {
+        let RedoRequest { build, tasks } = request.into_inner();
+        let tasks = tasks.iter().map(|task| task_id_from_wire(task));
+        let job = Maintenance::Redo {
+            build: BuildId(build),
+            tasks: tasks.collect::<Result<_, _>>()?,
+        };
+        self.peer.maintain(job).await.map_err(status)?;
+        Ok(Response::new(RedoReply {}))
+    }
+
+    async fn relocate(&self, request: Request<RelocateRequest>) -> Result<Response<RelocateReply>, Status> {
+        let RelocateRequest { from, to } = request.into_inner();
+        let job = Maintenance::Relocate { from, to };
+        self.peer.maintain(job).await.map_err(status)?;
+        Ok(Response::new(RelocateReply {}))
+    }
+
+    async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<BackupReply>, Status> {
+        let state = self.peer.backup().await.map_err(status)?;
+        let backup = spawn_blocking(move || backup::seal(&state)).await;
+        let backup = backup.map_err(|error| Status::internal(error.to_string()))?;
+        if backup.len() > backup::SENT_BYTES_MAX {
+            return Err(Status::out_of_range(format!(
+                "the backup has {} bytes, but at most {} can be sent; stop one coordinator and name its --data-dir instead",
+                backup.len(),
+                backup::SENT_BYTES_MAX
+            )));
+        }
+        Ok(Response::new(BackupReply { backup }))
+    }
+
+    async fn restore(&self, request: Request<RestoreRequest>) -> Result<Response<RestoreReply>, Status> {
+        let state = spawn_blocking(move || backup::open(&request.into_inner().backup)).await;
+        let state = state.map_err(|error| Status::internal(error.to_string()))?;
+        let state =
+            state.map_err(|error| Status::invalid_argument(format!("the backup cannot be used: {error}")))?;
+        let job = Maintenance::Restore(Box::new(state));
+        self.peer.maintain(job).await.map_err(status)?;
+        Ok(Response::new(RestoreReply {}))
     }
 
     async fn needs(&self, _: Request<NeedsRequest>) -> Result<Response<NeedsReply>, Status> {

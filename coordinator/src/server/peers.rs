@@ -1,8 +1,10 @@
 //! The service for messages between coordinators, and for clients that view or change the membership.
 
 use super::status;
-use crate::peer::Peer;
-use crate::replica::{Message, PeerId};
+use crate::leader::LeaderError;
+use crate::peer::admission::Standing;
+use crate::peer::{self, Peer};
+use crate::replica::{Identity, Message, PeerId};
 use imgcalc_proto::v1::peers_server::Peers;
 use imgcalc_proto::v1::*;
 use imgcalc_proto::{PROTOCOL, from_wire, to_wire};
@@ -38,27 +40,62 @@ impl Peers for Service {
                 let bytes = partial.remove(&frame.from).unwrap_or_default();
                 let message = Message::decode(&bytes, frame.from, frame.to)
                     .map_err(|error| Status::invalid_argument(error.to_string()))?;
-                self.peer.message(message).await.map_err(status)?;
+                let greeting = frame.greeting.map_or_else(peer::Greeting::unstated, Into::into);
+                self.peer.message(message, greeting).await.map_err(status)?;
             }
         }
         Ok(Response::new(DeliverReply {}))
     }
 
     async fn members(&self, _: Request<MembersRequest>) -> Result<Response<MembersReply>, Status> {
-        let members = self.peer.members().await.map_err(status)?;
-        let leader = members.members.iter().find(|member| member.leads);
-        Ok(Response::new(MembersReply {
-            group: members.group.clone(),
-            leader: leader.map(|leader| leader.id),
-            founders_json: to_wire(&self.peer.options().identity.founders),
-            members_json: to_wire(&members),
-        }))
+        let standing = self.peer.standing().await.map_err(status)?;
+        Ok(Response::new(members_reply(
+            &standing,
+            &self.peer.options().identity,
+        )))
     }
 
     async fn change(&self, request: Request<ChangeRequest>) -> Result<Response<ChangeReply>, Status> {
         let change = from_wire("change_json", &request.into_inner().change_json)?;
         self.peer.change(change).await.map_err(status)?;
         Ok(Response::new(ChangeReply {}))
+    }
+}
+
+/// The service of a coordinator that is not a member yet. It holds the identity of one whose disk is empty; one with
+/// a restored disk must not answer at all.
+pub(super) struct Candidate(pub(super) Option<Identity>);
+
+#[tonic::async_trait]
+impl Peers for Candidate {
+    async fn deliver(&self, _: Request<Streaming<PeerFrame>>) -> Result<Response<DeliverReply>, Status> {
+        Err(not_a_member())
+    }
+
+    async fn members(&self, _: Request<MembersRequest>) -> Result<Response<MembersReply>, Status> {
+        let identity = self.0.as_ref().ok_or_else(not_a_member)?;
+        Ok(Response::new(members_reply(&Standing::empty(identity), identity)))
+    }
+
+    async fn change(&self, _: Request<ChangeRequest>) -> Result<Response<ChangeReply>, Status> {
+        Err(not_a_member())
+    }
+}
+
+/// Makes callers try another coordinator.
+pub(super) fn not_a_member() -> Status {
+    status(LeaderError::NotLeader { leader: None })
+}
+
+fn members_reply(standing: &Standing, identity: &Identity) -> MembersReply {
+    let Standing { members, past } = standing;
+    let leader = members.members.iter().find(|member| member.leads);
+    MembersReply {
+        group: members.group.clone(),
+        leader: leader.map(|leader| leader.id),
+        founders_json: to_wire(&identity.founders),
+        members_json: to_wire(members),
+        past_json: Some(to_wire(past)),
     }
 }
 
@@ -76,6 +113,10 @@ impl Service {
                 "peer {} belongs to group {}, but this peer belongs to {}; check --peers and --group",
                 frame.from, frame.group, own.group
             )));
+        }
+        // A peer that lags behind still sends to the former self of one that has rejoined.
+        if frame.to != own.id && own.seat.is_some() {
+            return Err(not_a_member());
         }
         if frame.to != own.id {
             return Err(Status::failed_precondition(format!(

@@ -8,7 +8,7 @@ use imgcalc_proto::v1::workers_server::Workers;
 use imgcalc_proto::v1::*;
 use imgcalc_proto::{BadField, PROTOCOL, from_wire, required, task_id_from_wire, to_wire};
 use imgcalc_shared::attempt::{Progress, Verdict};
-use imgcalc_shared::task::Failure;
+use imgcalc_shared::task::{Failure, Versions};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,6 +18,8 @@ use tonic::{Request, Response, Status, Streaming};
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Maximum length of a worker name, machine name or hardware class.
 const TEXT_BYTES_MAX: usize = 256;
+/// Maximum number of kinds of task that a worker may list.
+const KINDS_MAX: usize = 256;
 /// Maximum length of a base's URL.
 const BASE_BYTES_MAX: usize = 4096;
 
@@ -55,6 +57,7 @@ impl Workers for Service {
             base,
             process,
             temporary,
+            versions,
         } = request.into_inner();
         if protocol != PROTOCOL {
             let message = format!(
@@ -74,6 +77,11 @@ impl Workers for Service {
                 )));
             }
         }
+        if versions.len() > KINDS_MAX || versions.keys().any(|kind| kind.len() > TEXT_BYTES_MAX) {
+            return Err(Status::invalid_argument(format!(
+                "versions must name at most {KINDS_MAX} kinds of task, each with at most {TEXT_BYTES_MAX} bytes"
+            )));
+        }
         let id = WorkerId { name, process };
         let worker = id_to_wire(&id);
         let facts = WorkerFacts {
@@ -82,6 +90,11 @@ impl Workers for Service {
             hardware: hardware.into(),
             base: base.map(Into::into),
             temporary,
+            versions: if versions.is_empty() {
+                Versions::unstated()
+            } else {
+                Versions(versions.into_iter().collect())
+            },
         };
         self.peer.register(facts).await.map_err(status)?;
         let terms = self.peer.options().terms;
@@ -120,7 +133,7 @@ impl Workers for Service {
                     token: lease.token,
                     base: lease.base,
                     build: lease.build.0,
-                    task: lease.task.id().to_string(),
+                    task: lease.id.to_string(),
                     weights_json: lease.weights.as_ref().map(to_wire),
                 };
                 LeaseReply {

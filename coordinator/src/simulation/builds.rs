@@ -2,7 +2,7 @@
 
 use crate::leader::Lease;
 use crate::ledger::{BuildPhase, State, TaskRecord};
-use imgcalc_planning::build::Build;
+use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::plan::{Plan, plan, testing};
 use imgcalc_planning::search::{Algorithm, NetAlgorithm, NetScore};
@@ -126,6 +126,30 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
         assert!(
             derived == expected_plan,
             "the plan with refinements differs from that of an undisturbed run"
+        );
+    }
+}
+
+/// Checks a build that may have raised versions, and whose ids then differ from those of an undisturbed run: it has all
+/// its results, and unless a task was `given_up`, it has kept each one that it had before a raise.
+pub(super) fn check_upgraded(state: &State, id: &BuildId, build: &Build, given_up: bool) {
+    let plan = plan(build, state);
+    let is_done = |task: &TaskId| state.tasks().get(task).is_some_and(|record| record.is_done());
+    assert!(
+        plan.complete && plan.tasks.iter().all(|planned| is_done(&planned.id)),
+        "{id} lacks results after the upgrade"
+    );
+    let Some(raise) = build.versions.raises.first().filter(|_| !given_up) else {
+        return;
+    };
+    for (task, record) in state.tasks() {
+        let was_done = record
+            .ended()
+            .is_some_and(|ended| ended.order <= raise.after && ended.took_for(id).is_some());
+        assert!(
+            !was_done || plan.tasks.iter().any(|planned| planned.id == *task),
+            "{id} has dropped the result of {} in the upgrade",
+            record.task
         );
     }
 }

@@ -55,6 +55,9 @@ impl World {
         let until = self.now + self.dice.between(200, 9_000);
         let down_ms = self.dice.between(50, 4_000);
         let changes = self.dice.below(25);
+        if self.has_two_releases() && self.dice.chance(400) {
+            self.upgrade_one(worker, down_ms);
+        }
         let kinds = &self.trouble.kinds;
         match self.dice.between(kinds.start, kinds.end - 1) {
             0..3 => self.isolate(victim, until),
@@ -152,12 +155,18 @@ impl World {
         self.net = Net::good();
         for peer in self.living_peers() {
             self.heal_disk(peer);
+            if self.peers[&peer].is_earlier {
+                self.end_peer(peer, false, 0);
+            }
             let simulated = self.peers.get_mut(&peer).expect("the peer exists");
             (simulated.paused_until_ms, simulated.slow_until_ms) = (0, 0);
             self.start_peer(peer);
         }
         for worker in 0..self.workers.len() {
             self.workers[worker].paused_until_ms = 0;
+            if self.workers[worker].is_earlier {
+                self.end_worker(worker, 0);
+            }
             self.start_worker(worker);
         }
     }

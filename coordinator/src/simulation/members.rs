@@ -1,10 +1,11 @@
-//! The operator of the group, who occasionally replaces a peer with a new one.
+//! The operator of the group, who occasionally replaces a peer with a new one, or its disk with an empty one.
 
 use super::World;
 use super::ask::{Answer, Ask};
 use super::peers::address;
 use super::world::{Caller, Event};
 use crate::leader::LeaderError;
+use crate::peer::admission::Admission;
 use crate::replica::{Change, PeerId, Step};
 
 const CALL_LIMIT_MS: u64 = 3_000;
@@ -17,14 +18,41 @@ pub(super) struct Operator {
     at: PeerId,
     call: Option<u64>,
     job: Job,
+    /// Peers that joined as new members after their disk was wiped.
+    pub(super) rejoined: usize,
 }
 
 enum Job {
     Nothing,
-    Learn { new: PeerId, old: PeerId },
-    Vote { new: PeerId, old: PeerId },
-    Remove { new: PeerId, old: PeerId },
-    Retire { old: PeerId, at_ms: u64 },
+    Learn {
+        new: PeerId,
+        old: PeerId,
+    },
+    Vote {
+        new: PeerId,
+        old: PeerId,
+    },
+    Remove {
+        new: PeerId,
+        old: PeerId,
+    },
+    Retire {
+        old: PeerId,
+        at_ms: u64,
+    },
+    /// The steps of a peer whose disk was wiped, in order.
+    Admit {
+        old: PeerId,
+    },
+    Expel {
+        old: PeerId,
+    },
+    Rejoin {
+        new: PeerId,
+    },
+    Promote {
+        new: PeerId,
+    },
 }
 
 impl Operator {
@@ -35,6 +63,7 @@ impl Operator {
             at: 1,
             call: None,
             job: Job::Nothing,
+            rejoined: 0,
         }
     }
 
@@ -68,10 +97,27 @@ impl World {
                     let new = self.operator.next_id;
                     self.operator.next_id += 1;
                     self.operator.job = Job::Learn { new, old };
+                } else if !self.healed && self.has_wipes() && self.survives_a_wipe() && self.dice.chance(100)
+                {
+                    let old = self.dice.pick(&self.operator.members);
+                    self.wipe(old);
+                    self.operator.job = Job::Admit { old };
                 }
                 return;
             }
-            Job::Learn { new, .. } => vec![Step::Learn {
+            Job::Admit { old } => {
+                match self.admission(old) {
+                    Admission::Wait(_) => {}
+                    Admission::Former => self.operator.job = Job::Expel { old },
+                    Admission::First => {
+                        self.peers.get_mut(&old).expect("the peer exists").is_wiped = false;
+                        self.start_peer(old);
+                        self.operator.job = Job::Nothing;
+                    }
+                }
+                return;
+            }
+            Job::Learn { new, .. } | Job::Rejoin { new } => vec![Step::Learn {
                 peer: new,
                 address: address(new),
             }],
@@ -79,8 +125,8 @@ impl World {
             Job::Vote { new, old } if self.operator.at_once(new) => {
                 vec![Step::Vote { peer: new }, Step::Remove { peer: old }]
             }
-            Job::Vote { new, .. } => vec![Step::Vote { peer: new }],
-            Job::Remove { old, .. } => vec![Step::Remove { peer: old }],
+            Job::Vote { new, .. } | Job::Promote { new } => vec![Step::Vote { peer: new }],
+            Job::Remove { old, .. } | Job::Expel { old } => vec![Step::Remove { peer: old }],
             Job::Retire { old, at_ms } => {
                 if at_ms <= self.now {
                     self.retire(old);
@@ -101,8 +147,8 @@ impl World {
         let done = match answer {
             Ok(_) => true,
             Err(LeaderError::Refused(why)) => match self.operator.job {
-                Job::Learn { .. } => why.contains("is a member already"),
-                Job::Vote { .. } => why.contains("is not a learner"),
+                Job::Learn { .. } | Job::Rejoin { .. } => why.contains("is a member already"),
+                Job::Vote { .. } | Job::Promote { .. } => why.contains("is not a learner"),
                 _ => why.contains("there is no peer"),
             },
             Err(_) => {
@@ -126,7 +172,24 @@ impl World {
                 let at_ms = self.now + RETIRING_MS;
                 Job::Retire { old, at_ms }
             }
-            Job::Nothing | Job::Retire { .. } => Job::Nothing,
+            Job::Expel { old } => {
+                self.operator.members.retain(|peer| *peer != old);
+                self.retire(old);
+                self.operator.next_id += 1;
+                Job::Rejoin {
+                    new: self.operator.next_id - 1,
+                }
+            }
+            Job::Rejoin { new } => {
+                self.add_peer(new);
+                Job::Promote { new }
+            }
+            Job::Promote { new } => {
+                self.operator.members.push(new);
+                self.operator.rejoined += 1;
+                Job::Nothing
+            }
+            Job::Nothing | Job::Retire { .. } | Job::Admit { .. } => Job::Nothing,
         };
     }
 

@@ -29,6 +29,11 @@ pub(super) const TWICE: &str = "issued or committed twice";
 /// Peers that applied the same entries have different states.
 pub(super) const APART: &str = "states differ";
 
+/// A peer stops although its disk works.
+pub(super) const STOPPED: &str = "stopped on its own";
+/// A worker gets a task of a version that it does not run.
+const UNFIT: &str = "leased to a worker of another release";
+
 /// Something that was acknowledged and must never be lost.
 #[derive(Clone, Debug)]
 enum Fact {
@@ -71,6 +76,8 @@ pub(super) struct Oracle {
     /// Whether any task was ever quarantined. After that, a plan may no longer contain
     /// every task that it had before.
     given_up: bool,
+    /// Number of versions that builds have raised. After that, a late result may belong to no plan.
+    pub(super) raises: usize,
     /// Attempts that a worker started.
     pub(super) started: usize,
     /// Attempts that ended before any worker knew of them.
@@ -161,7 +168,7 @@ impl Oracle {
                 Verdict::Refused(why) => panic!("{LOST}: the result with token {token} was refused: {why}"),
             },
             (Ask::Lease(worker, ..), Answer::WorkReply(WorkReply::Lease(lease))) => {
-                let whose = (lease.task.id(), worker.clone(), lease.build.clone());
+                let whose = (lease.id, worker.clone(), lease.build.clone());
                 let before = self.leases.insert(lease.token, whose);
                 assert!(before.is_none(), "{TWICE}: token {}", lease.token);
                 self.heard.insert(lease.token, call.taken_at);
@@ -190,7 +197,9 @@ impl Oracle {
         for fact in &self.acknowledged[..acknowledged.facts] {
             match fact {
                 Fact::Build(id) => assert!(shown(id).is_some(), "{STALE}: at {now} without build {id}"),
-                Fact::Result(task, id) if !self.given_up => drop(done.entry(id).or_default().insert(*task)),
+                Fact::Result(task, id) if self.plans_only_grow() => {
+                    done.entry(id).or_default().insert(*task);
+                }
                 Fact::Result(..) | Fact::Amendment(..) => {}
             }
         }
@@ -223,7 +232,7 @@ impl Oracle {
                 );
             }
             if let Fact::Result(task, build) = fact
-                && (*build == view.id && !self.given_up
+                && (*build == view.id && self.plans_only_grow()
                     || view.attempts.iter().any(|shown| shown.task == *task))
             {
                 assert!(
@@ -232,6 +241,10 @@ impl Oracle {
                 );
             }
         }
+    }
+
+    fn plans_only_grow(&self) -> bool {
+        !self.given_up && self.raises == 0
     }
 
     fn sure(&mut self, build: BuildId, wanted: Wanted, open: bool) {

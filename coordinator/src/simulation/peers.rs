@@ -1,10 +1,10 @@
 //! The simulated peers: real nodes on simulated disks, each with its own clock.
 
 use super::World;
-use super::oracle::DAMAGED;
+use super::oracle::{DAMAGED, STOPPED};
 use super::world::Event;
 use crate::leader::LeaderError;
-use crate::peer::node::{Node, NodeError, StateCopy};
+use crate::peer::node::{Greeting, Node, NodeError, StateCopy};
 use crate::replica::log::{DiskFault, SimulatedDisk};
 use crate::replica::{Identity, Image, Message, PeerId};
 use std::collections::BTreeMap;
@@ -34,6 +34,10 @@ pub(super) struct SimPeer {
     /// Applied index at the last check.
     pub(super) seen: u64,
     pub(super) led: bool,
+    /// Whether it runs the earlier release.
+    pub(super) is_earlier: bool,
+    /// Whether its disk was wiped, and it has not been admitted since.
+    pub(super) is_wiped: bool,
 }
 
 pub(super) fn address(peer: PeerId) -> String {
@@ -41,10 +45,19 @@ pub(super) fn address(peer: PeerId) -> String {
 }
 
 impl World {
-    pub(super) fn add_peer(&mut self, id: PeerId) {
-        let disk = SimulatedDisk::new(self.seed ^ id)
+    pub(super) fn new_disk(&self, number: u64) -> SimulatedDisk {
+        SimulatedDisk::new(self.seed ^ number)
             .with_segment_bytes(16 << 10)
-            .ignoring_syncs(self.options.disks_ignore_syncs);
+            .ignoring_syncs(self.options.disks_ignore_syncs)
+    }
+
+    pub(super) fn identity(&self, id: PeerId) -> Identity {
+        let founders: BTreeMap<PeerId, String> = (1..=self.founders).map(|id| (id, address(id))).collect();
+        Identity::new("simulated", id, founders)
+    }
+
+    pub(super) fn add_peer(&mut self, id: PeerId) {
+        let disk = self.new_disk(id);
         let peer = SimPeer {
             node: None,
             disk,
@@ -57,29 +70,34 @@ impl World {
             gone: false,
             seen: 0,
             led: false,
+            is_earlier: false,
+            is_wiped: false,
         };
         self.peers.insert(id, peer);
         self.start_peer(id);
     }
 
     pub(super) fn start_peer(&mut self, id: PeerId) {
-        let founders: BTreeMap<PeerId, String> = (1..=self.founders).map(|id| (id, address(id))).collect();
-        let identity = Identity::new("simulated", id, founders);
+        let peer = &self.peers[&id];
+        if peer.gone || peer.is_wiped || peer.node.is_some() {
+            return;
+        }
+        let is_earlier = self.peer_stays_behind(id);
+        let (identity, release) = (self.identity(id), self.release(is_earlier));
         let timing = self.options.pace.timing(id);
         let (mut terms, log_bytes_max, bugs) = (self.options.terms, self.log_bytes_max, self.options.bugs);
         if self.options.grace_forgotten {
             terms.grace = Duration::ZERO;
         }
         let peer = self.peers.get_mut(&id).expect("the peer exists");
-        if peer.gone || peer.node.is_some() {
-            return;
-        }
+        peer.is_earlier = is_earlier;
         peer.process += 1;
         peer.disk.kill();
         match Node::open(peer.disk.clone(), &identity, terms, timing, None) {
             Ok(mut node) => {
                 node.set_log_bytes_max(log_bytes_max);
                 node.set_bugs(bugs);
+                node.set_release(release);
                 peer.node = Some(node);
                 (peer.seen, peer.led, peer.turn_due) = (0, false, false);
                 let process = peer.process;
@@ -181,8 +199,13 @@ impl World {
             Ok(node.copy().map(StateCopy::write).transpose()?)
         };
         let turned = turn();
+        let greeting = if peer.is_earlier {
+            Greeting::unstated()
+        } else {
+            node.greeting()
+        };
         for message in sent {
-            self.send(id, message);
+            self.send(id, message, &greeting);
         }
         match turned {
             Err(error) => return self.stopped(id, error),
@@ -211,7 +234,7 @@ impl World {
     fn stopped(&mut self, id: PeerId, error: NodeError) {
         let peer = self.peers.get_mut(&id).expect("the peer exists");
         let removed = matches!(error, NodeError::Removed(_));
-        assert!(removed || peer.faulty, "peer {id} stopped on its own: {error}");
+        assert!(removed || peer.faulty, "{STOPPED}: peer {id}: {error}");
         if let Some(node) = peer.node.take() {
             node.fail(&error.to_string());
         }
@@ -224,12 +247,21 @@ impl World {
         self.end_peer(id, power, down_ms);
     }
 
-    pub(super) fn hear(&mut self, to: PeerId, from: PeerId, bytes: &[u8]) {
-        let Some(node) = self.peers.get_mut(&to).and_then(|peer| peer.node.as_mut()) else {
+    pub(super) fn hear(&mut self, to: PeerId, from: PeerId, bytes: &[u8], greeting: Greeting) {
+        let Some(SimPeer {
+            node: Some(node),
+            is_earlier,
+            ..
+        }) = self.peers.get_mut(&to)
+        else {
             return;
         };
         let message = Message::decode(bytes, from, to).expect("a message encoded by a peer can be decoded");
-        node.replica().message(message);
+        if *is_earlier || self.options.wipes_ignored {
+            node.replica().message(message);
+        } else {
+            node.hear(message, greeting);
+        }
         self.turn_soon(to);
     }
 

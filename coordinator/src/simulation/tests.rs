@@ -83,7 +83,23 @@ fn seeds_that_failed_once_pass() {
 
 #[test]
 fn whatever_goes_wrong_nothing_acknowledged_is_lost_and_every_build_ends() {
-    run_seeds(Options::default(), SEEDS);
+    run_seeds(Options::default(), 1, SEEDS);
+}
+
+/// `make test` passes on the seed that CI takes from the commit, so every commit also tries some runs of its own.
+#[test]
+fn seeds_of_this_test_run_pass() {
+    let from = number("IMGCALC_TEST_SEED", 0) % (1 << 40);
+    run_seeds(Options::default(), 1_000 * (from + 1), 10);
+}
+
+#[test]
+fn runs_include_wiped_disks_and_raised_versions() {
+    let reports: Vec<Report> = (0..8)
+        .map(|run| simulate(1 + 12 * run, Options::default()))
+        .collect();
+    assert!(reports.iter().any(|report| report.rejoined > 0), "{reports:?}");
+    assert!(reports.iter().any(|report| report.raises > 0), "{reports:?}");
 }
 
 #[test]
@@ -92,13 +108,14 @@ fn whatever_goes_wrong_searches_end_as_they_would_undisturbed() {
         searches: true,
         ..Options::default()
     };
-    run_seeds(options, SEEDS / 5);
+    run_seeds(options, 1, SEEDS / 5);
 }
 
-fn run_seeds(options: Options, otherwise: u64) {
-    let from = number("IMGCALC_SIMULATE_FROM", 1);
+fn run_seeds(options: Options, first: u64, otherwise: u64) {
+    let from = number("IMGCALC_SIMULATE_FROM", first);
     let seeds = number("IMGCALC_SIMULATE_SEEDS", otherwise);
     let (mut simulated_ms, mut entries, mut reads, mut taken) = (0, 0, 0, 0);
+    let (mut rejoined, mut raises) = (0, 0);
     for seed in from..from + seeds {
         let run = AssertUnwindSafe(|| simulate(seed, options));
         let Ok(report) = catch_unwind(run) else {
@@ -108,13 +125,15 @@ fn run_seeds(options: Options, otherwise: u64) {
         entries += report.entries;
         reads += report.reads;
         taken += report.taken_alive;
+        rejoined += report.rejoined;
+        raises += report.raises;
         if (seed - from + 1).is_multiple_of(100) {
             println!("{} seeds", seed - from + 1);
         }
     }
     println!(
         "{seeds} seeds from {from}: {} simulated minutes, {entries} entries, {reads} reads, {taken} attempts taken \
-         from active workers",
+         from active workers, {rejoined} peers rejoined with wiped disks, {raises} versions raised",
         simulated_ms / 60_000
     );
 }

@@ -18,6 +18,8 @@ pub(super) struct SimWorker {
     /// Incremented on every start, and unique across workers.
     process: u64,
     pub(super) runs: bool,
+    /// Whether it runs the earlier release.
+    pub(super) is_earlier: bool,
     pub(super) paused_until_ms: u64,
     /// The coordinator that it talks to.
     at: PeerId,
@@ -82,6 +84,7 @@ impl World {
             machine,
             process: (number as u64) << 16,
             runs: false,
+            is_earlier: true,
             paused_until_ms: 0,
             at: 1,
             hints: 0,
@@ -99,10 +102,12 @@ impl World {
     }
 
     pub(super) fn start_worker(&mut self, number: usize) {
-        let worker = &mut self.workers[number];
-        if worker.runs {
+        if self.workers[number].runs {
             return;
         }
+        let is_earlier = self.worker_stays_behind(self.workers[number].is_earlier);
+        let worker = &mut self.workers[number];
+        worker.is_earlier = is_earlier;
         worker.process += 1;
         (worker.runs, worker.registered, worker.drained) = (true, false, false);
         (worker.call, worker.beat, worker.phase) = (None, None, Phase::Idle);
@@ -194,7 +199,7 @@ impl World {
         worker.next_beat_ms = idle.min(self.stalls.next_activity_ms(now)).max(now + heartbeat);
         let update = ProgressUpdate {
             worker: worker.id(),
-            task: lease.task.id(),
+            task: lease.id,
             token: lease.token,
             progress: None,
             reads: Reads::default(),
@@ -207,20 +212,22 @@ impl World {
     }
 
     fn ask_next(&mut self, number: usize) {
-        let (pace, worker) = (self.options.pace, &mut self.workers[number]);
-        if worker.call.is_some() {
+        let worker = &self.workers[number];
+        if worker.call.is_some() || matches!(worker.phase, Phase::Working { .. }) {
             return;
         }
+        let versions = self.release(worker.is_earlier).versions;
+        let (pace, worker) = (self.options.pace, &mut self.workers[number]);
         let (id, mut limit) = (worker.id(), pace.call_limit_ms);
         let ask = match &worker.phase {
             Phase::Working { .. } => return,
             Phase::HandingOver { lease, result } => match result {
                 Ok(outcome) => {
-                    let ask = Ask::Complete(lease.task.id(), lease.token, Box::new(outcome.clone()));
+                    let ask = Ask::Complete(lease.id, lease.token, Box::new(outcome.clone()));
                     self.oracle.hands_in(lease.token, outcome);
                     ask
                 }
-                Err(class) => Ask::Fail(lease.task.id(), lease.token, Failure::new(*class, "fails")),
+                Err(class) => Ask::Fail(lease.id, lease.token, Failure::new(*class, "fails")),
             },
             Phase::Leaving => Ask::Leave(id),
             Phase::Idle if !worker.registered => Ask::Register(WorkerFacts {
@@ -229,6 +236,7 @@ impl World {
                 hardware: "cpu".into(),
                 base: None,
                 temporary: false,
+                versions,
             }),
             Phase::Idle if worker.drained => {
                 worker.phase = Phase::Leaving;
@@ -310,10 +318,22 @@ impl World {
         }
     }
 
+    /// Whether a worker derives the id that it was given.
+    pub(super) fn can_run(&self, number: usize, lease: &Lease) -> bool {
+        let versions = self.release(self.workers[number].is_earlier).versions;
+        lease.task.id_at(versions.of(lease.task.kind_name())) == lease.id
+    }
+
     fn worker_hears(&mut self, number: usize, answer: Answer) {
         let now = self.now;
+        let can_run =
+            !matches!(&answer, Answer::WorkReply(WorkReply::Lease(lease)) if !self.can_run(number, lease));
         let worker = &mut self.workers[number];
         match answer {
+            Answer::WorkReply(WorkReply::Lease(lease)) if !can_run => {
+                let result = Err(FailureClass::Machine);
+                worker.phase = Phase::HandingOver { lease, result };
+            }
             Answer::WorkReply(WorkReply::Lease(lease)) => {
                 self.oracle.starts(lease.token);
                 let work_ms = self.options.pace.work_ms(&mut self.dice, &lease.task);
@@ -362,7 +382,7 @@ impl World {
     /// Submits some results a second time, late.
     fn perhaps_again(&mut self, number: usize, lease: &Lease, outcome: Outcome) {
         if !self.healed && self.dice.chance(100) {
-            let ask = Ask::Complete(lease.task.id(), lease.token, Box::new(outcome));
+            let ask = Ask::Complete(lease.id, lease.token, Box::new(outcome));
             let wait = self.dice.between(1, 15_000);
             self.after(wait, Event::Late(ask, number));
         }

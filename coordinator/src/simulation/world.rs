@@ -11,8 +11,10 @@ use super::peers::{SimPeer, silence};
 use super::person::Person;
 use super::stalls::Stalls;
 use super::worker::SimWorker;
-use crate::leader::LeaderError;
+use crate::leader::{LeaderError, WorkReply};
+use crate::peer::Greeting;
 use crate::replica::{Image, Message, PeerId};
+use imgcalc_shared::task::Versions;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -29,6 +31,7 @@ pub(super) enum Event {
         to: PeerId,
         from: PeerId,
         bytes: Vec<u8>,
+        greeting: Greeting,
     },
     SnapshotSent {
         of: PeerId,
@@ -168,7 +171,12 @@ impl World {
             Event::Image(peer, process, image) => self.keep_image(peer, process, image),
             Event::Start(peer) => self.start_peer(peer),
             Event::HealDisk(peer) => self.heal_disk(peer),
-            Event::Message { to, from, bytes } => self.hear(to, from, &bytes),
+            Event::Message {
+                to,
+                from,
+                bytes,
+                greeting,
+            } => self.hear(to, from, &bytes, greeting),
             Event::SnapshotSent {
                 of,
                 process,
@@ -205,7 +213,7 @@ impl World {
     }
 
     /// Sends a message from a peer, subject to network faults.
-    pub(super) fn send(&mut self, from: PeerId, message: Message) {
+    pub(super) fn send(&mut self, from: PeerId, message: Message, greeting: &Greeting) {
         let (to, bytes) = (message.to(), message.encode());
         self.note(to ^ (bytes.len() as u64) << 8);
         let (here, there) = (Endpoint::Peer(from), Endpoint::Peer(to));
@@ -233,8 +241,16 @@ impl World {
             }
         }
         for wait in delays {
-            let bytes = bytes.clone();
-            self.after(wait, Event::Message { to, from, bytes });
+            let (bytes, greeting) = (bytes.clone(), greeting.clone());
+            self.after(
+                wait,
+                Event::Message {
+                    to,
+                    from,
+                    bytes,
+                    greeting,
+                },
+            );
         }
     }
 
@@ -287,6 +303,12 @@ impl World {
         let peer = call.peer;
         let wall = self.wall(peer);
         let call = self.calls.get_mut(&id).expect("found above");
+        // The earlier release does not ask workers for their versions.
+        if let Ask::Register(facts) = &mut call.ask
+            && self.peers.get(&peer).is_some_and(|peer| peer.is_earlier)
+        {
+            facts.versions = Versions::unstated();
+        }
         let Some(node) = self.peers.get_mut(&peer).and_then(|peer| peer.node.as_mut()) else {
             let call = self.calls.remove(&id).expect("found above");
             return self.after(1, Event::Answered(id, call.caller, Err(silence())));
@@ -331,6 +353,11 @@ impl World {
         let open: Vec<bool> = given.iter().map(|(id, _)| of_same_build(*id)).collect();
         for ((id, answer), open) in given.into_iter().zip(open) {
             let call = self.calls.remove(&id).expect("it is there");
+            if let (Ask::Lease(worker, ..), Ok(Answer::WorkReply(WorkReply::Lease(lease)))) =
+                (&call.ask, &answer)
+            {
+                self.check_lease(peer, worker, lease);
+            }
             self.oracle.answered(&call, &answer, open, self.now);
             self.note(id << 1 | u64::from(answer.is_ok()));
             let delays = self.net.delays(

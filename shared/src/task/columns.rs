@@ -32,7 +32,6 @@ pub struct ColumnsMade {
 impl Kind for ColumnsTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
-            code_version: 1,
             dataset: Some(self.dataset),
             family: self.formats.first().map(|format| format.family()),
             hardware: None,

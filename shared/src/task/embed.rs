@@ -72,7 +72,6 @@ pub struct AgreementPoint {
 impl Kind for EmbedTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
-            code_version: 1,
             dataset: Some(self.dataset),
             family: None,
             hardware: None,

@@ -19,9 +19,6 @@ pub(super) trait Kind: Display {
 
 /// What scheduling and the ledger need to know about a task. The methods of [`super::Task`] document the fields.
 pub(super) struct Facts<'a> {
-    /// Raise this version whenever a change to the code of this kind changes its outcomes: earlier results are then no
-    /// longer reused.
-    pub(super) code_version: u32,
     pub(super) dataset: Option<Digest>,
     pub(super) family: Option<Family>,
     pub(super) hardware: Option<&'a str>,

@@ -97,7 +97,6 @@ impl Proxies {
 impl Kind for ProxiesTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
-            code_version: 2,
             dataset: Some(self.dataset),
             family: self.input.family(),
             hardware: None,
@@ -130,7 +129,6 @@ impl Kind for ProxiesTask {
 impl Kind for SupernetTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
-            code_version: 2,
             dataset: Some(self.dataset),
             family: self.input.family(),
             hardware: None,

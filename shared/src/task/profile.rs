@@ -96,7 +96,6 @@ fn is_possible(access: &AccessProfile) -> bool {
 /// The facts that all profiles have in common.
 fn facts(dataset: Option<Digest>, hardware: &str) -> Facts<'_> {
     Facts {
-        code_version: 2,
         dataset,
         family: None,
         hardware: Some(hardware),
@@ -163,10 +162,7 @@ impl Kind for ExecuteTask {
 
 impl Kind for FilesTask {
     fn facts(&self) -> Facts<'_> {
-        Facts {
-            code_version: 3,
-            ..facts(Some(self.dataset), &self.hardware)
-        }
+        facts(Some(self.dataset), &self.hardware)
     }
 
     fn cost(&self, _: Size) -> f64 {

@@ -131,7 +131,6 @@ impl TrainTask {
 impl Kind for TrainTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
-            code_version: 2,
             dataset: Some(self.dataset),
             family: self.input.family(),
             hardware: None,

@@ -76,6 +76,7 @@ impl Simulated {
             base: None,
             process: 1,
             temporary: false,
+            versions: Default::default(),
         };
         let reply = self.client.call(WorkersClient::register, register).await?;
         self.worker = reply.worker;

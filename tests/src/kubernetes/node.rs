@@ -289,6 +289,8 @@ impl Kubelet {
         let mount = |mount: &Value| {
             let name = text(&mount["name"]);
             let folder = self.access.folder.join(pod).join(&name);
+            // An earlier pod of this name has left nothing behind.
+            let _ = std::fs::remove_dir_all(&folder);
             std::fs::create_dir_all(&folder).expect("a folder for the volume");
             let volumes = list(&spec["volumes"]);
             let volume = volumes.iter().find(|volume| volume["name"] == *name);

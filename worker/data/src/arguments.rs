@@ -11,6 +11,10 @@ use std::path::{Component, Path, PathBuf};
 /// Every argument of type `PathBuf` is read by [`local`], because a shell does not expand the `~` in
 /// `--out=~/x`. An empty environment variable is treated as unset.
 pub fn parse<P: Parser>() -> P {
+    #[cfg(debug_assertions)]
+    if let Ok(kind) = std::env::var("IMGCALC_TEST_RAISED_KIND") {
+        imgcalc_shared::task::Versions::pretend_raised(&kind);
+    }
     let mut command = with_rules(P::command());
     let mut matches = command.clone().get_matches();
     P::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.format(&mut command).exit())

@@ -13,7 +13,7 @@ mod sort;
 mod tests;
 
 pub use contents::Contents;
-pub use notes::{Note, note};
+pub use notes::{Note, note, noted};
 pub use sort::{Case, Sorted};
 
 use imgcalc_shared::digest::Digest;

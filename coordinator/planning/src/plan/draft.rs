@@ -67,7 +67,7 @@ impl<'a> Draft<'a> {
 
     /// Like [`Draft::want`], for a task that reads the columns made by the task `columns`.
     pub(super) fn want_after(&mut self, columns: Option<TaskId>, task: Task, stage: Stage) -> WantedTask<'a> {
-        let id = task.id();
+        let id = self.results.id_of(&task, &self.build.versions);
         if let Some(&at) = self.index.get(&id) {
             self.planned[at].decides |= stage.decides();
             return self.wanted(id, self.planned[at].status, false);

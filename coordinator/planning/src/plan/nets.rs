@@ -327,7 +327,8 @@ impl Candidates<'_, '_> {
     fn seen(&self, fit: &[usize]) -> Vec<CandidateFacts> {
         let seen = |&at: &usize| {
             let candidate = &self.candidates[at];
-            let ended = self.draft.results.ended(&self.training(at).id());
+            let Draft { results, build, .. } = &*self.draft;
+            let ended = results.ended(&results.id_of(&self.training(at), &build.versions));
             CandidateFacts {
                 point: candidate.point.clone(),
                 parameters: candidate.parameters,

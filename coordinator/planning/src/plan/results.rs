@@ -2,7 +2,8 @@
 
 use crate::build::BuildId;
 use crate::search::MachineTime;
-use imgcalc_shared::task::{Outcome, TaskId, Trained};
+use crate::versions::BuildVersions;
+use imgcalc_shared::task::{Outcome, Task, TaskId, Trained};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -25,6 +26,21 @@ pub struct Ended {
 pub trait Results {
     /// How a task ended; `None` if it has not.
     fn ended(&self, task: &TaskId) -> Option<&Ended>;
+
+    /// Whether the objects of a task's result are gone, so that it must run again. Its result counts until then.
+    fn is_lost(&self, _task: &TaskId) -> bool {
+        false
+    }
+
+    /// The version of a task in a build with these versions.
+    fn version_of(&self, task: &Task, versions: &BuildVersions) -> u32 {
+        versions.version(task, |id| Some(self.ended(id)?.order))
+    }
+
+    /// The id of a task in a build with these versions.
+    fn id_of(&self, task: &Task, versions: &BuildVersions) -> TaskId {
+        task.id_at(self.version_of(task, versions))
+    }
 
     fn outcome(&self, task: &TaskId) -> Option<&Outcome> {
         self.ended(task)?.outcome.as_ref()

@@ -13,6 +13,7 @@ use crate::explore::{Findings, SearchFound, TrialContext};
 use crate::search::{
     Decision, Ended as TrialEnded, Point, Report, Search, Slots, TrialId, Unfolded, at_point,
 };
+use crate::versions::BuildVersions;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::{EpochRange, Input, Start, Task, TaskId, TrainTask, Trained};
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ pub struct Trials {
 #[derive(Clone, Debug, PartialEq)]
 struct Legs {
     build: BuildId,
+    versions: BuildVersions,
     /// Size of the images.
     size: Size,
     /// The task that creates the columns for the format.
@@ -81,6 +83,7 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
         slots: build.search_slots().unwrap_or(Slots::new(1)),
         legs: Legs {
             build: build.id(),
+            versions: build.versions.clone(),
             size: build.size,
             columns: draft.columns(format.family()).id,
             template,
@@ -180,7 +183,7 @@ impl Legs {
             range: (!is_whole).then_some(range),
             ..self.template.clone()
         });
-        let id = task.id();
+        let id = results.id_of(&task, &self.versions);
         self.points.insert(trial, (point, range));
         self.trainings.insert((trial, until), id);
         let mut planned = Planned::of(id, task, Stage::Trials, Some(self.columns), results);

@@ -9,12 +9,14 @@ use super::{Spec, StartSpec};
 use crate::build::Build;
 use crate::chain::Strategy;
 use crate::search::{HyperSearch, NetSearch};
+use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Manifest, Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::{ScriptFacts, WeightsFacts, side_min};
 use imgcalc_shared::space::{Space, feasibility};
+use imgcalc_shared::task::Versions;
 use imgcalc_shared::task::{Codec, Encoding, Files};
 use imgcalc_shared::training::{Augment, InputShape, Net};
 
@@ -199,6 +201,7 @@ impl Spec {
             times: self.answer.times.clone(),
             spaces: self.answer.spaces.clone(),
             amendments: Vec::new(),
+            versions: BuildVersions::new(Versions::current().clone()),
         };
         let unmeasured = build.time_budgets().find(|(_, time)| {
             time.needs_jpeg() && !build.baselines.iter().any(|files| files.is_whole_jpeg())

@@ -6,8 +6,7 @@ use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_shared::task::TaskId;
 
 impl State {
-    pub(super) fn submit(&mut self, build: &Build, priority: i32, at_ms: u64) -> Effect {
-        let id = build.id();
+    pub(super) fn submit(&mut self, id: BuildId, build: &Build, priority: i32, at_ms: u64) -> Effect {
         let known = self.builds.contains_key(&id);
         // Amendments arrive only through their own command, and a build keeps them when it is submitted
         // again.
@@ -56,12 +55,11 @@ impl State {
         Effect::Directed { build: id.clone() }
     }
 
-    pub(super) fn amend(&mut self, id: &BuildId, amendment: &Amendment) -> Effect {
+    pub(super) fn amend(&mut self, id: &BuildId, amendment: &Amendment, known: bool) -> Effect {
         let mut amendment = amendment.clone();
         if let Amendment::Slots { after, .. } = &mut amendment {
             *after = self.ended;
         }
-        let amendment = &amendment;
         let Some(state) = self.builds.get_mut(id) else {
             return refused(format!("there is no build {id}"));
         };
@@ -73,10 +71,9 @@ impl State {
             } => return refused(format!("build {id} cannot be done: {why}")),
             BuildPhase::Running | BuildPhase::Paused | BuildPhase::Ended { .. } => {}
         }
-        if let Some(why) = state.build.unfit(amendment) {
-            return refused(why);
+        if !known {
+            state.build.amendments.push(amendment);
         }
-        let known = !state.build.amend(amendment);
         // A paused build stays paused and has more to do when it is resumed.
         if !known && matches!(state.phase, BuildPhase::Ended { .. }) {
             state.phase = BuildPhase::Running;

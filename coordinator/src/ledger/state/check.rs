@@ -26,7 +26,15 @@ impl State {
         }
         let mut order = BTreeSet::new();
         for (id, record) in &self.tasks {
-            assert_eq!(*id, record.task.id(), "a task is filed under its own id");
+            let is_its_id = |version| record.task.id_at(version) == *id;
+            assert!(
+                *id == record.task.id() || (1..100).any(is_its_id),
+                "a task is filed under one of its own ids"
+            );
+            assert!(
+                record.lost.is_none() || record.ended().is_none(),
+                "a task whose result is lost runs again"
+            );
             for attempt in &record.attempts {
                 assert!(tokens.insert(attempt.token), "a token belongs to one attempt");
             }
@@ -47,8 +55,8 @@ impl State {
             }
         }
         assert!(
-            tokens.iter().all(|token| self.tokens().contains(token)),
-            "every token is in the ledger's range"
+            tokens.iter().all(|token| *token <= self.token),
+            "no token is out of range"
         );
         assert!(
             order.iter().all(|order| *order <= self.ended),

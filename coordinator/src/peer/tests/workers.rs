@@ -27,6 +27,7 @@ async fn register_second(leader: &Peer, machine: &str) -> Result<(), LeaderError
         hardware: "cpu".into(),
         base: None,
         temporary: false,
+        versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await
 }
@@ -119,6 +120,7 @@ async fn a_build_does_not_wait_for_the_workers_of_another_base() {
         hardware: "cpu".into(),
         base: Some("s3://b".into()),
         temporary: false,
+        versions: imgcalc_shared::task::Versions::current().clone(),
     };
     leader.register(facts).await.unwrap();
     assert_eq!(lease(&leader, "w").await.base, "s3://b");
@@ -192,6 +194,7 @@ async fn what_a_worker_cannot_do_goes_to_another_even_on_the_same_machine() {
             hardware: "cpu".into(),
             base: None,
             temporary: false,
+            versions: imgcalc_shared::task::Versions::current().clone(),
         };
         leader.register(facts).await.unwrap();
         assert!(worker(&leader, "bad").await.troubles.is_empty());

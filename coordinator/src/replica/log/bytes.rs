@@ -2,6 +2,7 @@
 
 use super::VERSION;
 use super::error::{Fault, damaged};
+use imgcalc_shared::envelope::higher_version;
 
 /// The number must lie within `bytes`.
 pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
@@ -55,9 +56,8 @@ pub(super) fn check_sealed(sector: &[u8], magic: [u8; 8]) -> Result<(), Fault> {
         return damaged("its head does not match its checksum");
     }
     match u32_at(sector, 8) {
-        VERSION => Ok(()),
-        version => Err(Fault::OtherRelease(format!(
-            "it has version {version}, but this release reads version {VERSION}"
-        ))),
+        0 => damaged("it has no version"),
+        1..=VERSION => Ok(()),
+        version => Err(Fault::OtherRelease(higher_version(version, VERSION))),
     }
 }

@@ -1,6 +1,7 @@
 //! Why the log cannot be opened, read or written.
 
 use super::ENTRY_BYTES_MAX;
+use imgcalc_shared::envelope::BadEnvelope;
 use std::io;
 use std::path::PathBuf;
 
@@ -11,12 +12,12 @@ pub enum LogError {
     Busy { path: PathBuf },
     /// The file is truncated or altered. It is not repaired, because that could lose acknowledged entries.
     #[error(
-        "{path} is damaged: {what}; restore the ledger from a backup, or let a new peer take this one's \
-         place; its files were left as they were"
+        "{path} is damaged: {what}; restore the ledger from a backup with `imgcalc restore` or, in a group, \
+         start this peer with an empty directory and --rejoin; its files were left as they were"
     )]
     Damaged { path: PathBuf, what: String },
-    /// The file is intact, but from another release.
-    #[error("{path} is from another release: {what}; use that release, or another data directory")]
+    /// The file is intact, but from a newer release.
+    #[error("{path} cannot be read: {}", imgcalc_shared::envelope::newer(.what))]
     OtherRelease {
         path: PathBuf,
         /// What this release cannot read.
@@ -53,8 +54,19 @@ pub enum LogError {
 }
 
 impl LogError {
+    /// Converts an error in the contents of the file at `path`.
+    pub(in crate::replica) fn unopened(path: PathBuf, error: BadEnvelope) -> LogError {
+        match error {
+            BadEnvelope::Newer { sign } => LogError::OtherRelease { path, what: sign },
+            error => LogError::Damaged {
+                path,
+                what: error.to_string(),
+            },
+        }
+    }
+
     /// Converts an I/O error on the file at `path`.
-    pub(super) fn of(path: PathBuf, error: io::Error) -> LogError {
+    pub(in crate::replica) fn of(path: PathBuf, error: io::Error) -> LogError {
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => LogError::Full { path },
             io::ErrorKind::PermissionDenied => LogError::Denied { path },

@@ -2,7 +2,7 @@ use super::*;
 use std::collections::BTreeMap;
 
 /// Every method of the protocol with its intended callers, written by hand.
-const CALLERS: [(&str, &[Role]); 21] = [
+const CALLERS: [(&str, &[Role]); 25] = [
     ("Workers/Register", &[Role::Worker]),
     ("Workers/Lease", &[Role::Worker]),
     ("Workers/Progress", &[Role::Worker]),
@@ -21,9 +21,13 @@ const CALLERS: [(&str, &[Role]); 21] = [
     ("Builds/Logs", &[Role::Client]),
     ("Builds/Needs", &[Role::Client]),
     ("Builds/Remove", &[Role::Client]),
+    ("Builds/Redo", &[Role::Client]),
+    ("Builds/Relocate", &[Role::Client]),
+    ("Builds/Backup", &[Role::Client]),
+    ("Builds/Restore", &[Role::Client]),
     ("Peers/Deliver", &[Role::Peer]),
     ("Peers/Members", &[Role::Client, Role::Peer]),
-    ("Peers/Change", &[Role::Client]),
+    ("Peers/Change", &[Role::Client, Role::Peer]),
 ];
 
 #[test]

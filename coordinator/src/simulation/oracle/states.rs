@@ -1,7 +1,8 @@
 //! Checks on the peers' states.
 
-use super::{APART, Fact, LOST, Oracle, TAKEN, TWICE, fits};
-use crate::ledger::{State, TaskRecord};
+use super::{APART, Fact, LOST, Oracle, TAKEN, TWICE, UNFIT, fits};
+use crate::leader::{Lease, WorkerId};
+use crate::ledger::{FORMAT, State, TaskRecord};
 use crate::replica::PeerId;
 use crate::simulation::{World, builds};
 use imgcalc_planning::build::BuildId;
@@ -13,6 +14,11 @@ impl Oracle {
     /// Checks the tasks and results in the state of a peer.
     fn check_results(&mut self, state: &State) {
         state.check();
+        let raises = state
+            .builds()
+            .values()
+            .map(|state| state.build.versions.raises.len());
+        self.raises = self.raises.max(raises.sum());
         for (task, record) in state.tasks() {
             self.given_up |= record.is_quarantined();
             let Some(outcome) = state.outcome(task) else {
@@ -124,6 +130,13 @@ impl World {
         peer.led = leads;
     }
 
+    /// Checks that a peer which knows of versions leases a task only to a worker that can run it.
+    pub(in crate::simulation) fn check_lease(&self, peer: PeerId, worker: &WorkerId, lease: &Lease) {
+        let number = self.workers.iter().position(|known| known.id() == *worker);
+        let fits = self.peers[&peer].is_earlier || number.is_none_or(|number| self.can_run(number, lease));
+        assert!(fits, "{UNFIT}: {} to {}", lease.task, worker.name);
+    }
+
     /// Checks that every attempt that a worker is working on still has its lease or a committed result,
     /// according to the leader. At most `taken_alive` of them may be missing.
     pub(in crate::simulation) fn check_attempts(&self) {
@@ -161,6 +174,7 @@ impl World {
         );
         let node = self.peers[&members[0]].node.as_ref().expect("checked above");
         let state = node.state();
+        assert_eq!(state.format(), FORMAT, "every peer reads the latest format");
         for (id, build) in state.builds() {
             // The ledger may hold quarantined tasks outside any plan. A training may have replaced a quarantined
             // one and then been quarantined too. Once the first one succeeds, the second is in no
@@ -172,6 +186,12 @@ impl World {
                 given_up.is_none(),
                 "tasks of {id} are still quarantined at the end: {given_up:?}"
             );
+        }
+        if self.has_two_releases() {
+            let builds = state.builds().iter();
+            return builds.for_each(|(id, build)| {
+                builds::check_upgraded(state, id, &build.build, self.oracle.given_up)
+            });
         }
         let submitted: BTreeSet<BuildId> = self.builds_of_persons().map(|build| build.id()).collect();
         for (build, undisturbed) in builds::chains().iter().chain(builds::that_search()) {

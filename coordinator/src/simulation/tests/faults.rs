@@ -1,7 +1,7 @@
 //! Faults injected into the code, and the oracle check that catches each one.
 
 use crate::peer::node::Bugs;
-use crate::simulation::oracle::{APART, DAMAGED, LOST, STALE, TAKEN};
+use crate::simulation::oracle::{APART, DAMAGED, LOST, STALE, STOPPED, TAKEN};
 use crate::simulation::{Options, simulate};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -91,4 +91,13 @@ fn a_peer_that_skips_an_entry_is_found() {
         ..Bugs::default()
     };
     find(APART, with(bugs));
+}
+
+#[test]
+fn a_wiped_peer_that_votes_as_its_former_self_is_found() {
+    let options = Options {
+        wipes_ignored: true,
+        ..Options::default()
+    };
+    find(STOPPED, options);
 }

@@ -27,9 +27,18 @@ pub struct Note {
 /// Leaves a note about a build in the base. An earlier one from the same ledger is replaced, unless a newer release
 /// wrote it.
 pub fn note(base: &Base, note: &Note) -> Result<(), Failure> {
-    let key = format!("{FOLDER}/{}/{:x}", note.needs.build, note.ledger);
+    let key = key(&note.needs.build, note.ledger);
     check_replaceable(base, &key, open)?;
     base.put(&key, envelope::seal(WHAT, VERSION, note)).map(|_| ())
+}
+
+/// The note that a ledger has left about a build, if it can be read.
+pub fn noted(base: &Base, build: &str, ledger: u64) -> Option<Note> {
+    open(&base.get(&key(build, ledger)).ok()?).ok()
+}
+
+fn key(build: &str, ledger: u64) -> String {
+    format!("{FOLDER}/{build}/{ledger:x}")
 }
 
 pub(super) fn open(bytes: &[u8]) -> Result<Note, BadEnvelope> {

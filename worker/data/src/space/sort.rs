@@ -218,6 +218,14 @@ impl<'a> Sorter<'a> {
             what: Unused::Attempts,
         };
         let Some(needs) = self.case.needs.filter(|needs| needs.tokens.contains(&token)) else {
+            // A copy of a ledger has results that were written under the tokens of the original.
+            let training = self.case.needs.and_then(|needs| needs.trainings.get(&task));
+            if let Some(training) = training
+                && training.keys.as_ref().is_some_and(|keys| keys.contains(key))
+            {
+                let build = training.build.clone();
+                return What::Trainings { build };
+            }
             let before = self.places.range(token.saturating_sub(TOKENS_MAX)..=token);
             let place = before.last().map_or("unknown", |(_, place)| place);
             return match self.case.gone.contains(place) {

@@ -1,0 +1,85 @@
+//! Requests that submit, direct and amend builds.
+
+use super::core::Core;
+use super::request::LeaderError;
+use crate::ledger::{Command, Effect, Wanted};
+use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::versions::BuildVersions;
+
+impl Core {
+    /// Submits a build. Returns its id, and whether the ledger already had it. Such a build keeps its versions.
+    pub(super) fn submit(
+        &mut self,
+        mut build: Box<Build>,
+        priority: i32,
+        tokens_after: u64,
+        now_ms: u64,
+    ) -> Result<(BuildId, bool), LeaderError> {
+        let id = build.id();
+        build.versions = BuildVersions::new(self.versions_of_new_builds().into_owned());
+        let effect = self.propose(Command::Submit {
+            build,
+            priority,
+            tokens_after,
+            at_ms: now_ms,
+        });
+        if let Effect::Refused { reason } = effect {
+            return Err(LeaderError::Refused(reason));
+        }
+        let known = matches!(effect, Effect::Submitted { known: true, .. });
+        let words = if known { "submitted again" } else { "submitted" };
+        self.logbook.write(&id, "coordinator", words);
+        Ok((id, known))
+    }
+
+    pub(super) fn direct(
+        &mut self,
+        build: &BuildId,
+        wanted: Option<Wanted>,
+        priority: Option<i32>,
+        now_ms: u64,
+    ) -> Result<(), LeaderError> {
+        let command = Command::Direct {
+            build: build.clone(),
+            wanted,
+            priority,
+            at_ms: now_ms,
+        };
+        if let Effect::Refused { reason } = self.propose(command) {
+            return Err(LeaderError::Refused(reason));
+        }
+        let words = match wanted {
+            Some(Wanted::Run) => "resumed",
+            Some(Wanted::Pause) => "paused",
+            Some(Wanted::Cancel) => "cancelled",
+            None => "priority changed",
+        };
+        self.logbook.write(build, "coordinator", words);
+        if wanted == Some(Wanted::Cancel) {
+            self.logbook.end(build);
+        }
+        Ok(())
+    }
+
+    /// Amends a build. Returns whether the build already covered the amendment.
+    pub(super) fn amend(
+        &mut self,
+        build: BuildId,
+        amendment: Amendment,
+        now_ms: u64,
+    ) -> Result<bool, LeaderError> {
+        let words = format!("asked for {amendment}");
+        let command = Command::Amend {
+            build: build.clone(),
+            amendment,
+            at_ms: now_ms,
+        };
+        match self.propose(command) {
+            Effect::Refused { reason } => Err(LeaderError::Refused(reason)),
+            effect => {
+                self.logbook.write(&build, "coordinator", &words);
+                Ok(matches!(effect, Effect::Amended { known: true, .. }))
+            }
+        }
+    }
+}

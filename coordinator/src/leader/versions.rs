@@ -1,0 +1,129 @@
+//! Upgrades: of the ledger's format once every peer reads the next one, and of a build's versions once no worker
+//! runs them any more.
+
+use super::core::Core;
+use super::request::WorkerFacts;
+use crate::ledger::{Command, FIRST_FORMAT};
+use imgcalc_planning::build::BuildId;
+use imgcalc_planning::plan::{Planned, Results};
+use imgcalc_planning::versions::Raise;
+use imgcalc_shared::task::Versions;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+/// A new leader knows all workers after this many heartbeats.
+const REGISTERING_HEARTBEATS: u32 = 3;
+
+impl Core {
+    pub(crate) fn set_versions(&mut self, versions: Versions) {
+        self.versions = versions;
+    }
+
+    /// Moves the ledger to a format that every peer reads, if that is a later one.
+    pub(crate) fn upgrade(&mut self, format: u32) {
+        if format > self.state.format() {
+            tracing::info!(
+                format,
+                "every coordinator reads a later format, so the ledger now uses it"
+            );
+            self.propose(Command::Upgrade { format });
+        }
+    }
+
+    /// The versions of new builds and of imported profiles. The first format cannot record any.
+    pub(super) fn versions_of_new_builds(&self) -> Cow<'_, Versions> {
+        if self.state.format() == FIRST_FORMAT {
+            return Cow::Owned(Versions::unstated());
+        }
+        Cow::Borrowed(&self.versions)
+    }
+
+    /// The version of a task that a worker must run to take it.
+    pub(super) fn version(&self, build: &BuildId, planned: &Planned) -> u32 {
+        let versions = &self.state.builds()[build].build.versions;
+        self.state.version_of(&planned.task, versions)
+    }
+
+    /// Why a worker cannot take some tasks of running builds.
+    pub(super) fn left_out(&self, worker: &WorkerFacts) -> Vec<String> {
+        let mut reasons = Vec::new();
+        for (id, agenda) in self.running_agendas() {
+            let versions = &self.state.builds()[id].build.versions;
+            if versions.now == worker.versions && versions.raises.is_empty() {
+                continue;
+            }
+            let open = agenda.tasks().iter().filter(|planned| !planned.has_ended());
+            let needed: BTreeSet<(&str, u32)> = open
+                .map(|planned| (planned.task.kind_name(), self.version(id, planned)))
+                .collect();
+            for (kind, version) in needed {
+                let runs = match worker.versions.0.get(kind) {
+                    Some(own) if *own == version => continue,
+                    Some(own) => format!("version {own}"),
+                    None => "none of them".into(),
+                };
+                reasons.push(format!(
+                    "gets no `{kind}` tasks of build {id}: they have version {version}, but its release runs {runs}"
+                ));
+            }
+        }
+        reasons
+    }
+
+    /// Moves builds to this release's version of a kind of task, if that is the only way for them to continue.
+    pub(super) fn raise_versions(&mut self, now_ms: u64) {
+        // The clock may have been set back.
+        self.began_at_ms = self.began_at_ms.min(now_ms);
+        let registering_ms = (REGISTERING_HEARTBEATS * self.terms.heartbeat).as_millis() as u64;
+        if self.state.format() == FIRST_FORMAT || now_ms - self.began_at_ms < registering_ms {
+            return;
+        }
+        let running = self.running_agendas().map(|(id, _)| id);
+        let due: Vec<_> = running
+            .filter_map(|id| Some((id.clone(), self.due_raise(id)?)))
+            .collect();
+        for (build, raise) in due {
+            self.logbook.write(&build, "coordinator", &raise.to_string());
+            self.propose(Command::Raise { build, raise });
+        }
+    }
+
+    fn due_raise(&self, id: &BuildId) -> Option<Raise> {
+        let (build, agenda) = (&self.state.builds()[id].build, &self.agendas[id]);
+        self.versions.0.iter().find_map(|(kind, &to)| {
+            let from = Some(build.versions.now.of(kind)).filter(|from| *from < to)?;
+            // A task that replaces lost weights keeps its version.
+            let is_concerned = |planned: &&Planned| {
+                planned.task.kind_name() == kind && !planned.has_ended() && !self.state.is_lost(&planned.id)
+            };
+            let next = agenda.ready().into_iter().flatten().find(is_concerned)?;
+            let has_worker = |version: u32| {
+                self.workers.known.iter().any(|(name, known)| {
+                    let facts = &known.facts;
+                    facts.versions.runs(kind, version)
+                        && !self.workers.is_draining(name)
+                        && facts.base.as_ref().is_none_or(|only| **only == *build.base)
+                        && next
+                            .task
+                            .hardware()
+                            .is_none_or(|wanted| *wanted == *facts.hardware)
+                })
+            };
+            let concerned = || agenda.tasks().iter().filter(is_concerned);
+            if has_worker(from)
+                || !has_worker(to)
+                || concerned().any(|planned| !self.state.is_free(&planned.id))
+            {
+                return None;
+            }
+            let begun = concerned().filter(|planned| self.state.tasks().contains_key(&planned.id));
+            Some(Raise {
+                kind: kind.clone(),
+                from,
+                to,
+                after: self.state.last_order(),
+                restarted: begun.map(|planned| planned.task.to_string()).collect(),
+            })
+        })
+    }
+}

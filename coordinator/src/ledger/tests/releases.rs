@@ -1,0 +1,142 @@
+//! Replay follows what the log records, not the rules of the release that reads it.
+
+use super::{fail, finish, lease, submit};
+use crate::ledger::{BuildPhase, Command, Decision, Effect, Ending, FORMAT, Logged, State};
+use imgcalc_planning::build::Build;
+use imgcalc_planning::plan::{Readiness, Results, plan, testing};
+use imgcalc_shared::task::{Failure, FailureClass, Task, TaskId};
+
+fn upgraded(build: &Build) -> State {
+    let mut state = State::default();
+    state.apply(&Command::Upgrade { format: FORMAT });
+    state.apply(&submit(build));
+    state
+}
+
+fn complete(id: TaskId, task: &Task, token: u64) -> Command {
+    Command::Complete {
+        task: id,
+        token,
+        outcome: Box::new(testing::outcome(task)),
+        at_ms: 2,
+    }
+}
+
+#[test]
+fn recorded_ids_tokens_and_quarantines_are_not_derived_again() {
+    let build = testing::build();
+    let task = testing::tasks(&build).remove(0);
+    let mut state = upgraded(&build);
+    // Another release has other versions, and gives up sooner.
+    let (id, token) = (task.id_at(77), 41);
+    let mut replay = |command, decision| {
+        let decision = Some(decision);
+        state.replay(&Logged { command, decision })
+    };
+    let leased = replay(lease(&build, &task, "w"), Decision::Lease { task: id, token });
+    assert_eq!(leased, [Effect::Leased { task: id, token }]);
+    let failure = Failure::new(FailureClass::Preempted, "");
+    let failed = Command::Fail {
+        task: id,
+        token,
+        failure,
+        at_ms: 1,
+    };
+    assert_eq!(
+        replay(failed, Decision::Fail { quarantines: true }),
+        [Effect::Quarantined { task: id }]
+    );
+    // It also accepts an outcome that this release would refuse.
+    let other = testing::tasks(&build)
+        .into_iter()
+        .find(|other| !task.accepts(&testing::outcome(other)));
+    let done = replay(complete(id, &other.unwrap(), token), Decision::Plain);
+    assert_eq!(done, [Effect::Committed { task: id }]);
+}
+
+#[test]
+fn commands_of_a_later_format_wait_for_the_upgrade() {
+    let mut state = State::default();
+    let fork = Command::Fork { tokens_after: 9 };
+    assert!(matches!(state.apply(&fork)[..], [Effect::Refused { .. }]));
+    let first = serde_json::to_value(&state).unwrap();
+    let fields: Vec<&String> = first.as_object().unwrap().keys().collect();
+    assert_eq!(
+        fields.len(),
+        6,
+        "an earlier release refuses a snapshot with other fields: {fields:?}"
+    );
+    state.apply(&Command::Upgrade { format: FORMAT });
+    assert_eq!(state.apply(&fork), [Effect::Changed]);
+}
+
+/// Does ready tasks until none is left, and returns their ids in order.
+fn run(state: &mut State, build: &Build) -> Vec<TaskId> {
+    let mut done = Vec::new();
+    while let Some(next) = plan(build, state)
+        .tasks
+        .into_iter()
+        .find(|next| next.status == Readiness::Ready)
+    {
+        let [Effect::Leased { task, token }] = state.apply(&lease(build, &next.task, "w"))[..] else {
+            panic!("{} cannot be leased", next.task);
+        };
+        assert_eq!(
+            state.apply(&complete(task, &next.task, token)),
+            [Effect::Committed { task }]
+        );
+        done.push(task);
+    }
+    done
+}
+
+#[test]
+fn a_lost_result_counts_until_it_is_replaced_and_keeps_its_place() {
+    let build = testing::build();
+    let mut state = upgraded(&build);
+    run(&mut state, &build);
+    state.apply(&finish(&build, Ending::Done));
+    let before = plan(&build, &state);
+    let child = before
+        .tasks
+        .iter()
+        .find(|planned| planned.task.parent().is_some())
+        .unwrap();
+    let parent = child.task.parent().unwrap();
+    let (ended, token) = (
+        state.ended(&child.id).cloned(),
+        state.tasks()[&child.id].committed.unwrap(),
+    );
+    let redo = Command::Redo {
+        build: build.id(),
+        tasks: vec![child.id, parent],
+    };
+    state.apply(&redo);
+    state.check();
+    assert_eq!(state.builds()[&build.id()].phase, BuildPhase::Running);
+    assert_eq!(plan(&build, &state).findings, before.findings);
+    let repeated = state.apply(&complete(child.id, &child.task, token));
+    assert_eq!(repeated, [Effect::AlreadyCommitted { task: child.id }]);
+
+    assert_eq!(run(&mut state, &build), [parent, child.id]);
+    assert_eq!(
+        (plan(&build, &state), state.ended(&child.id).cloned()),
+        (before.clone(), ended)
+    );
+
+    // If it cannot be done again, the result stays.
+    state.apply(&Command::Redo {
+        build: build.id(),
+        tasks: vec![child.id],
+    });
+    state.apply(&lease(&build, &child.task, "w"));
+    let token = *state.tokens().end();
+    state.apply(&fail(
+        &child.task,
+        token,
+        Failure::new(FailureClass::Numeric, ""),
+        3,
+    ));
+    state.check();
+    assert_eq!(plan(&build, &state), before);
+}
