@@ -25,6 +25,7 @@ mod local;
 mod logs;
 mod ls;
 mod maintain;
+mod migrate;
 mod missing_worker;
 mod named;
 mod net_search;
@@ -163,6 +164,8 @@ enum Verb {
     Decode(decode::Args),
     /// Show what a stored object or file contains and whether it is intact.
     Inspect(inspect::Args),
+    /// Convert the bases and the data directory of release 87673cb; the originals stay as they are.
+    Migrate(migrate::Args),
 }
 
 /// Parses the command line, runs the subcommand and returns the exit code.
@@ -229,6 +232,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Encode(arguments) => block_in_place(|| encode::run(&arguments)),
             Verb::Decode(arguments) => block_in_place(|| decode::run(&arguments)),
             Verb::Inspect(arguments) => block_in_place(|| inspect::run(&arguments)),
+            Verb::Migrate(arguments) => block_in_place(|| migrate::run(&arguments)),
         }
     });
     // Open streams must not keep the process alive.

@@ -11,13 +11,16 @@ use imgcalc_worker::stages::{Cadence, MEASURE_LIMIT};
 use imgcalc_worker::{add, agent, package, runner};
 use serde::Serialize;
 use std::io::{Read, Write};
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Smallest cache size allowed, in bytes.
 const CACHE_BYTES_MIN: u64 = 1 << 20;
+/// Subcommands of `imgcalc` that this program had in release 87673cb.
+const TOOLS: [&str; 6] = ["data", "nets", "weights", "encode", "decode", "inspect"];
 
 /// Runs the tasks assigned by Image Calculator's coordinators: columns, profiles and trainings.
 #[derive(Debug, Parser)]
@@ -206,6 +209,14 @@ enum Verb {
 }
 
 fn main() -> ExitCode {
+    if std::env::args_os()
+        .nth(1)
+        .is_some_and(|verb| TOOLS.iter().any(|tool| verb == *tool))
+    {
+        logging::init("info");
+        logging::fatal(forward());
+        return ExitCode::FAILURE;
+    }
     let cli: Cli = imgcalc_data::arguments::parse();
     logging::init("info");
     match run(cli) {
@@ -215,6 +226,16 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Becomes `imgcalc` with the same arguments. Returns only if that fails.
+fn forward() -> anyhow::Error {
+    let beside = std::env::current_exe().map(|this| this.with_file_name("imgcalc"));
+    let program = beside.ok().filter(|program| program.is_file());
+    let error = Command::new(program.unwrap_or("imgcalc".into()))
+        .args(std::env::args_os().skip(1))
+        .exec();
+    anyhow::Error::new(error).context("this subcommand needs imgcalc, next to this program or in PATH")
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {

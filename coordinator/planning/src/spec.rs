@@ -1,5 +1,6 @@
 //! The build spec that a user writes in TOML.
 
+mod aliases;
 mod check;
 mod embedding;
 mod resolve;
@@ -136,6 +137,10 @@ pub struct ProfileSpec {
     pub batch: Option<u32>,
     /// Hardware class on which times are measured. Default: that of the workers.
     pub hardware: Option<String>,
+    /// `jpeg_qualities`, which came before `[baselines]`: the only baselines are the dataset's JPEG files or, if it has
+    /// none, JPEG files of these qualities.
+    #[serde(skip)]
+    pub earlier_qualities: Option<Vec<u8>>,
 }
 
 /// `[baselines]`.

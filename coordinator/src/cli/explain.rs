@@ -32,7 +32,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         (None, Some(trial)) => of_trial(hyper_search(&view, &plan)?, TrialId(trial))?,
         (None, None) => of_all(&view, &plan)?,
     };
-    arguments.output.print(&value, |_| text)
+    arguments
+        .output
+        .print(&super::migrate::aliases::added(value), |_| text)
 }
 
 fn of_net(view: &BuildView, plan: &Plan, net: usize) -> anyhow::Result<(Value, String)> {

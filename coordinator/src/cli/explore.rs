@@ -41,7 +41,7 @@ pub(super) struct Args {
 pub(super) struct LimitArgs {
     /// Maximum inference time per image: a time such as 200us or 0.5ms, or a multiple of a measured one, such as
     /// "0.5x jpeg" or "2x fastest".
-    #[arg(long)]
+    #[arg(long, value_parser = units::parse_time)]
     pub(super) time: Option<TimeBudget>,
     /// Maximum bytes per image, for example 300B or 2KiB.
     #[arg(long, visible_alias = "bytes", value_parser = units::parse_bytes)]

@@ -146,6 +146,7 @@ async fn restart_ended(peer: &Peer, pool: &mut Pool, say: impl Fn(&str)) -> anyh
 
 /// Starts a peer on the ledger of a data directory that has no other peers.
 pub(super) async fn open_alone(data_dir: &DataDir) -> anyhow::Result<Peer> {
+    super::migrate::refuse_old(data_dir)?;
     let since = Instant::now();
     loop {
         let options = Options {

@@ -61,6 +61,7 @@ impl AnswerArgs {
         let report = report::save(view, &plan, &answer, self.report, target)?;
         let amended = changed.is_some();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
+        let value = super::migrate::aliases::added(value);
         self.output
             .print(&value, |_| output::sections([above, text(view, &answer)]))?;
         hint(view, &plan, &answer, target);

@@ -63,7 +63,7 @@ pub(super) struct Args {
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u64).range(0..=86_400))]
     grace_seconds: u64,
     /// Seconds that workers keep working while no coordinator is responding.
-    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=864_000))]
     orphan_seconds: u64,
 }
 
@@ -79,6 +79,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let data_dir = &target.data_dir;
     let what = format!("imgcalc serve --id {}", identity.id);
     let lock = data_dir.lock(&what)?;
+    super::migrate::refuse_old(data_dir)?;
     // Listen before the peer starts, because starting a peer binds the data directory to its id for good.
     let listener = server::listen(resolve(&listen)?, target.credentials()).await?;
     let address = listener.local_addr()?;

@@ -1,6 +1,7 @@
 //! Where subcommands read builds from: running coordinators, or the ledger in a data directory.
 
 use super::data_dir::DataDir;
+use super::migrate;
 use crate::ledger::State;
 use crate::peer::{NodeError, read_state};
 use crate::replica::log::LogError;
@@ -49,7 +50,7 @@ impl Source {
                     Ok(state) => return Ok(Source::Offline(Box::new(state))),
                     // Another subcommand is reading the ledger, or a build has just started.
                     Err(NodeError::Log(LogError::Busy { .. })) => {}
-                    Err(error) => return Err(error.into()),
+                    Err(error) => return migrate::refuse_old(data_dir).and(Err(error.into())),
                 },
             }
             anyhow::ensure!(

@@ -50,6 +50,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         matches!(source, Source::Running(_)),
     );
     value["budgets"] = json!(budgets);
+    let value = super::migrate::aliases::added(value);
     arguments.output.print(&value, |_| {
         let (done, expected) = plan.counts();
         let left = progress::time_left(&view, &plan);

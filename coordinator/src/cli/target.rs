@@ -81,8 +81,7 @@ impl Target {
         }
     }
 
-    /// The data directory in a folder, for tests.
-    #[cfg(test)]
+    /// The data directory in a folder.
     pub(super) fn in_folder(folder: &std::path::Path) -> Target {
         Target {
             data_dir: DataDir(folder.to_path_buf()),

@@ -61,6 +61,14 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
     }
 }
 
+/// Parses a time budget. A number without a unit is in µs.
+pub(super) fn parse_time(text: &str) -> Result<TimeBudget, String> {
+    match number_and_unit(text) {
+        Some((us, "")) => format!("{us}us").parse(),
+        _ => text.parse(),
+    }
+}
+
 /// Formats a time budget in µs, followed by what the user wrote if that was a multiple of a measured time.
 pub(super) fn budget(us: f64, written: Option<TimeBudget>) -> String {
     match written.filter(|written| written.is_relative()) {

@@ -49,7 +49,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     match arguments.verb {
         Verb::List { output } => {
             let overview = target.source().await?.overview().await?;
-            output.print(&overview.workers, |workers| table(workers))
+            let value = super::migrate::aliases::added(serde_json::to_value(&overview.workers)?);
+            output.print(&value, |_| table(&overview.workers))
         }
         Verb::Drain {
             worker,

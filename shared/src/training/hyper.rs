@@ -123,7 +123,7 @@ impl Hyper {
     /// Returns an error for a hyper-parameter that is out of range.
     pub fn check(&self) -> Result<(), FieldError> {
         within("epochs", self.epochs, 1..=Hyper::EPOCHS_MAX)?;
-        within("batch_size", self.batch_size, 2..=Hyper::BATCH_MAX)?;
+        within("batch_size", self.batch_size, 1..=Hyper::BATCH_MAX)?;
         if let Some(window) = self.window_mib {
             within("window_mib", window, 1..=1 << 20)?;
         }

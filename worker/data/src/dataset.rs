@@ -45,7 +45,8 @@ pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
     }
     let digest = open_name(&base.get(&key)?)
         .map_err(|error| unreadable::failure(format!("the name {key} in {}", base.url()), "is", &error))?;
-    let manifest = load_manifest(base, &digest)?;
+    let explained = |failure| crate::earlier::explained(base, &manifest_key(&digest), failure);
+    let manifest = load_manifest(base, &digest).map_err(explained)?;
     Ok(Manifest {
         name: name.to_string(),
         ..manifest

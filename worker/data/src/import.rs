@@ -39,7 +39,7 @@ use std::path::{Path, PathBuf};
 const CLASS_BYTES_MAX: usize = 1024;
 
 /// Key prefix for pixels, labels and kept files. The rest of each key is the digest.
-pub(crate) const CONTENT: &str = "datasets/objects";
+pub const CONTENT: &str = "datasets/objects";
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {

@@ -5,8 +5,7 @@ mod kinds;
 mod manifest;
 mod report;
 
-use crate::printable_path;
-use crate::{Base, Observer, dataset, local_files};
+use crate::{Base, Observer, dataset, earlier, local_files, printable_path};
 use anyhow::bail;
 use imgcalc_shared::dataset::{is_name, manifest_key};
 pub use report::{Parts, Report};
@@ -22,7 +21,9 @@ pub fn inspect_file(path: &Path) -> anyhow::Result<Report> {
     if path.is_dir() {
         bail!("{name} is a folder; specify a file, or a base and a key in it");
     }
-    kinds::report(&name, &local_files::read(path, BYTES_MAX)?)
+    let object = local_files::read(path, BYTES_MAX)?;
+    earlier::check(&name, &object)?;
+    kinds::report(&name, &object)
 }
 
 /// Inspects the object under a key, or the manifest of a named dataset. With `deep`, every object that a
@@ -41,7 +42,9 @@ pub fn inspect(base: &Base, what: &str, deep: bool, observer: &dyn Observer) -> 
         );
     }
     let object = base.get(&key)?;
-    let mut report = kinds::report(&format!("{key} in {}", base.url()), &object)?;
+    let name = format!("{key} in {}", base.url());
+    earlier::check(&name, &object)?;
+    let mut report = kinds::report(&name, &object)?;
     if deep {
         manifest::check_objects(base, &object, &mut report, observer)?;
     }

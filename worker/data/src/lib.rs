@@ -14,6 +14,7 @@ mod check;
 pub mod columns;
 pub mod dataset;
 pub mod decode;
+pub mod earlier;
 pub mod encode;
 pub mod files;
 pub mod hub;

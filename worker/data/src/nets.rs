@@ -36,7 +36,9 @@ pub fn script_by_name(base: &Base, name: &str) -> Result<ScriptFacts, Failure> {
 }
 
 pub fn weights_by_name(base: &Base, name: &str) -> Result<WeightsFacts, Failure> {
-    by_name(base, name, &weights_name_key(name), "weights add", open_weights)
+    let key = weights_name_key(name);
+    let facts = by_name(base, name, &key, "weights add", open_weights);
+    facts.map_err(|failure| crate::earlier::explained(base, &key, failure))
 }
 
 pub fn script_names(base: &Base) -> Result<Vec<String>, Failure> {

@@ -39,6 +39,7 @@ impl Values {
     pub fn of_file(path: &Path, selection: &Selection) -> anyhow::Result<Values> {
         let name = printable_path(path);
         let object = local_files::read(path, OBJECT_BYTES_MAX)?;
+        crate::earlier::check(&name, &object)?;
         let footer = Footer::read(object.len() as u64, &object).map_err(|error| {
             let state = if error.is_newer() {
                 "cannot be read"
@@ -52,7 +53,8 @@ impl Values {
 
     /// Reads values from a column object in a base. Only its tail and the prefix needed for the keep are read.
     pub fn of_key(base: &Base, key: &str, selection: &Selection) -> anyhow::Result<Values> {
-        let (footer, tail, tail_start) = columns::read_footer(base, key, base.size(key)?, TAIL_BYTES)?;
+        let (footer, tail, tail_start) = columns::read_footer(base, key, base.size(key)?, TAIL_BYTES)
+            .map_err(|failure| crate::earlier::explained(base, key, failure))?;
         let name = format!("{key} in {}", base.url());
         let prefix: Bytes = match tail_start {
             0 => tail,

@@ -24,8 +24,11 @@ const SCALE: &str = "input.scale";
 struct Body {
     net: Net,
     channels: u16,
+    #[serde(alias = "period")]
     side: u16,
     classes: u16,
+    /// Absent from the weights of release 87673cb, whose nets all read coefficients.
+    #[serde(default)]
     representation: Representation,
 }
 

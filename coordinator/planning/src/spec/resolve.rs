@@ -261,6 +261,15 @@ impl Spec {
     /// The files to compare formats with, as [`Build::baselines`] orders them. Files that are not named in the spec are left
     /// out if the net cannot be trained on images of their size.
     fn baselines(&self, surroundings: &Surroundings, augment: &Augment) -> Result<Vec<Files>, FieldError> {
+        if let Some(qualities) = &self.profile.earlier_qualities {
+            if surroundings.dataset.has_jpeg_files {
+                return Ok(vec![Files::Source]);
+            }
+            let codecs = qualities.iter().map(|&quality| Codec::Jpeg(quality));
+            return Ok(codecs
+                .map(|codec| Files::Encoded(Encoding { divisor: 1, codec }))
+                .collect());
+        }
         let refused = |files: Files| self.refused(surroundings, augment, files);
         let swept = self.swept()?;
         let named = self

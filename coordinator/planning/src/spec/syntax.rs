@@ -1,6 +1,6 @@
 //! Reads the TOML of a spec, and words the parser's errors.
 
-use super::{Spec, SpecError, check};
+use super::{Spec, SpecError, aliases, check};
 use imgcalc_shared::envelope::{shortened, unknown_name};
 use imgcalc_shared::field::FieldError;
 use toml::Value;
@@ -23,10 +23,17 @@ pub(super) fn read(text: &str) -> Result<Spec, SpecError> {
         Some(error) => SpecError::Field(error),
         None => SpecError::Syntax(toml_error(text, &error)),
     };
+    let written = toml::from_str::<Value>(text).map_err(refused)?;
+    let mut value = written.clone();
+    aliases::rename_times(&mut value)?;
+    let qualities = aliases::take_qualities(&mut value)?;
     // Errors from the text show the line, but only reading a value notices a list that is longer than its field allows.
-    toml::from_str::<Spec>(text).map_err(refused)?;
-    let value = toml::from_str::<Value>(text).map_err(refused)?;
-    value.try_into().map_err(refused)
+    if value == written {
+        toml::from_str::<Spec>(text).map_err(refused)?;
+    }
+    let mut spec: Spec = value.try_into().map_err(refused)?;
+    spec.profile.earlier_qualities = qualities;
+    Ok(spec)
 }
 
 /// The message for an error in a TOML file. It is short, however long the line with the error is.

@@ -144,7 +144,11 @@ fn read<T>(
         Err(failure) if failure.class == FailureClass::BadData => return Ok(None),
         Err(failure) => return Err(failure),
     };
-    match open(&bytes) {
+    let opened = open(&bytes);
+    if opened.is_err() {
+        crate::earlier::check(&format!("{key} in {}", base.url()), &bytes)?;
+    }
+    match opened {
         Ok(value) => Ok(Some(value)),
         Err(error) => {
             let subject = format!("{key} in {}", base.url());

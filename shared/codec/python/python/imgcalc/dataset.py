@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import operator
 import os
+import re
 import warnings
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable, Iterator
@@ -238,6 +239,8 @@ def find(base: Base, name: str | None) -> Manifest:
             digest = _imgcalc.named_digest(base.get(key))
     key = _imgcalc.manifest_key(digest)
     found = base.get(key)
+    if re.search(rb'"skipped_count": \d+,\s+"source_bytes"', found.tobytes()):  # later ones have notes in between
+        raise DataError(f"{base.url} was written by release 87673cb; convert it with `imgcalc migrate --base OLD NEW`")
     with named(f"the manifest {key} in {base.url}", "is"):
         manifest = Manifest(found.tobytes())
         if manifest.digest != digest:
