@@ -2,16 +2,17 @@
 
 DEMO := target/demo
 
-.PHONY: help setup setup-test build wheel wasm demo test faults fuzz lint bench-accuracy bench-segments clean-demo simulate simulate-days
+.PHONY: help setup setup-test build wheel wasm demo test release-fixture faults fuzz lint bench-accuracy bench-segments clean-demo simulate simulate-days
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
 	@echo "make test            set up and run every test; JOBS=n runs n in parallel"
+	@echo "make release-fixture record what this commit stores and offers, in tests/releases; make test then checks it for good"
 	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (about a minute each), IMGCALC_TEST_SEED=s replays a run"
 	@echo "make fuzz            search for bytes that break the readers; MINUTES=n for each target, TARGET=name JOBS=n MERGE=1"
-	@echo "make lint            check formatting and run clippy and hadolint"
+	@echo "make lint            check formatting and run clippy, ruff and hadolint"
 	@echo "make simulate        run a group on simulated disks, networks and clocks; FROM=seed SEEDS=n"
 	@echo "make simulate-days   simulate days of network stalls; FROM=seed DAYS=n"
 	@echo "make clean-demo      delete $(DEMO)"
@@ -62,6 +63,9 @@ test: setup-test
 # Many tests spend most of their time waiting, so run more of them in parallel than there are cores.
 	.deps/nextest/cargo-nextest nextest run --workspace --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc))))
 
+release-fixture: build
+	python3 -B tests/releases/scripts/record.py target/release
+
 faults: setup-test
 	cargo build --bins
 	IMGCALC_FAULT_ROUNDS=$(or $(ROUNDS),10) cargo test -p imgcalc-tests --test faults -- --nocapture
@@ -72,6 +76,7 @@ fuzz:
 lint: setup
 	@tests/setup/python.sh lint
 	.deps/lint/bin/hadolint cluster/image/Dockerfile
+	.deps/lint/bin/ruff check --no-cache tests/releases
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
 	cargo fmt --manifest-path shared/codec/c/Cargo.toml --check

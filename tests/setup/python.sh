@@ -3,7 +3,7 @@
 #
 #   python.sh python      for tests
 #   python.sh trackers    for the tests of the Python package (about 120 MB)
-#   python.sh lint        for `make lint` (about 12 MB)
+#   python.sh lint        for `make lint` (about 25 MB)
 #   python.sh peers       for `make bench-storage` (about 750 MB)
 #   python.sh pytorch     for `make bench-engine` and `make bench-pretrained` (4.7 GB)
 #   python.sh pretrained  for `make bench-pretrained` (about 40 MB)

@@ -24,6 +24,7 @@
 //! - [`scenes`]: images with boxes and masks.
 //! - [`disk`]: a disk that is too small.
 //! - [`serving`]: hosts, packages with arbitrary weights, and the example program of the C library.
+//! - [`releases`]: what the programs of earlier releases stored.
 //! - [`builds`]: the builds of a benchmark.
 //! - [`dice`]: pseudo-random numbers that can be replayed from their seed.
 
@@ -55,6 +56,7 @@ pub mod answers;
 pub mod browser;
 pub mod builds;
 pub mod disk;
+pub mod releases;
 pub mod serving;
 
 use std::path::Path;

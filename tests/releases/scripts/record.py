@@ -1,0 +1,84 @@
+"""Writes tests/releases/COMMIT: what the programs of a release store, answer and offer."""
+
+import argparse
+import json
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+from pathlib import Path
+
+import contents
+import surface
+from answers import Asker, questions
+from check import CHECKOUT, RELEASES, check, programs_folder, unpack
+from programs import Broken, Programs, ensure
+
+ARCHIVE_BYTES_MAX = 600_000
+# `df` and `gc` treat recent files differently, so all files are old from the start.
+MODIFIED_SECONDS = 1_600_000_000
+
+
+def git(*arguments: str) -> str:
+    done = subprocess.run(["git", *arguments], cwd=CHECKOUT, capture_output=True, text=True, check=False)
+    ensure(done.returncode == 0, f"git {arguments[0]} failed: {done.stderr.strip()}")
+    return done.stdout.strip()
+
+
+def pack(root: Path, archive: Path, forbidden: list[Path]) -> None:
+    def anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+        entry.uid, entry.gid, entry.uname, entry.gname, entry.mtime = 0, 0, "", "", MODIFIED_SECONDS
+        return entry
+
+    for file in filter(Path.is_file, root.rglob("*")):
+        stored = file.read_bytes()
+        for path in forbidden:
+            ensure(bytes(path) + b"/" not in stored, f"{file.relative_to(root)} names {path}, which other machines lack")
+    with tarfile.open(archive, "w:gz") as packed:
+        for entry in sorted(root.iterdir()):
+            packed.add(entry, entry.name, filter=anonymous)
+    size = archive.stat().st_size
+    ensure(size <= ARCHIVE_BYTES_MAX, f"the archive has {size} bytes; at most {ARCHIVE_BYTES_MAX}: shrink the builds in specs.py")
+
+
+def record(folder: Path, commit: str, temporary: Path) -> Path:
+    name = git("rev-parse", "--short=8", commit)
+    ensure(not (RELEASES / name).exists(), f"{RELEASES / name} exists; a release is recorded only once")
+    changed = git("diff", "--name-only", commit, "--", ".", ":!tests", ":!Makefile", ":!.config")
+    ensure(not changed, f"these files differ from {name}; commit them first:\n{changed}")
+    release, written = temporary / name, temporary / "written"
+    release.mkdir()
+    written.mkdir()
+
+    print("running builds", flush=True)
+    contents.write(Programs(folder, written), CHECKOUT)
+    pack(written, release / "fixture.tar.gz", [temporary, CHECKOUT, folder.resolve()])
+
+    print("recording answers and names", flush=True)
+    programs = unpack(release, folder, temporary / "unpacked")
+    with Asker(programs) as asker:
+        answers = [json.dumps([question, asker.record(question)], separators=(",", ":")) for question in questions(programs)]
+    (release / "answers.jsonl").write_text("\n".join(answers) + "\n")
+    (release / "surface.txt").write_text("\n".join(surface.record(programs, CHECKOUT)) + "\n")
+
+    ensure(check(release, folder, CHECKOUT), "the programs fail the check of their own fixture")
+    return Path(shutil.move(release, RELEASES / name))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=programs_folder, help="folder with the three programs of the release")
+    parser.add_argument("--commit", default="HEAD", help="the release; only tests may have changed since [default: HEAD]")
+    arguments = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="imgcalc-release-") as temporary:
+        try:
+            print(f"wrote {record(arguments.programs, arguments.commit, Path(temporary).resolve())}")
+        except Broken as error:
+            print(f"error: {error}", file=sys.stderr)
+            return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
