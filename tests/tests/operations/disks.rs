@@ -126,3 +126,31 @@ fn a_restored_disk_never_votes_as_its_former_self() {
     assert_eq!(builds(&group), 1);
     group.end();
 }
+
+#[test]
+fn a_stopped_group_can_be_moved() {
+    let sandbox = prepared();
+    let mut group = Group::new(&sandbox, 3, &["--rejoin"]);
+    group.start();
+    submit(&group);
+    wait_for_voters(&group, [1, 2, 3]);
+    for id in 1..=3 {
+        group.kill_coordinator(id);
+        copy(&sandbox, &coordinator(id), "moving");
+        wipe(&sandbox, id);
+        std::fs::rename(sandbox.path("moving"), sandbox.path(&coordinator(id))).unwrap();
+    }
+    group.start_coordinator(1);
+    assert!(within(PATIENCE, || group
+        .coordinator(1)
+        .stderr()
+        .contains("delete the file `stamp`")));
+    group.kill_coordinator(1);
+    for id in 1..=3 {
+        std::fs::remove_file(sandbox.path(&coordinator(id)).join("stamp")).unwrap();
+        group.start_coordinator(id);
+    }
+    wait_for_voters(&group, [1, 2, 3]);
+    assert_eq!(builds(&group), 1);
+    group.end();
+}

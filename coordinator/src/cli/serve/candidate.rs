@@ -27,6 +27,10 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// How long a candidate waits before it says what for.
 const QUIET: Duration = Duration::from_secs(3);
 
+const NO_LEADER: &str = "this coordinator must rejoin, for which the others need a leader. If most data directories were \
+    moved while the group was stopped, delete the file `stamp` in each. If most were lost, run `imgcalc backup` on the newest \
+    one, and `imgcalc restore` on a new group";
+
 pub(super) struct Candidate<'a> {
     pub(super) identity: Identity,
     /// Otherwise its disk holds a ledger from an earlier time.
@@ -153,9 +157,7 @@ impl Candidate<'_> {
         loop {
             let answers = survey.ask().await?;
             let Some(leader) = answers.iter().find(|answer| answer.leads()) else {
-                survey
-                    .wait("this coordinator must rejoin, for which the others need a leader")
-                    .await;
+                survey.wait(NO_LEADER).await;
                 continue;
             };
             let listed = leader
