@@ -10,7 +10,7 @@ use crate::sandbox::Sandbox;
 use crate::scaling::LOG_FILTER;
 use rustix::process::Signal;
 use serde_json::{Deserializer, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufReader;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,6 +39,8 @@ struct Kubelet {
     network: u16,
     variables: Vec<(String, String)>,
     pods: BTreeMap<String, Pod>,
+    /// The uids of deleted pods. Their last events may arrive when a new pod already has their name.
+    deleted: BTreeSet<String>,
     printed: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
@@ -94,6 +96,7 @@ impl Node {
             network,
             variables,
             pods: BTreeMap::new(),
+            deleted: BTreeSet::new(),
             printed: Arc::clone(&printed),
         };
         let stop = Arc::clone(&stops);
@@ -172,12 +175,15 @@ impl Kubelet {
             let end = json!({ "terminated": { "exitCode": code, "reason": phase } });
             self.report(&pod.object, phase, false, &end);
             if pod.is_leaving {
-                self.delete(&name);
+                self.delete(&pod.object);
             }
         }
     }
 
     fn see(&mut self, object: Value) {
+        if self.deleted.contains(&text(&object["metadata"]["uid"])) {
+            return;
+        }
         let name = text(&object["metadata"]["name"]);
         let is_leaving = !object["metadata"]["deletionTimestamp"].is_null();
         match self.pods.get_mut(&name) {
@@ -186,17 +192,19 @@ impl Kubelet {
                 processes::signal(&[pod.running.pid()], Signal::TERM);
             }
             Some(_) => {}
-            None if is_leaving => self.delete(&name),
+            None if is_leaving => self.delete(&object),
             None if object["status"]["phase"] == "Pending" => self.start(name, object),
             None => {}
         }
     }
 
-    fn delete(&self, name: &str) {
+    fn delete(&mut self, pod: &Value) {
+        self.deleted.insert(text(&pod["metadata"]["uid"]));
+        let name = text(&pod["metadata"]["name"]);
         let delete = [
             "delete",
             "pod",
-            name,
+            &name,
             "--force",
             "--grace-period=0",
             "--wait=false",
