@@ -194,13 +194,13 @@ fn a_training_makes_damaged_columns_again_unless_their_pixels_are_damaged_too() 
         bytes[100] ^= 1;
         world.base.put(key, bytes).unwrap();
     };
-    let key = column::key(&world.manifest.digest, world.format, 1);
+    let key = column::key(&world.manifest.digest, world.format, 0);
     flip(&key);
     let [expected, found] = [&calm, &world].map(|world| train(world, 1024).unwrap());
     assert_eq!(found.weights.digest, expected.weights.digest);
     assert_eq!(world.base.get(&key), calm.base.get(&key));
 
-    let pixels = &world.manifest.images[1].key;
+    let pixels = &world.manifest.images[0].key;
     flip(&key);
     flip(pixels);
     let failure = train(&world, 1025).unwrap_err();

@@ -155,7 +155,7 @@ mod tests {
             ("batch_size = { linear = [8, 64] }", "parameters.batch_size = 8"),
             (
                 "batch_size = { integer = [0, 64] }",
-                "parameters.batch_size = 0: must be from 2",
+                "parameters.batch_size = 0: must be from 1",
             ),
             (
                 "warmup_epochs = { integer = [0, 5] }",
