@@ -19,7 +19,8 @@ sources() {
         shared/codec/python/src shared/codec/python/python \
         -type f ! -name '*.pyc' ! -name '*.so' | LC_ALL=C sort | xargs sha256sum | sha256sum
 }
-want="$(grep -v '^#' "$list") of $(sources) for $python"
+# CI optimises less, and benchmarks must not take over its package.
+want="$(grep -v '^#' "$list") of $(sources) for $python at level ${CARGO_PROFILE_RELEASE_OPT_LEVEL:-3}"
 
 pip_done "$dest" "$want" && exit 0
 
