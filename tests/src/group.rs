@@ -93,11 +93,27 @@ impl<'a> Group<'a> {
         self
     }
 
-    /// Starts all coordinators, waits for a leader and returns its id.
+    /// Starts all coordinators, waits until they follow a leader and returns its id.
     pub fn start(&mut self) -> u64 {
         let ids: Vec<u64> = self.coordinators.keys().copied().collect();
         ids.into_iter().for_each(|id| self.start_coordinator(id));
+        self.wait_for_members();
         self.leader()
+    }
+
+    /// Waits until every member has entries of the leader. A coordinator with an empty disk listens before it is
+    /// admitted, and is admitted only while all others answer.
+    ///
+    /// # Panics
+    /// If that takes too long.
+    pub fn wait_for_members(&self) {
+        let have_entries = within(ELECTION_LIMIT, || {
+            let printed = self.ask(&["peers", "list", "--json"]);
+            let group: Value = serde_json::from_str(&printed.stdout).unwrap_or_default();
+            let members = group["members"].as_array();
+            members.is_some_and(|all| all.iter().all(|member| member["entry"].as_u64() > Some(0)))
+        });
+        assert!(have_entries, "not every coordinator follows a leader");
     }
 
     /// Starts a new coordinator that joins the group.

@@ -306,6 +306,7 @@ fn a_group_starts_without_the_coordinator_whose_disk_is_full() {
         assert_ne!(group.leader(), 3);
         disk.make_room();
         group.start_coordinator(3);
+        group.wait_for_members();
         // The third coordinator is now needed for a majority.
         group.kill_coordinator(1);
         group.leader();
