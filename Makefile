@@ -22,7 +22,6 @@ help:
 setup:
 	@worker/setup/libtorch.sh
 	@worker/setup/onnxruntime.sh
-	@coordinator/setup/protoc.sh
 
 setup-test: setup
 	@tests/setup/python.sh python

@@ -14,6 +14,7 @@
 pub mod log;
 
 mod convert;
+mod decode;
 mod identity;
 mod image;
 mod logger;
@@ -35,8 +36,7 @@ pub use turn::{Committed, NotTaken, RaftRole, Turn};
 
 use convert::{entry_from_disk, entry_to_disk};
 use log::{Disk, HardState, Log, LogError, Recovered, Snapshot};
-use prost_of_raft::Message as _;
-use raft::eraftpb::{ConfChangeV2, EntryType};
+use raft::eraftpb::EntryType;
 use raft::{RawNode, SnapshotStatus, StateRole};
 use store::Store;
 
@@ -404,7 +404,7 @@ impl<D: Disk> Replica<D> {
             match entry.get_entry_type() {
                 EntryType::EntryNormal => turn.committed.push(Committed::Data {
                     index: entry.index,
-                    data: entry.data,
+                    data: entry.data.into(),
                 }),
                 EntryType::EntryConfChangeV2 | EntryType::EntryConfChange => self.apply_change(&entry)?,
             }
@@ -417,8 +417,7 @@ impl<D: Disk> Replica<D> {
             path: "ledger".into(),
             what: format!("entry {}: {what}", entry.index),
         };
-        let change =
-            ConfChangeV2::decode(entry.data.as_slice()).map_err(|error| broken(error.to_string()))?;
+        let change = decode::change(&entry.data).map_err(broken)?;
         let addresses = members::addresses_of(&change).map_err(broken)?;
         let conf_state = self
             .node

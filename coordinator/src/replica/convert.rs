@@ -11,7 +11,7 @@ pub(super) fn entry_to_disk(entry: &eraftpb::Entry) -> Entry {
             EntryType::EntryNormal => EntryKind::Commands,
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => EntryKind::Members,
         },
-        data: entry.data.clone(),
+        data: entry.data.to_vec(),
     }
 }
 
@@ -23,7 +23,7 @@ pub(super) fn entry_from_disk(entry: Entry) -> eraftpb::Entry {
     let mut back = eraftpb::Entry {
         index: entry.index,
         term: entry.term,
-        data: entry.data,
+        data: entry.data.into(),
         ..eraftpb::Entry::default()
     };
     back.set_entry_type(kind);

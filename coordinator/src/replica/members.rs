@@ -1,8 +1,8 @@
 //! The members of a group, their addresses, and changes to them.
 
+use super::decode;
 use super::log::LogError;
 use imgcalc_shared::envelope;
-use prost_of_raft::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,6 +129,7 @@ impl Members {
             voters_outgoing: list(&self.outgoing),
             learners_next: list(&self.learners_next),
             auto_leave: !self.outgoing.is_empty(),
+            ..ConfState::default()
         }
     }
 
@@ -178,8 +179,8 @@ impl Change {
         });
         let changes: Vec<ConfChangeSingle> = changes.collect();
         let mut change = ConfChangeV2 {
-            changes,
-            context: serde_json::to_vec(&addresses).expect("addresses serialise"),
+            changes: changes.into(),
+            context: serde_json::to_vec(&addresses).expect("addresses serialise").into(),
             ..ConfChangeV2::default()
         };
         // One step needs no joint configuration. Several steps go through one, which raft leaves automatically.
@@ -202,12 +203,5 @@ pub(super) fn addresses_of(change: &ConfChangeV2) -> Result<BTreeMap<PeerId, Str
 
 /// Whether the data of an entry is a change that this release can apply.
 pub(super) fn is_change(data: &[u8]) -> bool {
-    ConfChangeV2::decode(data).is_ok_and(|change| {
-        addresses_of(&change).is_ok()
-            && ConfChangeTransition::from_i32(change.transition).is_some()
-            && change
-                .changes
-                .iter()
-                .all(|single| ConfChangeType::from_i32(single.change_type).is_some())
-    })
+    decode::change(data).is_ok_and(|change| addresses_of(&change).is_ok())
 }

@@ -1,7 +1,8 @@
 //! Messages between replicas, and their encoding. Bytes from the network are checked before the raft core sees them.
 
+use super::decode;
 use super::members::{Members, PeerId, is_change};
-use prost_of_raft::Message as _;
+use protobuf::Message as _;
 use raft::eraftpb::{self, EntryType, MessageType};
 
 /// Types of messages that peers exchange. Proposals and reads are not among them: clients
@@ -31,7 +32,7 @@ impl Message {
     /// A heartbeat that commits nothing and confirms no read.
     pub(super) fn heartbeat(from: PeerId, to: PeerId, term: u64) -> Message {
         Message(eraftpb::Message {
-            msg_type: MessageType::MsgHeartbeat.into(),
+            msg_type: MessageType::MsgHeartbeat,
             from,
             to,
             term,
@@ -71,27 +72,25 @@ impl Message {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        self.0.encode_to_vec()
+        self.0.write_to_bytes().expect("a message has no required fields")
     }
 
     /// Reads what [`Message::encode`] wrote. The message must name the same sender and receiver
     /// as the frame that it came in.
     pub fn decode(bytes: &[u8], from: PeerId, to: PeerId) -> Result<Message, BadMessage> {
         let bad = |what: &str| BadMessage(what.to_string());
-        let message = eraftpb::Message::decode(bytes).map_err(|error| BadMessage(error.to_string()))?;
+        let message = decode::message(bytes).map_err(BadMessage)?;
         if (message.from, message.to) != (from, to) {
             return Err(bad("its sender or receiver differs from that of its frame"));
         }
-        // The getters of prost's enums fall back to the first variant or panic, so unknown
-        // values must be refused here.
-        let kind = MessageType::from_i32(message.msg_type).ok_or_else(|| bad("its kind is unknown"))?;
+        let kind = message.msg_type;
         if !EXCHANGED.contains(&kind) {
             return Err(bad("peers do not exchange messages of this kind"));
         }
         for entry in &message.entries {
-            match EntryType::from_i32(entry.entry_type) {
-                Some(EntryType::EntryNormal) => {}
-                Some(EntryType::EntryConfChangeV2) if is_change(&entry.data) => {}
+            match entry.entry_type {
+                EntryType::EntryNormal => {}
+                EntryType::EntryConfChangeV2 if is_change(&entry.data) => {}
                 _ => return Err(bad("one of its entries has an unknown kind or cannot be read")),
             }
         }

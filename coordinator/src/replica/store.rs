@@ -3,7 +3,7 @@
 use super::log::{HardState, Snapshot};
 use super::members::Members;
 use super::message::seal_snapshot;
-use prost_of_raft::Message as _;
+use protobuf::Message as _;
 use raft::eraftpb::{self, ConfState, Entry, SnapshotMetadata};
 use raft::{GetEntriesContext, RaftState, Result, Storage, StorageError};
 use std::cell::Cell;
@@ -100,13 +100,16 @@ impl Store {
 
 /// A snapshot in the form that the raft core sends.
 pub(super) fn sealed(conf_state: ConfState, snapshot: &Snapshot) -> eraftpb::Snapshot {
+    let metadata = SnapshotMetadata {
+        conf_state: Some(conf_state).into(),
+        index: snapshot.index,
+        term: snapshot.term,
+        ..SnapshotMetadata::default()
+    };
     eraftpb::Snapshot {
-        data: seal_snapshot(&snapshot.members, &snapshot.data),
-        metadata: Some(SnapshotMetadata {
-            conf_state: Some(conf_state),
-            index: snapshot.index,
-            term: snapshot.term,
-        }),
+        data: seal_snapshot(&snapshot.members, &snapshot.data).into(),
+        metadata: Some(metadata).into(),
+        ..eraftpb::Snapshot::default()
     }
 }
 
@@ -137,7 +140,7 @@ impl Storage for Store {
         let (bytes_max, mut bytes) = (max_size.into().unwrap_or(u64::MAX), 0);
         let fitting = found.iter().take_while(|entry| {
             let is_first = bytes == 0;
-            bytes += entry.encoded_len() as u64;
+            bytes += u64::from(entry.compute_size());
             is_first || bytes <= bytes_max
         });
         Ok(fitting.cloned().collect())
