@@ -51,7 +51,7 @@ demo: build
 	@tests/setup/fashion-mnist.sh
 	target/release/imgcalc data import .deps/fashion-mnist --base file://$(CURDIR)/$(DEMO)/base --name fashion-mnist --size 32 \
 		--classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
-	target/release/imgcalc --data-dir $(DEMO) build coordinator/examples/fashion-mnist.toml --report $(DEMO)/report.html
+	target/release/imgcalc --data-dir $(DEMO) build docs/examples/fashion-mnist.toml --report $(DEMO)/report.html
 
 # The seed is fixed, so that a test that passed once also passes the next time. CI, `make faults` and `make simulate` try others.
 test: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
@@ -87,7 +87,7 @@ lint: setup
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check
 
-# Each benchmark writes its tables to a file next to it: benches/NAME.md in its crate.
+# Each benchmark writes its tables to docs/benchmarks/NAME.md.
 BENCHES := cluster codec engine ledger log papers plan pretrained search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:

@@ -295,7 +295,7 @@ fn every_example_of_a_spec_is_valid() {
         }
     }
     assert!(found > 5, "{found} examples");
-    for file in files(&root().join("coordinator/examples")) {
+    for file in files(&root().join("docs/examples")) {
         let text = std::fs::read_to_string(&file).expect("an example is text");
         if let Err(error) = Spec::parse(&text) {
             panic!("{}: {error}", file.display());
@@ -379,7 +379,7 @@ fn the_reference_lists_exactly_the_fields_of_a_spec() {
     }
     assert!(fields.contains_key("search.hyper.algorithm.eta"), "{fields:?}");
 
-    let reference = root().join("coordinator/guide/spec.md");
+    let reference = root().join("docs/guide/spec.md");
     let text = std::fs::read_to_string(&reference).expect("there is a reference");
     let (mut table, mut in_fields) = (String::new(), false);
     let mut rows: BTreeMap<String, &str> = BTreeMap::new();

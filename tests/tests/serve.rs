@@ -307,7 +307,7 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     };
     assert_eq!(classify(&paths, &["--host", &address]), answer["class"]);
 
-    let guide = root().join("coordinator/guide/serve.md").display().to_string();
+    let guide = root().join("docs/guide/serve.md").display().to_string();
     let folder = sandbox.path("").display().to_string();
     let examples = python(&[GUIDE, &guide, &folder, &address], &paths[..1]);
     assert!(examples.as_u64() >= Some(2), "{examples}");

@@ -75,7 +75,7 @@ const APART: [(&str, &[&str]); 5] = [
     ("worker/host/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
 ];
 
-const FOLDERS: [&str; 6] = ["cluster", "coordinator", "proto", "shared", "tests", "worker"];
+const FOLDERS: [&str; 7] = ["cluster", "coordinator", "docs", "proto", "shared", "tests", "worker"];
 
 const LINES_MAX: usize = 450;
 
@@ -289,7 +289,7 @@ fn the_domain_is_pure() {
 }
 
 #[test]
-fn the_top_level_contains_only_the_six_folders() {
+fn the_top_level_contains_only_the_known_folders() {
     let entries = std::fs::read_dir(root())
         .expect("the root can be read")
         .filter_map(Result::ok);

@@ -184,7 +184,7 @@ async fn a_page_encodes_and_classifies_images() -> anyhow::Result<()> {
 
     let photo = site.folder.join("photo.png");
     images::picture(0).save(&photo)?;
-    let guide = std::fs::read_to_string(root().join("coordinator/guide/serve.md"))?;
+    let guide = std::fs::read_to_string(root().join("docs/guide/serve.md"))?;
     let page = guide
         .split("```html\n")
         .nth(1)

@@ -1,6 +1,6 @@
 //! One run of a benchmark: the chosen sections, and the file that collects their tables.
 //!
-//! The file is `benches/NAME.md` next to the benchmark, with a chapter for each section. A run replaces the
+//! The file is `docs/benchmarks/NAME.md`, with a chapter for each section. A run replaces the
 //! chapters of its sections and keeps the others. Figures from a quick run or a busy machine go to
 //! `target/bench/NAME.md` instead. The latest run of each section is also kept in `target/bench/NAME.json`.
 
@@ -86,7 +86,7 @@ impl Bench {
         let busy = machine::busy();
         let results = match quick || busy > BUSY_MAX {
             true => folder.with_extension("md"),
-            false => root().canonicalize()?.join(place).with_extension("md"),
+            false => root().canonicalize()?.join(format!("docs/benchmarks/{name}.md")),
         };
         if busy > BUSY_MAX {
             eprintln!(

@@ -7,7 +7,7 @@ use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 use serde_json::Value;
 
-const EXAMPLE: &str = "coordinator/examples/photos.toml";
+const EXAMPLE: &str = "docs/examples/photos.toml";
 /// The largest loss of accuracy that counts as none.
 const LITTLE: f64 = 0.01;
 

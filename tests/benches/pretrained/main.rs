@@ -6,7 +6,7 @@
 //! - `frozen`: unchanged pretrained nets on twelve formats, read as small pictures and as coefficients, and on files.
 //! - `tuned`: the same after training the whole net. This takes most of the time.
 //! - `space`: which primitives of a format save bytes, compared with small JPEG and WebP files.
-//! - `build`: what a build of `coordinator/examples/photos.toml` recommends.
+//! - `build`: what a build of `docs/examples/photos.toml` recommends.
 //! - `scratch`: which input suits nets without pretraining.
 //! - `links`: where a link should start, and how many epochs it needs.
 //! - `levers`: what helps a format that takes a fifth of JPEG's time to come close to its accuracy.

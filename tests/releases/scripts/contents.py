@@ -18,7 +18,7 @@ def write(programs: Programs, source: Path) -> None:
     """Fills the programs' working directory. `source` is the checkout that they were built from."""
     programs.environment["IMGCALC_DATA_DIR"] = f"{HERE}/data"
     specs.write(programs.root)
-    shutil.copytree(source / "coordinator/examples", programs.root / "examples")
+    shutil.copytree(source / "docs/examples", programs.root / "examples")
     for step in (datasets, encoded_images, chain):
         step(programs)
     added_files(programs, source)

@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn the_example_of_the_published_study_changes_one_primitive_at_a_time() {
-        let spec = Spec::parse(include_str!("../../../examples/photos-sensitivity.toml")).unwrap();
+        let spec = Spec::parse(include_str!("../../../../docs/examples/photos-sensitivity.toml")).unwrap();
         let mut colour = surroundings(128);
         colour.dataset.channels = 3;
         let formats = spec.resolve(&colour).unwrap().sensitivity.unwrap().formats;
