@@ -20,23 +20,23 @@ help:
 	@echo "                     sections, QUICK=1 gives rough figures sooner. The top of its main file lists further settings"
 
 setup:
-	@worker/setup/libtorch.sh
-	@worker/setup/onnxruntime.sh
+	@cluster/setup/libtorch.sh
+	@cluster/setup/onnxruntime.sh
 
 setup-test: setup
-	@tests/setup/python.sh python
-	@tests/setup/python.sh trackers
-	@tests/setup/python-package.sh
+	@cluster/setup/python.sh python
+	@cluster/setup/python.sh trackers
+	@cluster/setup/python-package.sh
 	@cargo build --quiet --release --locked --manifest-path shared/codec/c/Cargo.toml --target-dir target/python
-	@tests/setup/fashion-mnist.sh
-	@tests/setup/slurm.sh
-	@tests/setup/etcd.sh
-	@tests/setup/conda.sh kubernetes
-	@tests/setup/conda.sh nextest
-	@tests/setup/conda.sh pytorch-cpu
-	@tests/setup/chromium.sh
-	@tests/setup/axe.sh
-	@tests/setup/wasm.sh
+	@cluster/setup/fashion-mnist.sh
+	@cluster/setup/slurm.sh
+	@cluster/setup/etcd.sh
+	@cluster/setup/conda.sh kubernetes
+	@cluster/setup/conda.sh nextest
+	@cluster/setup/conda.sh pytorch-cpu
+	@cluster/setup/chromium.sh
+	@cluster/setup/axe.sh
+	@cluster/setup/wasm.sh
 
 build: setup
 	cargo build --release -p imgcalc-coordinator -p imgcalc-worker -p imgcalc-host --bins
@@ -48,7 +48,7 @@ wasm:
 	@shared/codec/wasm/build.sh target/wasm
 
 demo: build
-	@tests/setup/fashion-mnist.sh
+	@cluster/setup/fashion-mnist.sh
 	target/release/imgcalc data import .deps/fashion-mnist --base file://$(CURDIR)/$(DEMO)/base --name fashion-mnist --size 32 \
 		--classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
 	target/release/imgcalc --data-dir $(DEMO) build docs/examples/fashion-mnist.toml --report $(DEMO)/report.html
@@ -73,7 +73,7 @@ fuzz:
 	@MINUTES="$(or $(MINUTES),10)" TARGET="$(TARGET)" JOBS="$(or $(JOBS),1)" MERGE="$(MERGE)" shared/codec/fuzz/fuzz.sh
 
 lint: setup
-	@tests/setup/python.sh lint
+	@cluster/setup/python.sh lint
 	.deps/lint/bin/hadolint cluster/image/Dockerfile
 	.deps/lint/bin/ruff check --no-cache tests/releases
 	cargo fmt --all --check
@@ -117,10 +117,10 @@ bench-segments:
 	@$(MAKE) bench-search SECTIONS=segments
 
 set-up-chromium set-up-etcd set-up-fashion-mnist set-up-photos set-up-python-package: set-up-%:
-	@tests/setup/$*.sh
+	@cluster/setup/$*.sh
 
 set-up-dashboards set-up-optuna set-up-peers set-up-pretrained set-up-python set-up-pytorch set-up-servers: set-up-%:
-	@tests/setup/python.sh $*
+	@cluster/setup/python.sh $*
 
 clean-demo:
 	rm -rf $(DEMO)

@@ -50,7 +50,7 @@ fn one_installation_runs_a_build() {
         programs::run(command.env_remove("PYTHONPATH")).ok()
     };
     python3(&["-m", "venv", "--without-pip", "env"]);
-    let versions = root().join("tests/setup/python.txt").display().to_string();
+    let versions = root().join("cluster/setup/python.txt").display().to_string();
     let install = ["-m", "pip", "--python", "env/bin/python", "install", "--quiet"];
     python3(&[&install[..], &["--constraint", &versions, &wheel]].concat());
     let imgcalc = sandbox.path("env/bin/imgcalc");

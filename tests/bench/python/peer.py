@@ -23,7 +23,7 @@ def versions(packages):
 
 
 def photos(**request):
-    import photos  # needs NumPy and Pillow, which are not in every package list in tests/setup
+    import photos  # needs NumPy and Pillow, which are not in every package list in cluster/setup
 
     return photos.cut_all(**request)
 

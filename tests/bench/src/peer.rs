@@ -14,7 +14,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Starts a program from this repository. `packages` names the lists in `tests/setup` that contain the packages it
+    /// Starts a program from this repository. `packages` names the lists in `cluster/setup` that contain the packages it
     /// needs.
     pub fn start(program: &str, packages: &[&str]) -> anyhow::Result<Peer> {
         let mut folders = vec![root().canonicalize()?.join("tests/bench/python")];
@@ -22,7 +22,7 @@ impl Peer {
             let folder = root().canonicalize()?.join(".deps").join(packages);
             anyhow::ensure!(
                 folder.join("stamp").is_file(),
-                "the packages in tests/setup/{packages}.txt are not installed: start the benchmark with `make`, which installs them"
+                "the packages in cluster/setup/{packages}.txt are not installed: start the benchmark with `make`, which installs them"
             );
             folders.push(folder);
         }
@@ -80,7 +80,7 @@ impl Peer {
         Ok(packages.iter().map(version).collect::<Vec<_>>().join(", "))
     }
 
-    /// Cuts distinct square crops from the photographs in `PHOTOS`, or from those provided by tests/setup/photos.sh,
+    /// Cuts distinct square crops from the photographs in `PHOTOS`, or from those provided by cluster/setup/photos.sh,
     /// and writes them to the benchmark's folder: `crops.u8` (consecutive RGB images) and `jpegQUALITY` (one folder per
     /// class). The files are kept until different crops are requested.
     pub fn photos(&mut self, bench: &mut Bench, cut: &Cut) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../../.." && pwd)
-. "$root/worker/setup/pip.sh"
+. "$root/cluster/setup/pip.sh"
 [ $# = 2 ] || fail "specify a programs folder and an output folder, for example: wheel.sh target/release target/wheel"
 programs=$(cd "$1" && pwd)
 mkdir -p "$2"
@@ -28,7 +28,7 @@ trap 'rm -rf "$folder"' EXIT
 python3 -m wheel unpack --dest "$folder" "$folder"/imgcalc-*.whl >/dev/null
 rm "$folder"/imgcalc-*.whl
 content=$(echo "$folder"/imgcalc-*)
-torch=$(sed -n 's/^torch_version=\([0-9.]*\).*/\1/p' "$root/worker/setup/libtorch.sh")
+torch=$(sed -n 's/^torch_version=\([0-9.]*\).*/\1/p' "$root/cluster/setup/libtorch.sh")
 scripts=$content/$(basename "$content").data/scripts
 mkdir -p "$scripts" "$content/imgcalc/bin"
 for program in imgcalc imgcalc-worker imgcalc-host; do

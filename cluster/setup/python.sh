@@ -14,7 +14,7 @@ set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
-. "$root/worker/setup/pip.sh"
+. "$root/cluster/setup/pip.sh"
 
 name=${1:-}
 list=$here/$name.txt
@@ -27,6 +27,6 @@ pip_done "$dest" "$want" && exit 0
 
 large=
 [ "$name" != pytorch ] || large=" (4.7 GB, only for benchmarks)"
-pip_begin "$dest" "installing the packages from tests/setup/$name.txt into .deps/$name$large"
+pip_begin "$dest" "installing the packages from cluster/setup/$name.txt into .deps/$name$large"
 pip_install "$dest" --requirement "$list" || fail "pip could not install the packages in $list; they need Python 3.11 or later"
 pip_finish "$dest" "$want"

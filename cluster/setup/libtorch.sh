@@ -13,7 +13,7 @@ runtime_version=13.0.96
 cupti_version=13.0.85
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/worker/setup/pip.sh"
+. "$root/cluster/setup/pip.sh"
 deps=$root/.deps
 link=$deps/libtorch
 stamp=$link/stamp

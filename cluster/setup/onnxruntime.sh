@@ -4,7 +4,7 @@ set -eu
 
 version=1.32.0
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/worker/setup/pip.sh"
+. "$root/cluster/setup/pip.sh"
 dest=$root/.deps/onnxruntime
 pip_done "$dest" "$version" && exit 0
 

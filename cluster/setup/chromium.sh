@@ -4,7 +4,7 @@
 set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/coordinator/setup/debian.sh"
+. "$root/cluster/setup/debian.sh"
 programs="chromium chromium-driver"
 dest=$root/.deps/chromium
 

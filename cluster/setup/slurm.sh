@@ -3,7 +3,7 @@
 set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/coordinator/setup/debian.sh"
+. "$root/cluster/setup/debian.sh"
 packages="slurmctld slurmd slurm-client slurm-wlm-basic-plugins libhwloc15 libmunge2"
 # The PBS commands.
 packages="$packages slurm-wlm-torque libslurm-perl libslurmdb-perl libslurm38"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts programs from conda-forge into .deps/NAME. tests/setup/NAME.txt lists the packages, pinned by their SHA-256. They are
+# Puts programs from conda-forge into .deps/NAME. cluster/setup/NAME.txt lists the packages, pinned by their SHA-256. They are
 # not installed, so a program works only if the list also includes every conda-forge library that it needs.
 #
 #   conda.sh NAME

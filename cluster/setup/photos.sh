@@ -11,7 +11,7 @@ lomiri-wallpapers-20.04 20.04.0-2 d44e89b8473aafe64a5b678f014862dc31335aaaf18665
 plasma-workspace-wallpapers 4:5.27.5-2 32cd18b71c8c938a18b3b351f217c02ac590e323caa3cf322fbb875ce8892f8b"
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/coordinator/setup/debian.sh"
+. "$root/cluster/setup/debian.sh"
 dest=$root/.deps/photos
 
 debian_done "$dest" "$packages" && exit 0

@@ -6,7 +6,7 @@ set -eu
 files="train-images-idx3-ubyte.gz train-labels-idx1-ubyte.gz t10k-images-idx3-ubyte.gz t10k-labels-idx1-ubyte.gz"
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
-. "$root/coordinator/setup/debian.sh"
+. "$root/cluster/setup/debian.sh"
 dest=$root/.deps/fashion-mnist
 
 complete() {

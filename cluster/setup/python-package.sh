@@ -5,7 +5,7 @@ set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
-. "$root/worker/setup/pip.sh"
+. "$root/cluster/setup/pip.sh"
 python=$(pip_python)
 command -v cargo >/dev/null || fail "needs cargo; install Rust 1.95 (https://rustup.rs)"
 package=$root/shared/codec/python
