@@ -1,7 +1,7 @@
 //! An interrupted import continues where it stopped, even if it was already making columns.
 
 mod cli_support;
-#[path = "../../worker/data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 
 use cli_support::{import_words, program, tool};

@@ -1,7 +1,7 @@
 //! `encode`, `decode`, `inspect` and `data import`: what they print, write and refuse.
 
 mod cli_support;
-#[path = "../../worker/data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 
 use cli_support::*;

@@ -1,7 +1,7 @@
 //! `data verify`, `data stats` and `data cat`.
 
 mod cli_support;
-#[path = "../../worker/data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 
 use cli_support::*;

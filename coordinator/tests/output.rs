@@ -1,7 +1,7 @@
 //! What `imgcalc` does if its output cannot be written, and what it needs to read a data directory.
 
 mod cli_support;
-#[path = "../../worker/data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 
 use cli_support::*;

@@ -23,7 +23,7 @@ const ARROWS: [(&str, &[&str]); 12] = [
             "imgcalc-cluster",
         ],
     ),
-    ("worker/data", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/data", &["imgcalc-shared", "imgcalc-codec"]),
     ("worker/engine", &["imgcalc-shared", "imgcalc-codec"]),
     (
         "worker",

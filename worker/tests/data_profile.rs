@@ -1,6 +1,6 @@
 //! Access profiles: the measured times are plausible, and no temporary objects remain.
 
-#[path = "../data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 mod stage_support;
 

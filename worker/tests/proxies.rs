@@ -1,6 +1,6 @@
 //! Runs the stage that scores untrained nets.
 
-#[path = "../data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 mod stage_support;
 

@@ -1,6 +1,6 @@
 //! Runs the training stage on images that are read window by window.
 
-#[path = "../data/tests/data_support/mod.rs"]
+#[path = "../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 mod stage_support;
 

@@ -7,7 +7,7 @@ pub mod held;
 pub mod process;
 pub mod runner;
 
-#[path = "../../data/tests/data_support/mod.rs"]
+#[path = "../../../shared/data/tests/data_support/mod.rs"]
 mod data_support;
 
 use imgcalc_data::{Base, columns};

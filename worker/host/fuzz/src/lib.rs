@@ -1,7 +1,7 @@
 //! Fuzz targets for requests and image files. The targets use only the parsing modules, so that servers, runtimes and object
 //! stores need not be compiled for fuzzing.
 
-#[path = "../../../data/src"]
+#[path = "../../../../shared/data/src"]
 #[allow(dead_code, unused_imports, reason = "clients and imports use the rest")]
 mod data {
     pub mod image_file;

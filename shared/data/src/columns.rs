@@ -2,7 +2,7 @@
 //! a row group, the object holds only those images.
 //!
 //! Values are stored after division by the factor. Undivided values would serve every factor, but they
-//! take more bytes than the combined columns for all factors in use (`worker/data/DECISIONS.md`). One set of
+//! take more bytes than the combined columns for all factors in use (`shared/data/DECISIONS.md`). One set of
 //! columns serves every keep up to the stored one.
 
 mod ahead;
