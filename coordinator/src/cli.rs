@@ -60,7 +60,7 @@ mod workers;
 
 use crate::ledger::Wanted;
 use clap::{Parser, Subcommand};
-use imgcalc_data::logging;
+use imgcalc_program::logging;
 use output::Exit;
 use std::process::ExitCode;
 use target::{Target, TargetArgs};
@@ -170,7 +170,7 @@ enum Verb {
 
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
-    let cli: Cli = imgcalc_data::arguments::parse();
+    let cli: Cli = imgcalc_program::arguments::parse();
     logging::init("warn");
     let Err(error) = run(cli) else {
         return ExitCode::SUCCESS;

@@ -75,7 +75,15 @@ const APART: [(&str, &[&str]); 5] = [
     ("worker/host/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
 ];
 
-const FOLDERS: [&str; 7] = ["cluster", "coordinator", "docs", "proto", "shared", "tests", "worker"];
+const FOLDERS: [&str; 7] = [
+    "cluster",
+    "coordinator",
+    "docs",
+    "proto",
+    "shared",
+    "tests",
+    "worker",
+];
 
 const LINES_MAX: usize = 450;
 

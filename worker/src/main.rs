@@ -3,8 +3,9 @@
 use anyhow::{Context as _, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Parser, Subcommand};
+use imgcalc_data::Cache;
 use imgcalc_data::local_files::ignore_closed_pipe;
-use imgcalc_data::{Cache, logging};
+use imgcalc_program::logging;
 use imgcalc_shared::field::SECONDS_MAX;
 use imgcalc_shared::profile::{hardware_class, hardware_class_devices, hardware_class_gpu};
 use imgcalc_worker::stages::{Cadence, MEASURE_LIMIT};
@@ -217,7 +218,7 @@ fn main() -> ExitCode {
         logging::fatal(forward());
         return ExitCode::FAILURE;
     }
-    let cli: Cli = imgcalc_data::arguments::parse();
+    let cli: Cli = imgcalc_program::arguments::parse();
     logging::init("info");
     match run(cli) {
         Ok(()) => ExitCode::SUCCESS,

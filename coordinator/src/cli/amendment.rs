@@ -1,17 +1,16 @@
 //! Requests an amendment to a build and waits for it to finish. Running coordinators do the work; if there are
 //! none, this process does it.
 
-use super::first_weights;
 use super::local::LocalCoordinator;
-use super::output::note;
 use super::recommendation::AnswerArgs;
 use super::source::Source;
-use super::submit;
 use super::target::Target;
+use super::{first_weights, submit};
 use crate::ledger::BuildPhase;
 use crate::view::BuildView;
 use anyhow::bail;
 use imgcalc_planning::build::Amendment;
+use imgcalc_program::note;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::AmendRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;

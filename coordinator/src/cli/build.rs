@@ -2,7 +2,6 @@
 //! live progress and prints the answer at the end.
 
 use super::local::LocalCoordinator;
-use super::output::note;
 use super::recommendation::AnswerArgs;
 use super::target::Target;
 use super::{first_weights, profile, repair, space, spec_file};
@@ -10,6 +9,7 @@ use crate::ledger::Record;
 use anyhow::bail;
 use imgcalc_cluster::hardware_class;
 use imgcalc_planning::plan::{Ended, Stage, plan};
+use imgcalc_program::note;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

@@ -3,10 +3,11 @@
 mod authority;
 mod files;
 
-use super::output::{self, note};
+use super::output;
 use anyhow::{Context, ensure};
 use authority::{Authority, CA_DAYS, CERTIFICATE_DAYS};
 use files::{make_folder, write_secret};
+use imgcalc_program::note;
 use imgcalc_proto::security::{Credentials, Role, Token};
 use std::path::{Path, PathBuf};
 

@@ -1,10 +1,12 @@
 //! `imgcalc classify`: asks a host to classify images. Sends them in the net's format, and sends high frequencies only if
 //! the host needs them.
 
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::units::percent;
 use anyhow::{Context, anyhow, bail, ensure};
-use imgcalc_data::{image_file, local_files, prepare, printable, printable_path};
+use imgcalc_codec::prepare;
+use imgcalc_data::{image_file, local_files};
+use imgcalc_program::{note, printable, printable_path};
 use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServiceClient;
 use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{

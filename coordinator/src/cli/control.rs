@@ -2,11 +2,11 @@
 //! its failed tasks.
 
 use super::local::open_alone;
-use super::output::note;
 use super::source::Source;
 use super::target::Target;
 use crate::ledger::Wanted;
 use imgcalc_planning::build::BuildId;
+use imgcalc_program::note;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{self, DirectRequest, RetryRequest};
 

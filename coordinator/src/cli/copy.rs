@@ -4,7 +4,6 @@
 //! new tokens, and from then on it is another ledger that shares the base.
 
 use super::data_dir::DataDir;
-use super::output::note;
 use super::space::leave_notes;
 use super::target::COORDINATORS;
 use crate::leader::Maintenance;
@@ -14,6 +13,7 @@ use crate::replica::stamp::{self, Origin};
 use crate::view;
 use imgcalc_data::Base;
 use imgcalc_data::space::{Needs, noted};
+use imgcalc_program::note;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::block_in_place;
 

@@ -2,7 +2,7 @@
 
 use super::amendment::{HowArgs, amend};
 use super::explore::{LimitArgs, why_none_fits};
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::target::Target;
 use super::units::{self, percent};
 use super::worker_program;
@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::explore::{Answer, Candidate, Deployed};
+use imgcalc_program::note;
 use imgcalc_shared::cascade::{self, Effect, Judged};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;

@@ -1,12 +1,13 @@
 //! `imgcalc df`: shows how much space is used.
 
 use super::gc::bases;
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::space::{self, Part, usual};
 use super::target::Target;
 use super::units;
 use anyhow::Context;
 use imgcalc_data::Base;
+use imgcalc_program::note;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;

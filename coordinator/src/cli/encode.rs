@@ -1,11 +1,12 @@
 //! `imgcalc encode`: converts images to `.ic` files.
 
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::units::parse_size;
 use anyhow::bail;
 use comfy_table::Table;
 use imgcalc_data::encode::Encoded;
 use imgcalc_data::local_files;
+use imgcalc_program::note;
 use imgcalc_shared::format::{Format, Size};
 use serde::Serialize;
 use std::path::{Path, PathBuf};

@@ -3,14 +3,14 @@
 mod min_accuracy;
 
 use super::candidate;
-use super::output::{self, ListOutput, note};
+use super::output::{self, ListOutput};
 use super::target::Target;
 use super::units::{self, percent};
 use anyhow::{Context, bail};
 use comfy_table::Table;
-use imgcalc_data::printable;
 use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
 use imgcalc_planning::time_budget::TimeBudget;
+use imgcalc_program::{note, printable};
 use min_accuracy::MinAccuracy;
 use serde_json::Value;
 

@@ -1,13 +1,14 @@
 //! `imgcalc gc`: deletes unused data.
 
 use super::data_dir::DataDir;
-use super::output::{self, note};
+use super::output;
 use super::space::{self, Delete, Part, ago};
 use super::target::Target;
 use crate::view::pool_of;
 use anyhow::Context;
 use imgcalc_data::Base;
 use imgcalc_data::space::{Case, Needs, Sorted, What};
+use imgcalc_program::note;
 use serde_json::json;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};

@@ -2,8 +2,9 @@
 
 use super::data::progress::Display;
 use super::output::{self, Output};
+use imgcalc_data::Base;
 use imgcalc_data::inspect::{Parts, Report};
-use imgcalc_data::{Base, arguments, printable};
+use imgcalc_program::{arguments, printable};
 use serde_json::Value;
 
 #[derive(Debug, clap::Args)]

@@ -1,7 +1,7 @@
 //! A coordinator inside this process, on a data directory that no other process uses.
 
 use super::data_dir::{DataDir, Lock};
-use super::output::{Exit, note};
+use super::output::Exit;
 use super::watch::Watch;
 use crate::leader::LeaseTerms;
 use crate::ledger::BuildPhase;
@@ -13,6 +13,7 @@ use crate::view::{BuildView, Scope, TaskStatus, WorkerView};
 use anyhow::bail;
 use imgcalc_cluster::{Place, Pool, Report, Worker};
 use imgcalc_planning::build::BuildId;
+use imgcalc_program::note;
 use imgcalc_shared::envelope;
 use imgcalc_shared::task::{Failure, FailureClass, Versions};
 use std::net::SocketAddr;
@@ -215,7 +216,7 @@ async fn watch(peer: &Peer, id: &BuildId, pool: &mut Pool) -> anyhow::Result<Box
         if let Some(why) = failure {
             bail!(
                 "{}\n  the build has stopped, but nothing was lost; run the same command to continue it",
-                imgcalc_data::printable(why)
+                imgcalc_program::printable(why)
             );
         }
     }

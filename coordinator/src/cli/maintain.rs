@@ -2,7 +2,6 @@
 //! has moved.
 
 use super::local::open_alone;
-use super::output::note;
 use super::source::Source;
 use super::space::leave_notes;
 use super::target::Target;
@@ -11,8 +10,9 @@ use crate::ledger::{State, backup};
 use crate::peer::read_whole_log;
 use crate::replica::Identity;
 use anyhow::{Context, bail, ensure};
-use imgcalc_data::{Base, arguments, dataset, local_files};
+use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::build::BuildId;
+use imgcalc_program::{arguments, note};
 use imgcalc_proto::client::CallError;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{BackupRequest, RelocateRequest, RestoreRequest};

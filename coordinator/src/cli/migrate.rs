@@ -138,7 +138,7 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
 
 /// Refuses to write into any part of the original.
 fn check_apart(arguments: &Args) -> anyhow::Result<()> {
-    let place = |text: &String| match imgcalc_data::arguments::base(text, Path::new("")) {
+    let place = |text: &String| match imgcalc_program::arguments::base(text, Path::new("")) {
         Ok(Location::Local(path)) => Ok(resolved(&path)),
         Ok(store) => Ok(PathBuf::from(store.to_string())),
         Err(why) => Err(anyhow::anyhow!("--base {text:?}: {why}")),

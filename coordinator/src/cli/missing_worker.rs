@@ -1,8 +1,8 @@
 //! Finds out why a build is making no progress: which kind of worker its ready tasks are waiting for.
 
 use crate::view::{BuildView, Overview, PoolView, WorkerView};
-use imgcalc_data::printable;
 use imgcalc_planning::plan::{Plan, Planned, Readiness, Results};
+use imgcalc_program::printable;
 use imgcalc_shared::task::Versions;
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! Nets and weights that are stored in a base by name.
 
-use super::output::note;
+use imgcalc_program::note;
 use imgcalc_shared::task::Failure;
 use serde::Serialize;
 

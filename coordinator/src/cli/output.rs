@@ -4,7 +4,7 @@
 //! through [`printable`] first.
 
 use comfy_table::{CellAlignment, ContentArrangement, Row, Table, presets};
-use imgcalc_data::{printable, printable_json, printable_lines};
+use imgcalc_program::{note, printable, printable_json, printable_lines};
 use serde::Serialize;
 use std::fmt::Display;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -18,14 +18,6 @@ impl Exit {
     /// Exit status after Ctrl-C, by shell convention: 128 + SIGINT.
     pub(super) const INTERRUPTED: Exit = Exit(130);
 }
-
-/// Prints a hint or progress to stderr.
-macro_rules! note {
-    ($($words:tt)*) => {
-        imgcalc_data::logging::note(format_args!($($words)*))
-    };
-}
-pub(super) use note;
 
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(super) struct Output {

@@ -1,10 +1,11 @@
 //! `imgcalc peers`: shows and changes the members of a group of coordinators.
 
-use super::output::{self, ListOutput, note};
+use super::output::{self, ListOutput};
 use super::target::Target;
 use crate::replica::{Change, PeerId, Step};
 use crate::view::{MemberView, Members};
 use comfy_table::Table;
+use imgcalc_program::note;
 use imgcalc_proto::client::{CallError, LeaderClient};
 use imgcalc_proto::v1::peers_client::PeersClient;
 use imgcalc_proto::v1::{ChangeRequest, MembersRequest};

@@ -2,7 +2,7 @@
 
 mod words;
 
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::source::Source;
 use super::spec_file::{self, SpecFile};
 use super::target::Target;
@@ -15,6 +15,7 @@ use imgcalc_planning::plan::{Plan, Rehearsal, Results, Stage, TRIALS_GUESSED, Un
 use imgcalc_planning::search::Budget;
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_planning::time_budget::TimeBudget;
+use imgcalc_program::note;
 use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};

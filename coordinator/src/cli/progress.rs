@@ -3,12 +3,12 @@
 use super::net_search;
 use super::units::{self, percent};
 use crate::view::{BuildView, RunningAttempt};
-use imgcalc_data::printable;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::explore::BytesRead;
 use imgcalc_planning::plan::{Plan, Planned, Results, Stage};
 use imgcalc_planning::search::{Halving, Search, brackets};
+use imgcalc_program::printable;
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
 

@@ -1,6 +1,6 @@
 //! The answer of a build: the recommended format for each of several budgets, compared with JPEG.
 
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::target::Target;
 use super::units::{self, percent};
 use super::{candidate, explore, net_search, report, sensitivity};
@@ -10,6 +10,7 @@ use anyhow::{bail, ensure};
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::explore::{Answer, Baseline, Recommendation};
 use imgcalc_planning::plan::Plan;
+use imgcalc_program::note;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 

@@ -1,17 +1,16 @@
 //! `imgcalc refine`: trains formats in a bucket, to measure their accuracy instead of predicting it.
 
 use super::amendment::{HowArgs, amend};
-use super::candidate;
-use super::explore;
-use super::output::{self, note};
 use super::target::Target;
 use super::units::{self, percent};
+use super::{candidate, explore, output};
 use crate::view::BuildView;
 use anyhow::{Context, bail};
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::explore::{Answer, Candidate, Promising};
 use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_planning::time_budget::TimeBudget;
+use imgcalc_program::note;
 use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]

@@ -2,7 +2,6 @@
 
 use super::local::LocalCoordinator;
 use super::maintain::too_old;
-use super::output::note;
 use super::source::Source;
 use super::submit;
 use super::target::Target;
@@ -12,6 +11,7 @@ use crate::view::BuildView;
 use anyhow::{bail, ensure};
 use imgcalc_data::{Base, dataset};
 use imgcalc_planning::plan::{Planned, Readiness, Results};
+use imgcalc_program::note;
 use imgcalc_proto::v1::RedoRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_shared::dataset::ObjectRef;

@@ -1,7 +1,7 @@
 //! `imgcalc rm`: removes builds, datasets, nets and weights, and deletes the objects that nothing else needs.
 
 use super::local::open_alone;
-use super::output::{self, note};
+use super::output;
 use super::source::{Source, remove};
 use super::space::{self, Delete, usual};
 use super::target::Target;
@@ -10,6 +10,7 @@ use anyhow::{Context, ensure};
 use imgcalc_data::Base;
 use imgcalc_data::space::Contents;
 use imgcalc_planning::build::BuildId;
+use imgcalc_program::note;
 use imgcalc_shared::dataset::name_key;
 use imgcalc_shared::net::{script_name_key, weights_name_key};
 use serde_json::json;

@@ -7,11 +7,12 @@
 mod pool;
 mod pools;
 
-use super::output::{self, note};
+use super::output;
 use super::target::Target;
 use crate::replica::Identity;
 use crate::view::{Demand, ONLOOKER, PoolView, WorkerView};
 use anyhow::{bail, ensure};
+use imgcalc_program::note;
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{DrainRequest, ScaleRequest};

@@ -3,7 +3,6 @@
 mod candidate;
 
 use super::copy::make_original;
-use super::output::note;
 use super::target::Target;
 use crate::leader::LeaseTerms;
 use crate::peer::{Contents, Options, Peer, contents};
@@ -12,6 +11,7 @@ use crate::replica::{Identity, PeerId, Timing};
 use crate::server;
 use anyhow::{Context, bail};
 use candidate::Candidate;
+use imgcalc_program::note;
 use imgcalc_proto::client::{CallError, LeaderClient};
 use imgcalc_proto::v1::MembersRequest;
 use imgcalc_proto::v1::peers_client::PeersClient;

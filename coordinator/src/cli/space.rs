@@ -1,6 +1,6 @@
 //! How much space everything takes, and how to delete it: shared by `df`, `rm` and `gc`.
 
-use super::output::{self, Output, note};
+use super::output::{self, Output};
 use super::target::Target;
 use super::units;
 use crate::view::build_needs;
@@ -8,6 +8,7 @@ use anyhow::Context;
 use imgcalc_data::Base;
 use imgcalc_data::space::{BuildNeeds, Case, Contents, Needs, Note, Sorted, Unused, What};
 use imgcalc_planning::build::Build;
+use imgcalc_program::note;
 use imgcalc_shared::task::Failure;
 use serde::Serialize;
 use std::io::ErrorKind;
@@ -73,7 +74,7 @@ pub(super) fn usual(needs: Option<&Needs>) -> Case<'_> {
 
 /// The time `age` ago, in milliseconds since 1970.
 pub(super) fn ago(age: Duration) -> u64 {
-    imgcalc_data::now_ms().saturating_sub(age.as_millis() as u64)
+    imgcalc_program::now_ms().saturating_sub(age.as_millis() as u64)
 }
 
 pub(super) fn table(parts: &[Part]) -> String {

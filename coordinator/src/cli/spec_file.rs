@@ -2,8 +2,9 @@
 //! and the initial weights there.
 
 use anyhow::{Context, anyhow, bail};
-use imgcalc_data::{Base, arguments, dataset, local_files, nets};
+use imgcalc_data::{Base, dataset, local_files, nets};
 use imgcalc_planning::spec::{DatasetFacts, Spec, StartSpec, Surroundings};
+use imgcalc_program::arguments;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::task::Failure;
 use imgcalc_shared::training::Net;

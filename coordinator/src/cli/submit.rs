@@ -1,21 +1,20 @@
 //! `imgcalc submit`: submits a build to a group of coordinators and their workers.
 
 use super::control::direct;
-use super::first_weights;
 use super::missing_worker::waits_for;
-use super::output::{Exit, note};
+use super::output::Exit;
 use super::profile::{self, Recorded};
 use super::recommendation::AnswerArgs;
 use super::source::Source;
-use super::space;
 use super::spec_file::{self, SpecFile};
 use super::target::Target;
 use super::watch::Watch;
+use super::{first_weights, space};
 use crate::ledger::{BuildPhase, Wanted};
 use crate::view::{BuildView, Overview, PoolView};
 use anyhow::{Context, bail};
-use imgcalc_data::printable;
 use imgcalc_planning::build::BuildId;
+use imgcalc_program::{note, printable};
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::builds_client::BuildsClient;

@@ -1,11 +1,11 @@
 //! Live progress of a build on stderr: bars on a terminal, otherwise lines.
 
 use super::net_search;
-use super::output::note;
 use super::progress::{bytes_read, running_words, stage_words, time_left};
 use super::units::{self, percent};
 use crate::view::BuildView;
 use imgcalc_planning::plan::{Plan, Results, Stage};
+use imgcalc_program::note;
 use imgcalc_shared::task::{Outcome, TaskId};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::{BTreeMap, BTreeSet};

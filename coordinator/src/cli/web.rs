@@ -25,7 +25,7 @@ mod trainings;
 mod work;
 
 use super::local::LocalCoordinator;
-use super::output::{self, note};
+use super::output;
 use super::target::Target;
 use access::Access;
 use anyhow::{Context, ensure};
@@ -34,6 +34,7 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::get;
 use axum::{Json, Router};
 use gateway::Gateway;
+use imgcalc_program::note;
 use imgcalc_proto::security::Token;
 use serde_json::json;
 use std::net::SocketAddr;

@@ -1,14 +1,13 @@
 //! `imgcalc workers`: lists the workers of a group, or shuts one of them down.
 
-use super::output::{self, ListOutput, note};
-use super::progress;
+use super::output::{self, ListOutput};
 use super::source::Source;
 use super::target::Target;
-use super::units;
+use super::{progress, units};
 use crate::view::{Overview, Trouble, WorkerView};
 use anyhow::Context;
 use comfy_table::Table;
-use imgcalc_data::printable;
+use imgcalc_program::{note, printable};
 use imgcalc_proto::v1::DrainRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Log lines of builds. They are appended to one file per build and sent to readers; they never enter the ledger.
 
-use imgcalc_data::printable;
 use imgcalc_planning::build::BuildId;
+use imgcalc_program::printable;
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};

@@ -89,6 +89,9 @@ mod tests {
     #[test]
     fn packed_voters_are_read() {
         let found = message(&within(&[9, 2, 1, 1], &[1, 2, 3])).unwrap();
-        assert_eq!(found.get_snapshot().get_metadata().get_conf_state().voters, [1, 2, 3]);
+        assert_eq!(
+            found.get_snapshot().get_metadata().get_conf_state().voters,
+            [1, 2, 3]
+        );
     }
 }

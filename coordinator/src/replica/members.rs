@@ -180,7 +180,9 @@ impl Change {
         let changes: Vec<ConfChangeSingle> = changes.collect();
         let mut change = ConfChangeV2 {
             changes: changes.into(),
-            context: serde_json::to_vec(&addresses).expect("addresses serialise").into(),
+            context: serde_json::to_vec(&addresses)
+                .expect("addresses serialise")
+                .into(),
             ..ConfChangeV2::default()
         };
         // One step needs no joint configuration. Several steps go through one, which raft leaves automatically.

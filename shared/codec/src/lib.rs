@@ -17,6 +17,8 @@ pub mod column;
 pub mod encoded;
 #[cfg(feature = "image-files")]
 pub mod image_file;
+#[cfg(feature = "image-files")]
+pub mod prepare;
 pub mod sealed;
 
 mod colour;

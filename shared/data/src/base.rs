@@ -39,8 +39,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 pub use limits::Limits;
 pub(crate) use seen::{SeenObjects, Tail};
+pub use sweep::Object;
 pub(crate) use sweep::is_unfinished;
-pub use sweep::{Object, now_ms};
 
 /// A handle to a base. Clones share the connection and the read and write counters.
 #[derive(Clone, Debug)]
@@ -74,7 +74,7 @@ struct Inner {
 
 impl Base {
     /// Opens a folder (created if missing), `s3://bucket/prefix` (settings from the `AWS_*` environment
-    /// variables) or `memory://` (empty at first, dropped with its last clone). See [`crate::arguments::base`] for the
+    /// variables) or `memory://` (empty at first, dropped with its last clone). See [`imgcalc_program::arguments::base`] for the
     /// syntax.
     pub fn open(url: &str) -> Result<Base, Failure> {
         Base::open_with(url, &s3::from_env(), Limits::default())

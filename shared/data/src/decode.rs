@@ -3,10 +3,11 @@
 use crate::encode::bits_per_pixel;
 use crate::image_file;
 use crate::local_files::{self, Job};
-use crate::printable_path;
 use anyhow::Context;
-use image::{ExtendedColorType, ImageEncoder, codecs::png::PngEncoder};
+use image::codecs::png::PngEncoder;
+use image::{ExtendedColorType, ImageEncoder};
 use imgcalc_codec::{Picture, encoded};
+use imgcalc_program::printable_path;
 use imgcalc_shared::format::Format;
 use rayon::prelude::*;
 use serde::Serialize;

@@ -2,9 +2,9 @@
 
 use crate::image_file;
 use crate::local_files::{self, Job};
-use crate::printable_path;
 use anyhow::Context;
 use imgcalc_codec::{encoded, psnr};
+use imgcalc_program::printable_path;
 use imgcalc_shared::format::{Format, Size};
 use rayon::prelude::*;
 use serde::Serialize;

@@ -5,8 +5,9 @@ mod kinds;
 mod manifest;
 mod report;
 
-use crate::{Base, Observer, dataset, earlier, local_files, printable_path};
+use crate::{Base, Observer, dataset, earlier, local_files};
 use anyhow::bail;
+use imgcalc_program::printable_path;
 use imgcalc_shared::dataset::{is_name, manifest_key};
 pub use report::{Parts, Report};
 use std::path::Path;

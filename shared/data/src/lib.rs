@@ -5,7 +5,6 @@
 //! Everything that is read is checked: a damaged or missing object results in a
 //! [`imgcalc_shared::task::Failure`] that names it.
 
-pub mod arguments;
 pub mod attempts;
 mod base;
 pub mod baseline;
@@ -23,15 +22,12 @@ pub mod import;
 mod in_order;
 pub mod inspect;
 pub mod local_files;
-pub mod logging;
 mod meter;
 pub mod nets;
 pub mod npy;
 mod object_version;
 mod observer;
 pub mod pixels;
-pub mod prepare;
-mod printable;
 pub mod show;
 pub mod sizes;
 pub mod space;
@@ -40,13 +36,12 @@ mod unreadable;
 pub mod values;
 pub mod verify;
 
-pub use base::{Base, Limits, Object, now_ms};
+pub use base::{Base, Limits, Object};
 pub use cache::{Cache, CacheError};
 pub use decode::decode;
 pub use encode::encode;
 pub use import::import;
 pub use inspect::{inspect, inspect_file};
 pub use observer::{Observer, Progress};
-pub use printable::{printable, printable_json, printable_lines, printable_path};
 pub use stats::stats;
 pub use verify::verify;

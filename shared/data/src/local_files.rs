@@ -2,8 +2,8 @@
 //! folder.
 
 use crate::image_file::EXTENSIONS;
-use crate::printable_path;
 use anyhow::{Context, bail, ensure};
+use imgcalc_program::printable_path;
 use std::collections::BTreeMap;
 use std::fs::{DirEntry, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Read, Write};

@@ -1,11 +1,11 @@
 //! The values of a column object, image by image.
 
-use crate::printable_path;
 use crate::{Base, columns, local_files};
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use imgcalc_codec::Layout;
 use imgcalc_codec::column::{Footer, OBJECT_BYTES_MAX, TAIL_BYTES};
+use imgcalc_program::printable_path;
 use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
 use std::path::Path;

@@ -6,10 +6,10 @@ use axum::http::HeaderValue;
 use axum_server::Handle;
 use axum_server::tls_rustls::RustlsConfig;
 use clap::Parser;
-use imgcalc_data::logging;
 use imgcalc_host::nets::{File, Nets};
 use imgcalc_host::runtime::{Device, Runtime};
 use imgcalc_host::{limits, server};
+use imgcalc_program::logging;
 use imgcalc_proto::security::AcceptedTokens;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -59,7 +59,7 @@ struct Cli {
 }
 
 fn main() -> ExitCode {
-    let cli: Cli = imgcalc_data::arguments::parse();
+    let cli: Cli = imgcalc_program::arguments::parse();
     logging::init("warn,imgcalc_host=info");
     let Err(error) = run(cli) else {
         return ExitCode::SUCCESS;

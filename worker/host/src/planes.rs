@@ -1,8 +1,7 @@
 //! Turns images into planes, the input of the nets.
 
 use imgcalc_codec::batch::Batch;
-use imgcalc_codec::place;
-use imgcalc_data::prepare;
+use imgcalc_codec::{place, prepare};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::Package;
 

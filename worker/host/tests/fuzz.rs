@@ -1,8 +1,5 @@
 //! Runs the host's fuzz targets on the committed corpus and on a fixed number of mutations. `make fuzz` searches further.
 
-mod data {
-    pub use imgcalc_data::prepare;
-}
 mod server {
     pub use imgcalc_host::server::{message, tensor};
 }

@@ -4,9 +4,9 @@ mod text;
 
 use crate::cli::output;
 use anyhow::Error;
-use imgcalc_data::arguments::local;
 use imgcalc_data::values::{Selection, Values};
 use imgcalc_data::{Base, local_files, npy};
+use imgcalc_program::arguments::local;
 use std::ops::Range;
 use std::path::PathBuf;
 

@@ -1,13 +1,15 @@
 //! Shows the progress of data operations: a bar on a terminal, otherwise an occasional line.
 
-use crate::cli::output::{Exit, note};
+use crate::cli::output::Exit;
 use crate::cli::units;
 use imgcalc_data::{Observer, Progress};
+use imgcalc_program::note;
 use imgcalc_shared::task::{Failure, FailureClass};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 

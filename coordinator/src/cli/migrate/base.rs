@@ -1,9 +1,9 @@
 //! Carries over what a base holds apart from the results of tasks: datasets, columns, added nets and added weights.
 
 use super::{Item, Summary, objects};
-use crate::cli::output::note;
 use anyhow::ensure;
 use imgcalc_data::{Base, columns, dataset, earlier, import, nets};
+use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, Note, ObjectRef, manifest_key, name_key, open_name, seal_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;

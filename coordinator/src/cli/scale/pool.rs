@@ -3,9 +3,9 @@
 mod roster;
 
 use super::pools::PoolSpec;
-use crate::cli::output::note;
 use crate::view::{Demand, HoursBudget, PoolView, Waiting, WorkerView};
 use imgcalc_cluster::{Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker, WorkerState};
+use imgcalc_program::note;
 use roster::{Roster, workers_of};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
@@ -264,7 +264,7 @@ impl Pool {
         demand: &Demand,
         now: Duration,
     ) -> Seen {
-        let now_ms = imgcalc_data::now_ms();
+        let now_ms = imgcalc_program::now_ms();
         let waiting = demand.waiting.iter();
         let waiting = waiting.filter(|waiting| waiting.workers > 0 && self.suits(waiting));
         let bases: Vec<&str> = waiting.map(|waiting| waiting.base.as_str()).collect();

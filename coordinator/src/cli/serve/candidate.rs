@@ -2,7 +2,6 @@
 //! peers have confirmed that it is new, or until it has replaced its former self under a new id.
 
 use super::Args;
-use crate::cli::output::note;
 use crate::cli::peers;
 use crate::cli::target::Target;
 use crate::peer::Peer;
@@ -10,6 +9,7 @@ use crate::peer::admission::{Admission, Past, Standing, admit};
 use crate::replica::{Identity, PeerId, Step, stamp};
 use crate::server;
 use anyhow::{Context, bail};
+use imgcalc_program::note;
 use imgcalc_proto::client::{CallError, LeaderClient};
 use imgcalc_proto::from_wire;
 use imgcalc_proto::security::Credentials;

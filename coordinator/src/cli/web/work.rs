@@ -6,7 +6,7 @@ use crate::ledger::BuildPhase;
 use crate::view::TaskStatus;
 use axum::Json;
 use axum::extract::Query;
-use imgcalc_data::now_ms;
+use imgcalc_program::now_ms;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;

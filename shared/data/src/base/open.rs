@@ -2,8 +2,8 @@
 
 use super::limits::Limits;
 use super::s3::{self, Setting};
-use crate::arguments;
 use crate::local_files::create_folder;
+use imgcalc_program::arguments;
 use imgcalc_shared::location::Location;
 use imgcalc_shared::task::Failure;
 use object_store::ObjectStore;

@@ -3,11 +3,12 @@
 use super::reason::{Kind, Reason};
 use super::{Base, path};
 use futures::{StreamExt, TryStreamExt, stream};
+use imgcalc_program::now_ms;
 use imgcalc_shared::task::Failure;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStoreExt};
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Number of objects that are deleted at the same time.
 const AT_ONCE: usize = 16;
@@ -136,13 +137,6 @@ fn unfinished(root: &std::path::Path, folder: &std::path::Path, objects: &mut Ve
             });
         }
     }
-}
-
-/// Milliseconds since 1970.
-pub fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_millis() as u64)
 }
 
 fn modified_ms(meta: &ObjectMeta) -> u64 {

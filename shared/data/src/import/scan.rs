@@ -2,8 +2,8 @@
 
 use crate::image_file;
 use crate::local_files::{entries, has_extension};
-use crate::printable;
 use anyhow::ensure;
+use imgcalc_program::printable;
 use imgcalc_shared::dataset::Skipped;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

@@ -5,9 +5,9 @@ use super::note::note;
 use super::scan::{Found, folded};
 use super::source::Part;
 use crate::local_files;
-use crate::printable;
 use anyhow::{Context, bail, ensure};
 use csv::{ReaderBuilder, StringRecord, Trim};
+use imgcalc_program::printable;
 use imgcalc_shared::dataset::Note;
 use std::collections::{BTreeSet, HashMap, HashSet};
 

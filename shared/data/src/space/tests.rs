@@ -1,8 +1,9 @@
 //! Tests of which objects are needed, and by whom.
 
 use super::*;
-use crate::{Base, attempts, dataset, now_ms};
+use crate::{Base, attempts, dataset};
 use imgcalc_codec::column;
+use imgcalc_program::now_ms;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, manifest_key, name_key};
 use imgcalc_shared::format::Size;
 

@@ -1,12 +1,6 @@
 //! Fuzz targets for requests and image files. The targets use only the parsing modules, so that servers, runtimes and object
 //! stores need not be compiled for fuzzing.
 
-#[path = "../../../../shared/data/src"]
-#[allow(dead_code, unused_imports, reason = "clients and imports use the rest")]
-mod data {
-    pub mod image_file;
-    pub mod prepare;
-}
 #[path = "../../src/server"]
 #[allow(dead_code, reason = "the host uses the rest")]
 mod server {

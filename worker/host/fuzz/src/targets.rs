@@ -11,10 +11,9 @@ mod memory;
 #[allow(dead_code, reason = "only tests replay inputs")]
 mod target;
 
-use super::data::prepare;
 use super::server::{message, tensor};
 use image::{DynamicImage, ImageFormat};
-use imgcalc_codec::{Picture, encoded};
+use imgcalc_codec::{Picture, encoded, prepare};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::Package;

@@ -1,9 +1,8 @@
 //! Turns an image file into the stored integers that a package's net expects, using the same code that imports
 //! images and makes columns. Used by hosts, and by clients that send only these integers.
 
-use super::image_file;
-use imgcalc_codec::encoded::{self, EncodedError, Head};
-use imgcalc_codec::{Layout, Transform, batch};
+use crate::encoded::{self, EncodedError, Head};
+use crate::{Layout, Transform, batch, image_file};
 use imgcalc_shared::package::Package;
 use std::ops::Range;
 

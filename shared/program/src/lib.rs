@@ -1,0 +1,23 @@
+//! How all programs read their arguments, write logs and hints, and tell the time.
+
+pub mod arguments;
+pub mod logging;
+mod printable;
+
+pub use printable::{printable, printable_json, printable_lines, printable_path};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Prints a hint or progress to stderr; see [`logging::note`].
+#[macro_export]
+macro_rules! note {
+    ($($words:tt)*) => {
+        $crate::logging::note(format_args!($($words)*))
+    };
+}
+
+/// Milliseconds since 1970.
+pub fn now_ms() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| since.as_millis() as u64)
+}
