@@ -27,7 +27,6 @@ setup-test: setup
 	@cluster/setup/python.sh python
 	@cluster/setup/python.sh trackers
 	@cluster/setup/python-package.sh
-	@cargo build --quiet --release --locked --manifest-path shared/codec/c/Cargo.toml --target-dir target/python
 	@cluster/setup/fashion-mnist.sh
 	@cluster/setup/slurm.sh
 	@cluster/setup/etcd.sh
@@ -42,10 +41,10 @@ build: setup
 	cargo build --release -p imgcalc-coordinator -p imgcalc-worker -p imgcalc-host --bins
 
 wheel: build
-	@shared/codec/python/wheel/wheel.sh target/release target/wheel
+	@shared/bindings/python/wheel/wheel.sh target/release target/wheel
 
 wasm:
-	@shared/codec/wasm/build.sh target/wasm
+	@shared/bindings/wasm/build.sh target/wasm
 
 demo: build
 	@cluster/setup/fashion-mnist.sh
@@ -78,12 +77,6 @@ lint: setup
 	.deps/lint/bin/ruff check --no-cache tests/releases
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
-	cargo fmt --manifest-path shared/codec/c/Cargo.toml --check
-	cargo clippy --manifest-path shared/codec/c/Cargo.toml --target-dir target/python --locked -- -D warnings
-	cargo fmt --manifest-path shared/codec/python/Cargo.toml --check
-	cargo clippy --manifest-path shared/codec/python/Cargo.toml --target-dir target/python --locked -- -D warnings
-	cargo fmt --manifest-path shared/codec/wasm/Cargo.toml --check
-	cargo clippy --manifest-path shared/codec/wasm/Cargo.toml --target-dir target/python --locked -- -D warnings
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check
 

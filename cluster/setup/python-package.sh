@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds the Python package in shared/codec/python with pip, as users do, and puts it into .deps/python-package together with the
+# Builds the Python package in shared/bindings/python with pip, as users do, and puts it into .deps/python-package together with the
 # packages for its tests. Use them with PYTHONPATH=.deps/python-package:.deps/python.
 set -eu
 
@@ -8,15 +8,15 @@ root=$(cd "$here/../.." && pwd)
 . "$root/cluster/setup/pip.sh"
 python=$(pip_python)
 command -v cargo >/dev/null || fail "needs cargo; install Rust 1.95 (https://rustup.rs)"
-package=$root/shared/codec/python
+package=$root/shared/bindings/python
 list=$here/python-package.txt
 dest=$root/.deps/python-package
 # A digest of all files that the package is built from, excluding tests and documentation.
 sources() {
     cd "$root"
     find Cargo.toml shared/Cargo.toml shared/src shared/codec/Cargo.toml shared/codec/src \
-        shared/codec/python/Cargo.toml shared/codec/python/Cargo.lock shared/codec/python/pyproject.toml \
-        shared/codec/python/src shared/codec/python/python \
+        shared/bindings/python/Cargo.toml shared/bindings/python/Cargo.lock shared/bindings/python/pyproject.toml \
+        shared/bindings/python/src shared/bindings/python/python \
         -type f ! -name '*.pyc' ! -name '*.so' | LC_ALL=C sort | xargs sha256sum | sha256sum
 }
 # CI optimises less, and benchmarks must not take over its package.

@@ -5,4 +5,4 @@ set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
 [ -d "$(rustc --print target-libdir --target wasm32-unknown-unknown)" ] || "$here/conda.sh" rust-wasm
-"$here/../../shared/codec/wasm/build.sh" "$here/../../target/wasm"
+"$here/../../shared/bindings/wasm/build.sh" "$here/../../target/wasm-test" dev

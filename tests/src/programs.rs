@@ -32,7 +32,7 @@ pub struct Running {
     stderr: File,
 }
 
-/// The path of one of the programs, from the same build profile as these tests.
+/// The path of one of the programs or libraries, from the same build profile as these tests.
 ///
 /// # Panics
 /// If the program does not exist.
@@ -47,7 +47,7 @@ pub fn program(name: &str) -> PathBuf {
     let path = folder.expect("the test is in a folder").join(name);
     assert!(
         path.is_file(),
-        "there is no {}; build it with `cargo build --bins`, which `make test` does automatically",
+        "there is no {}; `make test` builds it",
         path.display()
     );
     path

@@ -79,14 +79,9 @@ pub fn package(
     )?)
 }
 
-/// Builds the C library in the Python package's target folder, to share dependencies, and compiles the example to this path.
+/// Compiles the example of the C library to this path.
 pub fn compile_c_example(example: &Path) {
-    let (source, target) = (root().join("shared/codec/c"), root().join("target/python"));
-    let mut cargo = Command::new("cargo");
-    cargo
-        .args(["build", "--release", "--locked", "--target-dir"])
-        .arg(&target);
-    programs::run(cargo.current_dir(&source)).ok();
+    let source = root().join("shared/bindings/c");
     let mut cc = Command::new("cc");
     cc.args([
         "-std=c99",
@@ -96,7 +91,7 @@ pub fn compile_c_example(example: &Path) {
         "-I.",
         "examples/encode.c",
     ])
-    .arg(target.join("release/libimgcalc.a"))
+    .arg(programs::program("libimgcalc.a"))
     .args(["-lm", "-o"])
     .arg(example);
     programs::run(cc.current_dir(&source)).ok();

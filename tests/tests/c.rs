@@ -1,4 +1,4 @@
-//! The C library in `shared/codec/c`: its example, compiled with a C compiler, encodes images to exactly the integers that
+//! The C library in `shared/bindings/c`: its example, compiled with a C compiler, encodes images to exactly the integers that
 //! nets are trained on.
 
 mod odd_images;
@@ -14,7 +14,7 @@ use std::process::Command;
 fn the_header_is_also_valid_in_cpp() {
     let mut cpp = Command::new("c++");
     cpp.args(["-Wall", "-Wextra", "-Werror", "-fsyntax-only", "-x", "c++"]);
-    programs::run(cpp.arg(root().join("shared/codec/c/imgcalc.h"))).ok();
+    programs::run(cpp.arg(root().join("shared/bindings/c/imgcalc.h"))).ok();
 }
 
 #[test]

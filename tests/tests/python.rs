@@ -1,4 +1,4 @@
-//! Runs the tests of the Python package in `shared/codec/python`. They read columns from a real build, files
+//! Runs the tests of the Python package in `shared/bindings/python`. They read columns from a real build, files
 //! that `imgcalc` encoded, and a real object store, and compare them with independently computed values.
 
 use image::{ImageFormat, Rgb, RgbImage};
@@ -148,7 +148,7 @@ fn the_python_package_reads_what_the_programs_wrote() {
         let mut pytest = sandbox.marked(Command::new(python), &pytest);
         pytest
             .args(which)
-            .current_dir(root().join("shared/codec/python"))
+            .current_dir(root().join("shared/bindings/python"))
             .envs(server.env())
             .env("PYTHONPATH", packages)
             // This way, Python compiles PyTorch only once and writes nothing next to the sources.

@@ -68,10 +68,10 @@ const TEST_ARROWS: [(&str, &str); 8] = [
 
 /// Crates with their own workspace, and what each may use.
 const APART: [(&str, &[&str]); 5] = [
-    ("shared/codec/c", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/bindings/c", &["imgcalc-shared", "imgcalc-codec"]),
     ("shared/codec/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
-    ("shared/codec/python", &["imgcalc-shared", "imgcalc-codec"]),
-    ("shared/codec/wasm", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/bindings/python", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/bindings/wasm", &["imgcalc-shared", "imgcalc-codec"]),
     ("worker/host/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
 ];
 

@@ -161,8 +161,8 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
 async fn a_page_encodes_and_classifies_images() -> anyhow::Result<()> {
     let sandbox = Sandbox::new();
     let folder = sandbox.path("site");
-    let build = root().join("shared/codec/wasm/build.sh");
-    programs::run(Command::new(build).arg(folder.join("imgcalc"))).ok();
+    let build = root().join("shared/bindings/wasm/build.sh");
+    programs::run(Command::new(build).arg(folder.join("imgcalc")).arg("dev")).ok();
 
     // Clients query `small` before `photos` and always accept its answer. They query `tiny` before `small` but never
     // accept its answer.

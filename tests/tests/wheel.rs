@@ -38,7 +38,7 @@ fn one_installation_runs_a_build() {
     let programs = programs::program("imgcalc");
     let programs = programs.parent().expect("the programs are in a folder");
     let wheel = programs::run(
-        Command::new(root().join("shared/codec/python/wheel/wheel.sh"))
+        Command::new(root().join("shared/bindings/python/wheel/wheel.sh"))
             .arg(programs)
             .arg(sandbox.path("wheel")),
     );
