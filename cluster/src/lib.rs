@@ -13,7 +13,7 @@ mod place;
 mod pool;
 mod program;
 mod provider;
-mod scale;
+pub mod scale;
 mod slurm;
 
 pub use command::quoted;

@@ -1,7 +1,20 @@
-//! How many workers a pool needs: pure logic, with no clock or I/O.
+//! Starts workers while tasks wait for them. A [`Pool`] acts on the leader's [`Demand`]. This file decides how many
+//! workers it needs: pure logic, with no clock or I/O.
 //!
 //! Workers are started for waiting tasks and to reach the minimum. Only workers still waiting for a machine are withdrawn.
 //! Running workers exit on their own after being idle for a while, so no decision made here can interrupt work.
+
+mod claims;
+mod pool;
+mod spec;
+mod view;
+mod worker;
+
+pub use claims::Pools;
+pub use pool::{Coordinators, Pool};
+pub use spec::{PoolSpec, PoolsFile};
+pub use view::{Demand, HoursBudget, ONLOOKER, PoolView, Waiting, allocation_of, pool_of};
+pub use worker::{Scope, Trouble, WorkerView};
 
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;

@@ -15,7 +15,6 @@ mod held;
 mod leases;
 mod logbook;
 mod maintenance;
-mod pools;
 mod registration;
 mod removal;
 mod request;
@@ -28,8 +27,6 @@ mod workers;
 pub(crate) use core::{Answer, Core, Decided};
 pub(crate) use logbook::{Logbook, read as log_lines};
 pub use maintenance::Maintenance;
-#[cfg(test)]
-pub(crate) use pools::Pools;
 pub use request::{Directive, LeaderError, Lease, ProgressUpdate, WorkReply, WorkerFacts, WorkerId};
 pub(crate) use request::{Lines, Reply, Request};
 

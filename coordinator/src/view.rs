@@ -1,10 +1,11 @@
 //! Builds, workers and members as users see them: plain values that are sent as JSON.
 
 mod needs;
-mod pools;
 
+pub use imgcalc_cluster::scale::{
+    Demand, HoursBudget, ONLOOKER, PoolView, Scope, Trouble, Waiting, WorkerView, allocation_of, pool_of,
+};
 pub use needs::{Removal, build_needs, needs};
-pub use pools::{Demand, HoursBudget, ONLOOKER, PoolView, Waiting, allocation_of, pool_of};
 
 use crate::ledger::{Attempt, BuildPhase, State, TaskState};
 use crate::replica::PeerId;
@@ -129,113 +130,6 @@ pub struct MemberView {
     /// The highest format of the ledger that it reads; `None` if it has sent nothing to the peer that answered.
     #[serde(default)]
     pub format: Option<u32>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct WorkerView {
-    pub name: String,
-    /// Random number that changes when the worker restarts.
-    pub process: u32,
-    pub machine: String,
-    /// Hardware class; `None` until the worker has registered with a new leader.
-    pub hardware: Option<String>,
-    /// The only base that it works on; `None` means any.
-    pub base: Option<String>,
-    /// Description of the task that it holds; `None` if it is idle.
-    pub task: Option<String>,
-    /// Whether it must shut down.
-    pub draining: bool,
-    /// What its attempts have read since it registered with this leader.
-    pub reads: Reads,
-    /// Problems that prevent it from getting some or all tasks.
-    pub troubles: Vec<Trouble>,
-    /// The version that it runs of each kind of task; `None` until it has registered with a new leader.
-    #[serde(default)]
-    pub versions: Option<Versions>,
-    /// Which tasks of running builds it cannot run, and why.
-    #[serde(default)]
-    pub left_out: Vec<String>,
-}
-
-/// Something that is wrong with a worker or its machine.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trouble {
-    pub scope: Scope,
-    /// The last failure, or why the machine gets no work.
-    pub what: String,
-    /// Time when this trouble began, in milliseconds since 1970.
-    pub since_ms: u64,
-    /// The worker gets none of these tasks before this time, in milliseconds since 1970.
-    pub until_ms: u64,
-}
-
-/// The tasks that a [`Trouble`] concerns.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Scope {
-    All,
-    /// Tasks whose data is in the base with this URL.
-    Base(String),
-    Task(TaskId),
-}
-
-impl WorkerView {
-    /// A worker without a task.
-    #[cfg(test)]
-    pub(crate) fn idle(name: &str) -> WorkerView {
-        WorkerView {
-            name: name.into(),
-            process: 1,
-            machine: "h".into(),
-            hardware: None,
-            base: None,
-            task: None,
-            draining: false,
-            reads: Default::default(),
-            troubles: Vec::new(),
-            versions: None,
-            left_out: Vec::new(),
-        }
-    }
-
-    /// Whether it can get any task at this time despite its troubles. If bases are given, only their tasks are considered.
-    pub fn can_work(&self, bases: &[&str], now_ms: u64) -> bool {
-        let mut troubles = self.troubles.iter();
-        let is_kept_from = |base: &&str| {
-            let mut troubles = self.troubles.iter();
-            troubles.any(|trouble| trouble.keeps_from_base(base, now_ms))
-        };
-        match bases {
-            [] => !troubles.any(|trouble| trouble.keeps_from_all(now_ms)),
-            bases => !bases.iter().all(is_kept_from),
-        }
-    }
-}
-
-impl Trouble {
-    /// Whether the worker gets no tasks at all at this time.
-    pub fn keeps_from_all(&self, now_ms: u64) -> bool {
-        self.scope == Scope::All && now_ms < self.until_ms
-    }
-
-    /// Whether the worker gets no tasks for this base at this time.
-    pub fn keeps_from_base(&self, base: &str, now_ms: u64) -> bool {
-        let concerns = match &self.scope {
-            Scope::All => true,
-            Scope::Base(url) => url == base,
-            Scope::Task(_) => false,
-        };
-        concerns && now_ms < self.until_ms
-    }
-
-    /// Whether it concerns a task whose data is in this base.
-    pub fn concerns(&self, task: &TaskId, base: &str) -> bool {
-        match &self.scope {
-            Scope::All => true,
-            Scope::Base(url) => url == base,
-            Scope::Task(id) => id == task,
-        }
-    }
 }
 
 impl BuildView {

@@ -4,7 +4,6 @@
 //! started before. Workers exit on their own after being idle for a while. A busy worker is stopped only if its pool's
 //! hours are used up, or if it is running on this machine when this command exits.
 
-mod pool;
 mod pools;
 
 use super::output;
@@ -12,14 +11,13 @@ use super::target::Target;
 use crate::replica::Identity;
 use crate::view::{Demand, ONLOOKER, PoolView, WorkerView};
 use anyhow::{bail, ensure};
+use imgcalc_cluster::scale::{Coordinators, Pool, PoolSpec, PoolsFile};
 use imgcalc_program::note;
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{DrainRequest, ScaleRequest};
 use imgcalc_proto::{from_wire, to_wire};
 use imgcalc_shared::digest::Digest;
-use pool::{Coordinators, Pool};
-use pools::PoolSpec;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
@@ -44,7 +42,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let pools::File { hours, pool: specs } = pools::read(&arguments.pools)?;
+    let PoolsFile { hours, pool: specs } = pools::read(&arguments.pools)?;
     let group = target.group().await?;
     if target.is_local()
         && specs.iter().any(PoolSpec::is_elsewhere)
@@ -67,7 +65,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         Coordinators { addresses, group }
     };
     let new = |spec| Pool::new(spec, target.data_dir.logs());
-    let mut pools: Vec<Pool> = block_in_place(|| specs.into_iter().map(new).collect::<anyhow::Result<_>>())?;
+    let mut pools: Vec<Pool> = block_in_place(|| specs.into_iter().map(new).collect::<Result<_, _>>())?;
     if arguments.dry_run {
         let views = pools.iter().map(Pool::view).collect();
         let (demand, id) = ask(&group, ONLOOKER, views, Vec::new())

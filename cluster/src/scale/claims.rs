@@ -1,6 +1,6 @@
 //! The pools that scalers report. Each pool is served by one scaler at a time.
 
-use crate::view::PoolView;
+use crate::scale::PoolView;
 use std::collections::BTreeMap;
 
 /// A scaler that is silent for this many ms loses its pools to another scaler.
@@ -8,7 +8,7 @@ const SILENT_MS_MAX: u64 = 15_000;
 
 /// The reported pools, by name.
 #[derive(Debug, Default)]
-pub(crate) struct Pools(BTreeMap<String, Reported>);
+pub struct Pools(BTreeMap<String, Reported>);
 
 #[derive(Debug)]
 struct Reported {
@@ -25,7 +25,7 @@ impl Reported {
 
 impl Pools {
     /// Stores a scaler's report. Returns the names of the pools that another scaler is serving.
-    pub(crate) fn report(&mut self, scaler: u64, views: Vec<PoolView>, now_ms: u64) -> Vec<String> {
+    pub fn report(&mut self, scaler: u64, views: Vec<PoolView>, now_ms: u64) -> Vec<String> {
         self.0.retain(|_, pool| pool.is_recent(now_ms));
         let mut taken = Vec::new();
         for view in views {
@@ -45,7 +45,7 @@ impl Pools {
     }
 
     /// The pools of all scalers that were heard from recently.
-    pub(super) fn views(&self, now_ms: u64) -> Vec<PoolView> {
+    pub fn views(&self, now_ms: u64) -> Vec<PoolView> {
         let pools = self.0.values().filter(|pool| pool.is_recent(now_ms));
         pools.map(|pool| pool.view.clone()).collect()
     }

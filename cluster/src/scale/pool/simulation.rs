@@ -2,8 +2,7 @@
 //! The scalers stall and are killed, and the leader is replaced.
 
 use super::*;
-use crate::leader::Pools;
-use imgcalc_cluster::ClusterError;
+use crate::scale::Pools;
 use proptest::prelude::*;
 use std::sync::Arc;
 

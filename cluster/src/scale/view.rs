@@ -1,7 +1,7 @@
 //! What the leader tells a scaler, and what a scaler tells it about its pools.
 
 use super::WorkerView;
-use imgcalc_cluster::Seen;
+use crate::Seen;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! The allocations of a pool that the coordinators have not heard from. An allocation is what a provider starts: a job, a
 //! pod or an instance.
 
-use crate::view::{WorkerView, allocation_of};
-use imgcalc_cluster::{Listed, Seen, WorkerState};
+use crate::scale::{WorkerView, allocation_of};
+use crate::{Listed, Seen, WorkerState};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
 //! Tests of a pool with a fake provider that the test controls.
 
 use super::*;
-use crate::view::{Scope, Trouble};
-use imgcalc_cluster::ClusterError;
+use crate::scale::{Scope, Trouble};
 use std::sync::{Arc, Mutex};
 
 /// A worker of the pool.

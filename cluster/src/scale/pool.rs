@@ -2,9 +2,11 @@
 
 mod roster;
 
-use super::pools::PoolSpec;
-use crate::view::{Demand, HoursBudget, PoolView, Waiting, WorkerView};
-use imgcalc_cluster::{Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker, WorkerState};
+use super::spec::PoolSpec;
+use crate::scale::{Demand, HoursBudget, PoolView, Waiting, WorkerView};
+use crate::{
+    ClusterError, Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker, WorkerState,
+};
 use imgcalc_program::note;
 use roster::{Roster, workers_of};
 use std::hash::{BuildHasher, RandomState};
@@ -17,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// How long workers on this machine have to hand back their tasks.
 const GRACE: Duration = Duration::from_secs(20);
 
-pub(super) struct Pool {
+pub struct Pool {
     spec: PoolSpec,
     provider: Box<dyn Provider>,
     scaler: Scaler,
@@ -38,12 +40,12 @@ pub(super) struct Pool {
 }
 
 /// What a new worker must know about the coordinators.
-pub(super) struct Coordinators {
+pub struct Coordinators {
     /// Separated by commas.
-    pub(super) addresses: String,
+    pub addresses: String,
     /// Id of their group. Workers carry it in their names, because several groups may use the same cluster. Empty if it is
     /// not known.
-    pub(super) group: String,
+    pub group: String,
 }
 
 /// What all workers of a pool have in common.
@@ -65,7 +67,7 @@ impl Capabilities {
 }
 
 impl Pool {
-    pub(super) fn new(spec: PoolSpec, logs: PathBuf) -> anyhow::Result<Pool> {
+    pub fn new(spec: PoolSpec, logs: PathBuf) -> Result<Pool, ClusterError> {
         let place = spec.place(logs);
         let hardware = place.hardware_class(spec.threads, spec.devices)?;
         let hardware = hardware.or(spec.hardware.clone());
@@ -92,23 +94,23 @@ impl Pool {
         })
     }
 
-    pub(super) fn view(&self) -> PoolView {
+    pub fn view(&self) -> PoolView {
         self.view.clone()
     }
 
     /// Takes the workers that exited without telling the coordinators.
-    pub(super) fn gone(&mut self) -> Vec<String> {
+    pub fn gone(&mut self) -> Vec<String> {
         std::mem::take(&mut self.gone)
     }
 
     /// Describes how a worker would be started, and the provider's response to that.
-    pub(super) fn preview(&self, coordinators: &Coordinators) -> anyhow::Result<String> {
+    pub fn preview(&self, coordinators: &Coordinators) -> Result<String, ClusterError> {
         let worker = self.worker(coordinators, Some(self.spec.idle_seconds));
-        Ok(self.provider.preview(&worker)?)
+        self.provider.preview(&worker)
     }
 
     /// Updates the GPU hours that pools have used. Together they may use `hours_max`.
-    pub(super) fn count_hours(pools: &mut [Pool], demand: &Demand, hours_max: Option<f64>) {
+    pub fn count_hours(pools: &mut [Pool], demand: &Demand, hours_max: Option<f64>) {
         for pool in &mut *pools {
             let hours = demand.hours.get(&pool.spec.name).copied().unwrap_or(0.0);
             pool.view.hours = hours * f64::from(pool.spec.devices);
@@ -135,7 +137,7 @@ impl Pool {
     /// Starts or withdraws workers. Subtracts from `demand` the workers that the pool provides. Returns those that must
     /// shut down because the pool's hours are used up. `met` lists the workers that the leader has reported since the
     /// previous check.
-    pub(super) fn step(
+    pub fn step(
         &mut self,
         demand: &mut Demand,
         met: &Mutex<Vec<WorkerView>>,
@@ -173,7 +175,7 @@ impl Pool {
     }
 
     /// The number of workers that the first [`Pool::step`] would start.
-    pub(super) fn would_start(&mut self, demand: &mut Demand, coordinators: &Coordinators) -> usize {
+    pub fn would_start(&mut self, demand: &mut Demand, coordinators: &Coordinators) -> usize {
         let decided = self.decide(demand, &Mutex::default(), coordinators, Duration::ZERO);
         decided.map_or(0, |(decision, _)| decision.start.next_multiple_of(self.size()))
     }
@@ -399,7 +401,7 @@ impl Pool {
     }
 
     /// Shuts down the workers on this machine cleanly, because they would not outlive this process.
-    pub(super) fn end(&mut self) {
+    pub fn end(&mut self) {
         if !self.spec.is_local() {
             return;
         }

@@ -1,0 +1,211 @@
+//! The file that defines the worker pools.
+
+use crate::Place;
+use imgcalc_shared::field::{FieldError, SECONDS_MAX, ensure};
+use serde::Deserialize;
+use std::path::PathBuf;
+
+/// Options of `imgcalc-worker` that a pool must not repeat.
+const SET_BY_SCALER: [&str; 6] = [
+    "--coordinators",
+    "--name",
+    "--threads",
+    "--devices",
+    "--workers",
+    "--idle-seconds",
+];
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PoolsFile {
+    /// GPU hours that all pools together may use.
+    pub hours: Option<f64>,
+    pub pool: Vec<PoolSpec>,
+}
+
+/// `[[pool]]`: workers with the same settings.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PoolSpec {
+    /// Prefix of its workers' names: lowercase letters and digits.
+    pub(super) name: String,
+    /// Number of workers that are kept even without work.
+    #[serde(default)]
+    pub(super) min: usize,
+    pub(super) max: usize,
+    /// CPU threads per worker. They are part of the hardware class, so they are fixed here.
+    pub(super) threads: u16,
+    /// GPUs per worker, which its trainings use together.
+    #[serde(default = "one")]
+    pub(super) devices: u16,
+    /// Number of workers that are started together in one job, pod or instance.
+    #[serde(default = "one")]
+    pub(super) workers_per_machine: u16,
+    /// A worker exits when it has had nothing to do for this long.
+    #[serde(default = "idle_seconds")]
+    pub(super) idle_seconds: u32,
+    /// Extra arguments for `imgcalc-worker`, such as `--base`.
+    #[serde(default)]
+    pub(super) worker: Vec<String>,
+    /// Hardware class of its workers. If missing, the first worker reports it.
+    pub(super) hardware: Option<String>,
+    /// GPU hours that its workers may spend on tasks.
+    pub(super) hours: Option<f64>,
+    /// Arguments for `sbatch`.
+    slurm: Option<Vec<String>>,
+    /// The pods that `kubectl` starts.
+    kubernetes: Option<PodSpec>,
+    /// A program that starts workers, and its first arguments.
+    command: Option<Vec<String>>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PodSpec {
+    /// Name of a `PodTemplate` in the cluster.
+    template: String,
+    namespace: Option<String>,
+}
+
+fn idle_seconds() -> u32 {
+    300
+}
+
+fn one() -> u16 {
+    1
+}
+
+impl PoolsFile {
+    pub fn check(&self) -> Result<(), FieldError> {
+        check_hours("hours", self.hours)?;
+        for (at, pool) in self.pool.iter().enumerate() {
+            pool.check()?;
+            let is_new = self.pool[..at].iter().all(|other| other.name != pool.name);
+            ensure(
+                is_new,
+                "pool.name",
+                &pool.name,
+                "is already used; give each pool its own name",
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl PoolSpec {
+    /// Where its workers run. `logs` is the folder for their logs, if the provider has none of its own.
+    pub(super) fn place(&self, logs: PathBuf) -> Place {
+        match (&self.slurm, &self.kubernetes, &self.command) {
+            (Some(arguments), _, _) => Place::Slurm {
+                logs,
+                arguments: arguments.clone(),
+            },
+            (_, Some(pod), _) => Place::Kubernetes {
+                template: pod.template.clone(),
+                namespace: pod.namespace.clone(),
+            },
+            (_, _, Some(program)) => Place::Custom {
+                program: program.clone(),
+            },
+            (None, None, None) => Place::Local { logs },
+        }
+    }
+
+    pub fn is_local(&self) -> bool {
+        self.places() == 0
+    }
+
+    /// Whether its workers probably run on other machines.
+    pub fn is_elsewhere(&self) -> bool {
+        self.slurm.is_some() || self.kubernetes.is_some()
+    }
+
+    /// Number of providers that it specifies.
+    fn places(&self) -> usize {
+        let named = [
+            self.slurm.is_some(),
+            self.kubernetes.is_some(),
+            self.command.is_some(),
+        ];
+        named.into_iter().filter(|named| *named).count()
+    }
+
+    fn check(&self) -> Result<(), FieldError> {
+        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        let is_name = !self.name.is_empty() && self.name.len() <= 40 && self.name.chars().all(is_plain);
+        let name = format!("{:?}", self.name);
+        ensure(
+            is_name,
+            "pool.name",
+            name,
+            "must be 1 to 40 lowercase letters or digits",
+        )?;
+        ensure(
+            (1..=10_000).contains(&self.max),
+            "pool.max",
+            self.max,
+            "must be from 1 to 10000",
+        )?;
+        ensure(
+            self.min <= self.max,
+            "pool.min",
+            self.min,
+            format!("must be at most {}, which is pool.max", self.max),
+        )?;
+        ensure(
+            (1..=1024).contains(&self.threads),
+            "pool.threads",
+            self.threads,
+            "must be from 1 to 1024",
+        )?;
+        ensure(
+            (1..=64).contains(&self.devices),
+            "pool.devices",
+            self.devices,
+            "must be from 1 to 64",
+        )?;
+        let size = self.workers_per_machine;
+        ensure(
+            (1..=64 / self.devices).contains(&size),
+            "pool.workers_per_machine",
+            size,
+            format!(
+                "must be from 1 to {}, for at most 64 devices per machine",
+                64 / self.devices
+            ),
+        )?;
+        ensure(
+            self.max.is_multiple_of(size.into()),
+            "pool.max",
+            self.max,
+            format!("must be a multiple of {size}, which is pool.workers_per_machine"),
+        )?;
+        ensure(
+            f64::from(self.idle_seconds) <= SECONDS_MAX,
+            "pool.idle_seconds",
+            self.idle_seconds,
+            format!("must be at most {SECONDS_MAX}, a day"),
+        )?;
+        check_hours("pool.hours", self.hours)?;
+        let mut names = self
+            .worker
+            .iter()
+            .filter_map(|argument| argument.split('=').next());
+        let repeated = names.find(|name| SET_BY_SCALER.contains(name));
+        ensure(
+            repeated.is_none(),
+            "pool.worker",
+            repeated.unwrap_or_default(),
+            "is set by the scaler; remove it, and use the pool's own fields",
+        )?;
+        let is_empty = self.command.as_ref().is_some_and(Vec::is_empty);
+        ensure(!is_empty, "pool.command", "[]", "must name a program")?;
+        let allowed = "takes at most one of `slurm`, `kubernetes` and `command`; without any, workers run on this machine";
+        ensure(self.places() <= 1, "pool", &self.name, allowed)
+    }
+}
+
+fn check_hours(field: &str, hours: Option<f64>) -> Result<(), FieldError> {
+    let hours = hours.unwrap_or(1.0);
+    ensure(hours.is_finite() && hours > 0.0, field, hours, "must be above 0")
+}
