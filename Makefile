@@ -38,7 +38,7 @@ setup-test: setup
 	@cluster/setup/wasm.sh
 
 build: setup
-	cargo build --release -p imgcalc-coordinator -p imgcalc-worker -p imgcalc-host --bins
+	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host --bins
 
 wheel: build
 	@shared/bindings/python/wheel/wheel.sh target/release target/wheel

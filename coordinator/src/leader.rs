@@ -25,7 +25,8 @@ mod versions;
 mod workers;
 
 pub(crate) use core::{Answer, Core, Decided};
-pub(crate) use logbook::{Logbook, read as log_lines};
+pub(crate) use logbook::Logbook;
+pub use logbook::read as log_lines;
 pub use maintenance::Maintenance;
 pub use request::{Directive, LeaderError, Lease, ProgressUpdate, WorkReply, WorkerFacts, WorkerId};
 pub(crate) use request::{Lines, Reply, Request};

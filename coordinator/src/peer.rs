@@ -26,7 +26,7 @@ mod waiting;
 pub use node::NodeError;
 
 pub(crate) use node::Greeting;
-pub(crate) use offline::{Contents, contents, read_state, read_whole_log};
+pub use offline::{Contents, contents, read_state, read_whole_log};
 
 use crate::leader::{
     Directive, LeaderError, LeaseTerms, Lines, Maintenance, ProgressUpdate, Reply, Request, WorkReply,
@@ -80,11 +80,11 @@ pub struct Peer {
     options: Options,
 }
 
-pub(crate) fn ledger_folder(data_dir: &Path) -> PathBuf {
+pub fn ledger_folder(data_dir: &Path) -> PathBuf {
     data_dir.join("ledger")
 }
 
-pub(crate) fn log_folder(data_dir: &Path) -> PathBuf {
+pub fn log_folder(data_dir: &Path) -> PathBuf {
     data_dir.join("logs")
 }
 

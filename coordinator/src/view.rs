@@ -12,7 +12,7 @@ use crate::replica::PeerId;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Ended, Plan, Planned, Results, plan};
 use imgcalc_shared::attempt::{Progress, Reads};
-use imgcalc_shared::task::{FailureClass, TaskId, Versions};
+use imgcalc_shared::task::{FailureClass, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

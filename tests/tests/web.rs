@@ -107,7 +107,7 @@ fn gateway(sandbox: &Sandbox, more: &[&str]) -> anyhow::Result<(Running, String)
 #[test]
 fn every_file_of_the_page_is_listed() {
     let folder = root().join("coordinator/web");
-    let listed = std::fs::read_to_string(root().join("coordinator/src/cli/web/page.rs")).expect("the list");
+    let listed = std::fs::read_to_string(root().join("coordinator/cli/src/web/page.rs")).expect("the list");
     let files = std::fs::read_dir(&folder)
         .expect("the page")
         .filter_map(|file| Some(file.ok()?.path()));

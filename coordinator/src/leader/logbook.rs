@@ -25,7 +25,7 @@ pub(crate) fn file(folder: &Path, build: &BuildId) -> PathBuf {
 }
 
 /// The last lines of a build's log file, at most [`BYTES_MAX`] in all. A missing file has none.
-pub(crate) fn read(folder: &Path, build: &BuildId) -> io::Result<Vec<String>> {
+pub fn read(folder: &Path, build: &BuildId) -> io::Result<Vec<String>> {
     read_last(&file(folder, build), BYTES_MAX)
 }
 

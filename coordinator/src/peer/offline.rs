@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// What a peer finds in its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Contents {
+pub enum Contents {
     /// No sign that it has taken part in its group.
     Empty,
     /// The ledger of a group in which only this peer votes.
@@ -20,7 +20,7 @@ pub(crate) enum Contents {
 }
 
 /// Opens the log of a peer, or creates it, and closes it again.
-pub(crate) fn contents(data_dir: &Path, peer: &Identity) -> Result<Contents, LogError> {
+pub fn contents(data_dir: &Path, peer: &Identity) -> Result<Contents, LogError> {
     let disk = FolderDisk::at(ledger_folder(data_dir));
     let (_log, recovered) = Log::open(disk.clone())?;
     Ok(if last_committed(&recovered, peer)? == u64::MAX {
@@ -34,7 +34,7 @@ pub(crate) fn contents(data_dir: &Path, peer: &Identity) -> Result<Contents, Log
 
 /// Reads the state from a data directory that no running peer has open. For a standalone peer this is the
 /// whole state; for a member of a group, it is what this peer knows to be committed.
-pub(crate) fn read_state(data_dir: &Path) -> Result<State, NodeError> {
+pub fn read_state(data_dir: &Path) -> Result<State, NodeError> {
     let recovered = Log::read(&FolderDisk::at(ledger_folder(data_dir)))?;
     let identity = Identity::read(data_dir).ok().flatten();
     let commit = last_committed(&recovered, &identity.unwrap_or_else(Identity::alone))?;
@@ -43,7 +43,7 @@ pub(crate) fn read_state(data_dir: &Path) -> Result<State, NodeError> {
 
 /// Like [`read_state`], but includes the entries that the peer does not know to be committed. The group may have
 /// acknowledged them.
-pub(crate) fn read_whole_log(data_dir: &Path) -> Result<State, NodeError> {
+pub fn read_whole_log(data_dir: &Path) -> Result<State, NodeError> {
     replay(Log::read(&FolderDisk::at(ledger_folder(data_dir)))?, u64::MAX)
 }
 

@@ -1,0 +1,76 @@
+//! `imgcalc data verify`: checks that all objects of a dataset in a base are intact.
+
+use super::progress::Display;
+use crate::output::{self, Output};
+use crate::units;
+use anyhow::ensure;
+use imgcalc_data::Base;
+use imgcalc_data::verify::Verified;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// Name of the dataset.
+    name: String,
+    /// Base that contains the dataset: a folder or s3://bucket/prefix.
+    #[arg(long)]
+    base: String,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
+    let found = imgcalc_data::verify(
+        &Base::open_existing(&arguments.base)?,
+        &arguments.name,
+        &Display::new(),
+    )?;
+    let printed = arguments.output.print(&found, text);
+    let problems = problems(&found);
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
+    printed
+}
+
+/// What is wrong, and what follows from it.
+fn problems(found: &Verified) -> Vec<String> {
+    let (damaged, newer, all) = (found.damaged.len(), found.newer.len(), found.objects);
+    let problems = [
+        (damaged > 0, format!("{damaged} of {all} objects are damaged")),
+        (
+            damaged as u64 > found.damaged_columns,
+            "importing the same source again repairs pixels, labels and kept files".into(),
+        ),
+        (
+            found.damaged_columns > 0,
+            "damaged columns are made again from the pixels by the first task that reads the damaged part"
+                .into(),
+        ),
+        (
+            newer > 0,
+            format!(
+                "{newer} of {all} objects were written by a newer release; upgrade this program to check them"
+            ),
+        ),
+    ];
+    let problems = problems.into_iter().filter(|(holds, _)| *holds);
+    problems.map(|(_, words)| words).collect()
+}
+
+fn text(found: &Verified) -> String {
+    let objects = |objects: u64, bytes: u64| format!("{objects} objects, {}", units::bytes(bytes as f64));
+    let mut facts = vec![
+        ("dataset", found.name.clone()),
+        ("digest", found.digest.to_string()),
+        ("checked", objects(found.objects, found.bytes)),
+    ];
+    for columns in &found.columns {
+        let objects = objects(columns.objects as u64, columns.bytes);
+        facts.push(("columns", format!("{}: {objects}", columns.stored)));
+    }
+    facts.extend(found.unknown.iter().map(|key| ("unknown", key.clone())));
+    facts.extend(found.newer.iter().map(|why| ("newer", why.clone())));
+    facts.extend(found.damaged.iter().map(|damage| ("damaged", damage.clone())));
+    if found.damaged.is_empty() {
+        facts.push(("damaged", "nothing".into()));
+    }
+    output::facts(facts)
+}

@@ -1,0 +1,242 @@
+//! The subcommands of `imgcalc`. Data goes to stdout; progress and hints go to stderr.
+
+mod amendment;
+mod build;
+mod candidate;
+mod certs;
+mod classify;
+mod control;
+mod copy;
+mod data;
+mod data_dir;
+mod decode;
+mod deploy;
+mod df;
+mod embedding;
+mod encode;
+mod explain;
+mod explore;
+mod extend;
+mod first_weights;
+mod gc;
+mod host;
+mod html;
+mod inspect;
+mod local;
+mod logs;
+mod ls;
+mod maintain;
+mod migrate;
+mod missing_worker;
+mod named;
+mod net_search;
+mod nets;
+mod output;
+mod peers;
+mod plan;
+mod pools;
+mod profile;
+mod progress;
+mod recommendation;
+mod refine;
+mod repair;
+mod report;
+mod rm;
+mod scale;
+mod sensitivity;
+mod serve;
+mod source;
+mod space;
+mod spec_file;
+mod status;
+mod submit;
+mod target;
+mod trials;
+mod units;
+mod watch;
+mod web;
+mod weights;
+mod worker_program;
+mod workers;
+
+use clap::{Parser, Subcommand};
+use imgcalc_coordinator::ledger::Wanted;
+use imgcalc_program::logging;
+use output::Exit;
+use std::process::ExitCode;
+use target::{Target, TargetArgs};
+use tokio::task::block_in_place;
+
+/// Finds the storage format that gives an image-AI task the best accuracy for its inference time and size.
+#[derive(Debug, Parser)]
+#[command(name = "imgcalc", version, arg_required_else_help = true)]
+pub struct Cli {
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Run a whole build on this machine, or continue one.
+    Build(build::Args),
+    /// Run one coordinator of a group.
+    Serve(serve::Args),
+    /// Submit a build to a group of coordinators.
+    Submit(submit::Args),
+    /// Show what a build would do and cost, without running it.
+    Plan(plan::Args),
+    /// List the formats of a build that fit a budget, or its Pareto front if no budget is given.
+    Explore(explore::Args),
+    /// Train formats in one bucket of a build, to replace predicted accuracies with measured ones.
+    Refine(refine::Args),
+    /// Continue a build's search with a larger budget.
+    Extend(extend::Args),
+    /// Fully train the net for a format, and write it to a package that `imgcalc host` can serve.
+    Deploy(deploy::Args),
+    /// Serve packages over HTTP and gRPC.
+    Host(host::Args),
+    /// Classify images with a running `imgcalc host`.
+    Classify(classify::Args),
+    /// Write the report of a build: one HTML file with plots.
+    Report(report::Args),
+    /// List builds.
+    Ls(ls::Args),
+    /// Show the progress of a build.
+    Status(status::Args),
+    /// Explain why a trial was started, continued, stopped or copied, why a net was trained or left out, or why a
+    /// format was recommended. After a sensitivity analysis, explain what matters in a format.
+    Explain(explain::Args),
+    /// Print the log of a build.
+    Logs(logs::Args),
+    /// Pause a build until it is resumed; its trainings then continue from their last checkpoints.
+    Pause(control::Args),
+    /// Resume a paused or cancelled build.
+    Resume(control::Args),
+    /// Cancel a build; submitting it again continues it.
+    Cancel(control::Args),
+    /// Change the priority of a build.
+    Priority(control::PriorityArgs),
+    /// Retry tasks that a build has given up on; links that had to start from other weights are retrained.
+    Retry(control::RetryArgs),
+    /// Check the weights of a build, and make those that are missing or damaged again.
+    Repair(repair::Args),
+    /// Save all builds and results to one file; coordinators may keep running.
+    Backup(maintain::FileArgs),
+    /// Load a backup into a new data directory or a new group.
+    Restore(maintain::FileArgs),
+    /// Tell all builds that their base has moved.
+    Relocate(maintain::RelocateArgs),
+    /// Show how much space is used in the data directory and in bases.
+    Df(df::Args),
+    /// Remove builds, datasets, nets or weights, and delete the data that only they need.
+    Rm(rm::Args),
+    /// Delete unused data: old versions of datasets, and leftovers from interrupted work.
+    Gc(gc::Args),
+    /// Show or change the coordinators of a group.
+    Peers(peers::Args),
+    /// Start workers when tasks are waiting: on this machine, on Slurm, on Kubernetes, or through your own program.
+    Scale(scale::Args),
+    /// List the pools that `imgcalc scale` serves.
+    Pools(pools::Args),
+    /// List workers, or shut one down cleanly.
+    Workers(workers::Args),
+    /// Show builds, formats and workers in the browser, and start builds from there.
+    Web(web::Args),
+    /// Export the measured profile of a build for use elsewhere.
+    Profile(profile::Args),
+    /// Create a development CA and credentials for coordinators, workers and clients.
+    ///
+    /// The private key of the CA is stored unencrypted in DIR/ca. This is fine for development, and for
+    /// groups whose DIR stays on one trusted machine. You can also use any other CA. Each certificate's subject
+    /// alternative names must include its role as a URI (imgcalc://role/peer, imgcalc://role/worker or
+    /// imgcalc://role/client) and, for a peer, its host names.
+    Certs(certs::Args),
+    /// Import, check and inspect datasets.
+    Data(data::Args),
+    /// List the available nets, or add one to a base.
+    Nets(nets::Args),
+    /// List the weights in a base that trainings can start from, or add new ones.
+    Weights(weights::Args),
+    /// Encode images to a storage format, one .ic file each.
+    Encode(encode::Args),
+    /// Decode .ic files to PNG for viewing.
+    Decode(decode::Args),
+    /// Show what a stored object or file contains and whether it is intact.
+    Inspect(inspect::Args),
+    /// Convert the bases and the data directory of release 87673cb; the originals stay as they are.
+    Migrate(migrate::Args),
+}
+
+/// Parses the command line, runs the subcommand and returns the exit code.
+pub fn main() -> ExitCode {
+    let cli: Cli = imgcalc_program::arguments::parse();
+    logging::init("warn");
+    let Err(error) = run(cli) else {
+        return ExitCode::SUCCESS;
+    };
+    if let Some(Exit(status)) = error.downcast_ref() {
+        return ExitCode::from(*status);
+    }
+    logging::fatal(error);
+    ExitCode::FAILURE
+}
+
+fn run(cli: Cli) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
+    let done = runtime.block_on(async {
+        // Resolved on demand, so that subcommands that need no coordinator also work without a home directory
+        // or valid credentials.
+        let target = || Target::of(cli.target);
+        match cli.verb {
+            Verb::Build(arguments) => build::run(arguments, &target()?).await,
+            Verb::Serve(arguments) => serve::run(arguments, &target()?).await,
+            Verb::Submit(arguments) => submit::run(arguments, &target()?).await,
+            Verb::Plan(arguments) => plan::run(arguments, target().ok().as_ref()).await,
+            Verb::Explore(arguments) => explore::run(arguments, &target()?).await,
+            Verb::Refine(arguments) => refine::run(arguments, &target()?).await,
+            Verb::Extend(arguments) => extend::run(arguments, &target()?).await,
+            Verb::Deploy(arguments) => deploy::run(arguments, &target()?).await,
+            Verb::Host(arguments) => host::run(arguments),
+            Verb::Classify(arguments) => classify::run(arguments).await,
+            Verb::Report(arguments) => report::run(arguments, &target()?).await,
+            Verb::Ls(arguments) => ls::run(arguments, &target()?).await,
+            Verb::Status(arguments) => status::run(arguments, &target()?).await,
+            Verb::Explain(arguments) => explain::run(arguments, &target()?).await,
+            Verb::Logs(arguments) => logs::run(arguments, &target()?).await,
+            Verb::Pause(arguments) => control::run(arguments, Wanted::Pause, &target()?).await,
+            Verb::Resume(arguments) => control::run(arguments, Wanted::Run, &target()?).await,
+            Verb::Cancel(arguments) => control::run(arguments, Wanted::Cancel, &target()?).await,
+            Verb::Priority(arguments) => control::priority(arguments, &target()?).await,
+            Verb::Retry(arguments) => control::retry(arguments, &target()?).await,
+            Verb::Repair(arguments) => repair::run(arguments, &target()?).await,
+            Verb::Backup(arguments) => maintain::backup(arguments, &target()?).await,
+            Verb::Restore(arguments) => maintain::restore(arguments, &target()?).await,
+            Verb::Relocate(arguments) => maintain::relocate(arguments, &target()?).await,
+            Verb::Df(arguments) => df::run(arguments, &target()?).await,
+            Verb::Rm(arguments) => rm::run(arguments, &target()?).await,
+            Verb::Gc(arguments) => gc::run(arguments, &target()?).await,
+            Verb::Peers(arguments) => peers::run(arguments, &target()?).await,
+            Verb::Scale(arguments) => scale::run(arguments, &target()?).await,
+            Verb::Pools(arguments) => pools::run(arguments, &target()?).await,
+            Verb::Workers(arguments) => workers::run(arguments, &target()?).await,
+            Verb::Web(arguments) => web::run(arguments, target()?).await,
+            Verb::Profile(arguments) => profile::run(arguments, &target()?).await,
+            Verb::Certs(arguments) => certs::run(arguments),
+            Verb::Data(arguments) => block_in_place(|| data::run(arguments)),
+            Verb::Nets(arguments) => block_in_place(|| nets::run(arguments)),
+            Verb::Weights(arguments) => block_in_place(|| weights::run(arguments)),
+            Verb::Encode(arguments) => block_in_place(|| encode::run(&arguments)),
+            Verb::Decode(arguments) => block_in_place(|| decode::run(&arguments)),
+            Verb::Inspect(arguments) => block_in_place(|| inspect::run(&arguments)),
+            Verb::Migrate(arguments) => block_in_place(|| migrate::run(&arguments)),
+        }
+    });
+    // Open streams must not keep the process alive.
+    runtime.shutdown_background();
+    done
+}

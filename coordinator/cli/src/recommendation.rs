@@ -1,0 +1,223 @@
+//! The answer of a build: the recommended format for each of several budgets, compared with JPEG.
+
+use super::output::{self, Output};
+use super::target::Target;
+use super::units::{self, percent};
+use super::{candidate, explore, net_search, report, sensitivity};
+use anyhow::{bail, ensure};
+use imgcalc_coordinator::ledger::{BuildPhase, Ending};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::build::{Build, BuildId};
+use imgcalc_planning::explore::{Answer, Baseline, Recommendation};
+use imgcalc_planning::plan::Plan;
+use imgcalc_program::note;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+pub(super) const LEARNED_NOTHING: &str = "no trained format is better than guessing, so the accuracies say \
+                                          nothing about the formats; train for longer, or check the images and labels";
+
+#[derive(Debug, Default, clap::Args)]
+pub(super) struct AnswerArgs {
+    #[command(flatten)]
+    output: Output,
+    /// Write the report to this file [default: a file in the data directory].
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+}
+
+impl AnswerArgs {
+    /// Refuses options that need the answer, because the program exits before the build ends.
+    pub(super) fn refuse_report_without_wait(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.report.is_none(),
+            "--report needs --wait: the report is written when the build ends"
+        );
+        Ok(())
+    }
+
+    /// Prints the id of a build without waiting for its answer.
+    pub(super) fn print_id(&self, id: &BuildId) -> anyhow::Result<()> {
+        self.output.print(&json!({ "build": id }), |_| id)
+    }
+
+    /// Prints the answer of a build that has ended, and writes its report. `changed` is the effect of a
+    /// refinement: its JSON replaces that of the answer, and its text is printed above the answer. This fails
+    /// afterwards if any result is missing.
+    pub(super) fn give(
+        self,
+        view: &BuildView,
+        changed: Option<(Value, String)>,
+        target: &Target,
+    ) -> anyhow::Result<()> {
+        if let BuildPhase::Ended {
+            ending: Ending::Refused(reason),
+            ..
+        } = &view.phase
+        {
+            bail!("the build cannot be done: {reason}");
+        }
+        let plan = view.plan();
+        let answer = plan.answer(&view.build);
+        let report = report::save(view, &plan, &answer, self.report, target)?;
+        let amended = changed.is_some();
+        let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
+        let value = super::migrate::aliases::added(value);
+        self.output
+            .print(&value, |_| output::sections([above, text(view, &answer)]))?;
+        hint(view, &plan, &answer, target);
+        note!("report: {}", report.display());
+        if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
+            bail!("the search over {search} has no result; `missing` above says why");
+        }
+        ensure!(
+            amended || plan.chain_expected == 0 || !answer.chain.is_empty(),
+            "every training of the chain failed; `missing` above says why"
+        );
+        ensure!(
+            answer.missing.is_empty(),
+            "the answer is incomplete; `missing` above says what it lacks, and `imgcalc retry {}` tries failed tasks again",
+            view.id
+        );
+        Ok(())
+    }
+}
+
+/// The search, if any, that produced no result in a finished build.
+fn fruitless(build: &Build, answer: &Answer) -> Option<&'static str> {
+    let nets = answer.nets.as_ref().and_then(|nets| nets.best);
+    let trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
+    match (&build.search_nets, &build.search_hyper) {
+        (Some(_), _) if nets.is_none() => Some("nets"),
+        (_, Some(_)) if trial.is_none() => Some("hyper-parameters"),
+        _ => None,
+    }
+}
+
+/// The answer as JSON. The field names are part of the public interface.
+fn value(view: &BuildView, answer: &Answer) -> Value {
+    let recommendation = |one: &Recommendation| {
+        json!({
+            "time_max": one.time,
+            "time_us_max": one.query.time_us,
+            "bytes_max": one.query.bytes,
+            "recommended": one.best.map(candidate::value),
+        })
+    };
+    let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
+    let recommendations: Vec<Value> = recommendations.iter().map(recommendation).collect();
+    json!({
+        "build": answer.build,
+        "recommendations": recommendations,
+        "baselines": answer.baselines,
+        "strategies": answer.strategies,
+        "recommended": answer.embedding.as_ref().map(|embedding| &embedding.steps),
+        "sensitivity": answer.sensitivity,
+        "best_net": answer.nets.as_ref().and_then(net_search::best_value),
+        "best_trial": answer.hyper.as_ref().and_then(|search| search.best.as_ref()),
+        "missing": answer.missing,
+    })
+}
+
+fn text(view: &BuildView, answer: &Answer) -> String {
+    let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
+    let reference = answer.reference();
+    let recommendations = recommendations.iter().map(|one| row(one, reference));
+    let baselines = answer.baselines.iter();
+    let baselines = baselines.map(|baseline| baseline_row(baseline, reference));
+    let measure = answer.measure();
+    let headings =
+        format!("within | format | >{measure} | >95 % | basis | >time | >bytes | >vs JPEG time | >space");
+    let table = output::table(&headings, recommendations.chain(baselines));
+    let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
+    let nets = answer.nets.as_ref();
+    let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));
+    let best_net = best_net.map(|(words, format)| format!("best net: {words}, on {format}"));
+    let best_trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
+    let best_trial = best_trial.map(|best| {
+        format!(
+            "best trial: {} in {} after {} epochs, with {}",
+            percent(Some(best.accuracy)),
+            best.trial,
+            best.epochs,
+            best.point
+        )
+    });
+    output::sections(
+        [Some(table.to_string()), analysis, best_net, best_trial]
+            .into_iter()
+            .flatten(),
+    )
+}
+
+fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
+    let build = &answer.build;
+    if plan.has_learned_nothing(&view.build) {
+        note!("{LEARNED_NOTHING}");
+    }
+    if let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
+        note!(
+            "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best}"
+        );
+    }
+    for missing in &answer.missing {
+        note!("missing: {missing}");
+    }
+    if let Some(doubt) = explore::doubt(answer) {
+        note!("{doubt}");
+    }
+    if view.quarantined().next().is_some() {
+        note!("tasks failed; `imgcalc logs {build}` shows why");
+    }
+    note!(
+        "for other budgets: imgcalc explore {build} {} --time \"2x fastest\"",
+        target.flag()
+    );
+}
+
+fn row(recommendation: &Recommendation, reference: Option<&Baseline>) -> Vec<String> {
+    let within = match (recommendation.query.time_us, recommendation.query.bytes) {
+        (Some(time), _) => units::budget(time, recommendation.time),
+        (_, Some(bytes)) => units::bytes(bytes),
+        _ => "any".into(),
+    };
+    let Some(best) = recommendation.best else {
+        return vec![within, "nothing fits".into()];
+    };
+    let [time, space] = ratios(reference, best.time_us, best.bytes);
+    let [accuracy, interval, known_by] = candidate::accuracy(best);
+    vec![
+        within,
+        best.format.to_string(),
+        accuracy,
+        interval,
+        known_by,
+        units::measured(best.time_us, best.doubtful),
+        units::bytes(best.bytes),
+        time,
+        space,
+    ]
+}
+
+/// How many times faster and smaller something is than the reference.
+fn ratios(reference: Option<&Baseline>, time_us: f64, bytes: f64) -> [String; 2] {
+    let ratio = |baseline: f64, own: f64| format!("{:.1}×", baseline / own);
+    reference.map_or(["-".into(), "-".into()], |reference| {
+        [ratio(reference.time_us, time_us), ratio(reference.bytes, bytes)]
+    })
+}
+
+fn baseline_row(baseline: &Baseline, reference: Option<&Baseline>) -> Vec<String> {
+    let [time, space] = ratios(reference, baseline.time_us, baseline.bytes);
+    vec![
+        "baseline".into(),
+        baseline.files.to_string(),
+        percent(baseline.accuracy),
+        "-".into(),
+        baseline.accuracy.map_or("-", |_| "measured").into(),
+        units::measured(baseline.time_us, baseline.doubtful),
+        units::bytes(baseline.bytes),
+        time,
+        space,
+    ]
+}

@@ -1,0 +1,174 @@
+//! Where subcommands read builds from: running coordinators, or the ledger in a data directory.
+
+use super::data_dir::DataDir;
+use super::migrate;
+use anyhow::{Context, bail};
+use imgcalc_coordinator::ledger::State;
+use imgcalc_coordinator::peer::{NodeError, read_state};
+use imgcalc_coordinator::replica::log::LogError;
+use imgcalc_coordinator::view::{self, BuildView, Overview, Removal};
+use imgcalc_data::space::Needs;
+use imgcalc_planning::build::BuildId;
+use imgcalc_proto::client::LeaderClient;
+use imgcalc_proto::from_wire;
+use imgcalc_proto::security::Credentials;
+use imgcalc_proto::v1::builds_client::BuildsClient;
+use imgcalc_proto::v1::{GetRequest, NeedsRequest, OverviewRequest, RemoveRequest};
+use std::time::{Duration, Instant};
+
+/// How long to wait for a process that holds the directory but has not published its address yet.
+const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
+
+pub(super) enum Source {
+    Running(LeaderClient),
+    /// The state in the ledger of a data directory that no process holds.
+    Offline(Box<State>),
+}
+
+impl Source {
+    /// Finds the coordinator that is running on a data directory or, if there is none, reads the ledger.
+    pub(super) async fn of(data_dir: &DataDir, credentials: Option<&Credentials>) -> anyhow::Result<Source> {
+        let since = Instant::now();
+        loop {
+            match data_dir.holder()? {
+                Some(holder) => {
+                    if let Some(address) = holder.address {
+                        let credentials = credentials.filter(|_| holder.is_secure);
+                        return Ok(Source::Running(LeaderClient::new(
+                            &[address],
+                            credentials.cloned(),
+                        )?));
+                    }
+                }
+                None if !data_dir.ledger().exists() => {
+                    bail!(
+                        "there is no build in {}; start one with `imgcalc build SPEC`, or name running coordinators with --to",
+                        data_dir.0.display()
+                    )
+                }
+                None => match read_state(&data_dir.0) {
+                    Ok(state) => return Ok(Source::Offline(Box::new(state))),
+                    // Another subcommand is reading the ledger, or a build has just started.
+                    Err(NodeError::Log(LogError::Busy { .. })) => {}
+                    Err(error) => return migrate::refuse_old(data_dir).and(Err(error.into())),
+                },
+            }
+            anyhow::ensure!(
+                since.elapsed() < ANNOUNCE_WAIT,
+                "the data directory {} is busy; try again",
+                data_dir.0.display()
+            );
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    pub(super) async fn overview(&mut self) -> anyhow::Result<Overview> {
+        match self {
+            Source::Running(group) => {
+                let reply = group.call(BuildsClient::overview, OverviewRequest {}).await?;
+                Ok(from_wire("overview", &reply.overview_json)?)
+            }
+            Source::Offline(state) => Ok(Overview::of(state, |_| None)),
+        }
+    }
+
+    /// What the builds need from their bases.
+    pub(super) async fn needs(&mut self) -> anyhow::Result<Needs> {
+        match self {
+            Source::Running(group) => {
+                let reply = group.call(BuildsClient::needs, NeedsRequest {}).await?;
+                Ok(from_wire("needs", &reply.needs_json)?)
+            }
+            Source::Offline(state) => Ok(view::needs(state)),
+        }
+    }
+
+    /// What would be removed with these builds.
+    pub(super) async fn removal(&mut self, builds: &[BuildId]) -> anyhow::Result<Removal> {
+        match self {
+            Source::Running(group) => remove(group, builds, true).await,
+            Source::Offline(state) => Removal::of(state, builds).map_err(anyhow::Error::msg),
+        }
+    }
+
+    pub(super) async fn view(&mut self, build: &BuildId) -> anyhow::Result<BuildView> {
+        match self {
+            Source::Running(group) => {
+                let build = build.to_string();
+                let reply = group.call(BuildsClient::get, GetRequest { build }).await?;
+                Ok(from_wire("view", &reply.view_json)?)
+            }
+            Source::Offline(state) => {
+                BuildView::of(state, build, Vec::new()).with_context(|| format!("there is no build {build}"))
+            }
+        }
+    }
+
+    /// Finds the build that `text` refers to: by id, by name (the latest build of that name), or by an id prefix if only
+    /// one build matches. Without `text`, returns the latest build.
+    pub(super) async fn find(&mut self, text: Option<&str>) -> anyhow::Result<BuildId> {
+        let ids: Vec<BuildId> = match self {
+            // An overview would plan every build, and only the ids are needed here.
+            Source::Offline(state) => {
+                let mut builds: Vec<_> = state.builds().iter().collect();
+                builds.sort_by_key(|(_, build)| build.submitted_at_ms);
+                builds.into_iter().map(|(id, _)| id.clone()).collect()
+            }
+            Source::Running(_) => self
+                .overview()
+                .await?
+                .builds
+                .into_iter()
+                .map(|build| build.id)
+                .collect(),
+        };
+        find_among(&ids, text)
+    }
+}
+
+/// Finds a build as [`Source::find`] does. `ids` lists all builds, oldest first.
+pub(super) fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId> {
+    let Some(text) = text else {
+        return ids
+            .last()
+            .cloned()
+            .context("there is no build yet; start one with `imgcalc build SPEC`");
+    };
+    let named = |id: &&BuildId| id.0.rsplit_once('-').is_some_and(|(name, _)| name == text);
+    if let Some(found) = ids
+        .iter()
+        .find(|id| id.0 == text)
+        .or_else(|| ids.iter().rev().find(named))
+    {
+        return Ok(found.clone());
+    }
+    // An unset shell variable gives an empty string, which is a prefix of every id.
+    let begins = |id: &&BuildId| !text.is_empty() && id.0.starts_with(text);
+    let matching: Vec<&BuildId> = ids.iter().filter(begins).collect();
+    let list = |ids: &[&BuildId]| ids.iter().map(|id| id.0.as_str()).collect::<Vec<_>>().join(", ");
+    match matching.as_slice() {
+        [one] => Ok((*one).clone()),
+        [] if ids.is_empty() => {
+            bail!("there is no build {text:?}: there are no builds yet; start one with `imgcalc build SPEC`")
+        }
+        [] => {
+            let known: Vec<&BuildId> = ids.iter().collect();
+            bail!("there is no build {text:?}; there are: {}", list(&known))
+        }
+        several => bail!("{text:?} matches several builds: {}", list(several)),
+    }
+}
+
+/// Removes builds from the ledger of running coordinators. A dry run changes nothing.
+pub(super) async fn remove(
+    group: &LeaderClient,
+    builds: &[BuildId],
+    dry_run: bool,
+) -> anyhow::Result<Removal> {
+    let request = RemoveRequest {
+        builds: builds.iter().map(BuildId::to_string).collect(),
+        dry_run,
+    };
+    let reply = group.call(BuildsClient::remove, request).await?;
+    Ok(from_wire("removal", &reply.removal_json)?)
+}

@@ -1,0 +1,167 @@
+//! How much space everything takes, and how to delete it: shared by `df`, `rm` and `gc`.
+
+use super::output::{self, Output};
+use super::target::Target;
+use super::units;
+use anyhow::Context;
+use imgcalc_coordinator::view::build_needs;
+use imgcalc_data::Base;
+use imgcalc_data::space::{BuildNeeds, Case, Contents, Needs, Note, Sorted, Unused, What};
+use imgcalc_planning::build::Build;
+use imgcalc_program::note;
+use imgcalc_shared::task::Failure;
+use serde::Serialize;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::time::Duration;
+use tokio::task::block_in_place;
+
+/// By default, objects written or replaced within this period are not treated as unused.
+const RECENT: Duration = Duration::from_secs(24 * 3600);
+
+/// The option that every verb needs before it deletes anything.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(super) struct Delete {
+    /// Delete; without this option, only show what would be deleted.
+    #[arg(long, short)]
+    pub(super) yes: bool,
+    #[command(flatten)]
+    pub(super) output: Output,
+}
+
+/// Objects that serve the same purpose.
+#[derive(Debug, Serialize)]
+pub(super) struct Part {
+    #[serde(flatten)]
+    what: What,
+    objects: usize,
+    pub(super) bytes: u64,
+}
+
+impl Part {
+    /// Files that nothing needs.
+    pub(super) fn remains(objects: usize, bytes: u64) -> Part {
+        Part {
+            what: What::Unused {
+                what: Unused::Remains,
+            },
+            objects,
+            bytes,
+        }
+    }
+}
+
+pub(super) fn parts(sorted: &Sorted) -> Vec<Part> {
+    let part = |(what, objects): (&What, &Vec<_>)| Part {
+        what: what.clone(),
+        objects: objects.len(),
+        bytes: objects
+            .iter()
+            .map(|object: &&imgcalc_data::Object| object.bytes)
+            .sum(),
+    };
+    sorted.iter().map(part).collect()
+}
+
+/// The default assumptions. `needs` comes from the ledger in use.
+pub(super) fn usual(needs: Option<&Needs>) -> Case<'_> {
+    Case {
+        needs,
+        recent_ms: ago(RECENT),
+        ..Case::default()
+    }
+}
+
+/// The time `age` ago, in milliseconds since 1970.
+pub(super) fn ago(age: Duration) -> u64 {
+    imgcalc_program::now_ms().saturating_sub(age.as_millis() as u64)
+}
+
+pub(super) fn table(parts: &[Part]) -> String {
+    let row =
+        |name: String, objects: usize, bytes: u64| [name, objects.to_string(), units::bytes(bytes as f64)];
+    let rows = parts
+        .iter()
+        .map(|part| row(words(&part.what), part.objects, part.bytes));
+    let all = parts.iter().fold((0, 0), |(objects, bytes), part| {
+        (objects + part.objects, bytes + part.bytes)
+    });
+    let total = row("total".into(), all.0, all.1);
+    output::table("what | >objects | >size", rows.chain([total])).trim_fmt()
+}
+
+/// Reads everything that determines which objects in a base are in use. Warns about damaged objects.
+pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
+    let contents = Contents::read(base)?;
+    for why in contents.damaged.values() {
+        note!("warning: {why}; anything it may refer to will be kept");
+    }
+    Ok(contents)
+}
+
+/// Leaves a note about a build in its base, so that other users of the base keep the objects that the build needs.
+pub(super) fn leave_note(build: &Build, needs: &Needs, target: &Target) {
+    leave_notes(&[build_needs(&build.id(), build)], needs, &target.place());
+}
+
+/// Like [`leave_note`], for several builds of the ledger at `place`.
+pub(super) fn leave_notes(builds: &[BuildNeeds], needs: &Needs, place: &str) {
+    for build in builds {
+        let note = Note {
+            ledger: *needs.tokens.start(),
+            place: place.into(),
+            needs: build.clone(),
+        };
+        let left = block_in_place(|| imgcalc_data::space::note(&Base::open_existing(&build.base)?, &note));
+        if let Err(failure) = left {
+            note!(
+                "warning: {}; `imgcalc rm` and `imgcalc gc` with other data directories will not know that the build uses \
+                 its dataset",
+                failure.message
+            );
+        }
+    }
+}
+
+/// Deletes objects, unless they have been written again since they were listed.
+pub(super) fn delete(base: &Base, sorted: &Sorted) -> Result<(), Failure> {
+    let objects: Vec<_> = sorted.values().flatten().copied().collect();
+    base.sweep(&objects)
+}
+
+/// Deletes a file in the data directory, if it exists.
+pub(super) fn delete_file(path: &Path) -> anyhow::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(error).with_context(|| format!("cannot delete {}", path.display()))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn words(what: &What) -> String {
+    match what {
+        What::Dataset { name } => format!("dataset {name}: images"),
+        What::Columns { dataset, stored } => format!("dataset {dataset}: columns {stored}"),
+        What::IdleColumns { dataset, stored } => {
+            format!("dataset {dataset}: columns {stored}, read by no build")
+        }
+        What::Net { name } => format!("net {name}"),
+        What::Weights { name } => format!("weights {name}"),
+        What::Trainings { build } => format!("build {build}: weights"),
+        What::Checkpoints { build } => format!("build {build}: checkpoints"),
+        What::Others { place } => format!("trainings of {place}"),
+        What::Imports => "unfinished imports".into(),
+        What::Names => "names and notes".into(),
+        What::Unknown => "other files".into(),
+        What::Unused { what } => match what {
+            Unused::Datasets => "unused: datasets without a name".into(),
+            Unused::Imports => "unused: interrupted imports".into(),
+            Unused::Nets => "unused: nets and weights without a name".into(),
+            Unused::Attempts => "unused: left behind by trainings".into(),
+            Unused::Remains => {
+                "unused: temporary files, old worker logs, and notes and logs of removed builds".into()
+            }
+        },
+    }
+}

@@ -1,0 +1,176 @@
+//! Where a subcommand finds its coordinators: at the given addresses, or through a data directory on this machine.
+
+use super::data_dir::DataDir;
+use super::source::Source;
+use anyhow::Context;
+use imgcalc_cluster::quoted;
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::space::Needs;
+use imgcalc_proto::client::LeaderClient;
+use imgcalc_proto::security::Credentials;
+use std::path::PathBuf;
+
+/// The start of the place of a ledger that is known by its addresses.
+pub(super) const COORDINATORS: &str = "coordinators ";
+
+/// Where to find coordinators, as given by [`TargetArgs`].
+#[derive(Debug)]
+pub(super) struct Target {
+    pub(super) data_dir: DataDir,
+    /// Addresses of coordinators of one group. If empty, the data directory is used.
+    to: Vec<String>,
+    credentials: Option<Credentials>,
+}
+
+/// Global options that say where the coordinators are.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Coordinators")]
+pub(super) struct TargetArgs {
+    /// Data directory of the coordinator, with its ledger, logs and reports [default: ~/.local/share/imgcalc].
+    #[arg(
+        long,
+        global = true,
+        hide_env_values = true,
+        env = "IMGCALC_DATA_DIR",
+        value_name = "DIR"
+    )]
+    data_dir: Option<PathBuf>,
+    /// Addresses of running coordinators to use instead of the data directory on this machine; any one of the
+    /// group is enough.
+    #[arg(
+        long,
+        global = true,
+        hide_env_values = true,
+        env = "IMGCALC_TO",
+        value_name = "HOST:PORT,…",
+        value_delimiter = ','
+    )]
+    to: Vec<String>,
+    /// Folder with certificate, key and token, as created by `imgcalc certs`.
+    #[arg(
+        long,
+        global = true,
+        hide_env_values = true,
+        env = "IMGCALC_CREDENTIALS",
+        value_name = "DIR"
+    )]
+    credentials: Option<PathBuf>,
+}
+
+impl Target {
+    pub(super) fn of(arguments: TargetArgs) -> anyhow::Result<Target> {
+        let data_dir = DataDir::of(arguments.data_dir.as_deref())?;
+        // A ledger named on the command line takes precedence over coordinators named only in the environment.
+        let is_typed = |option: &str| {
+            std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(option))
+        };
+        let is_here = is_typed("--data-dir") && !is_typed("--to") && data_dir.ledger().exists();
+        Ok(Target {
+            data_dir,
+            to: if is_here { Vec::new() } else { arguments.to },
+            credentials: Credentials::load(arguments.credentials.as_deref())?,
+        })
+    }
+
+    /// The data directory on this machine, regardless of any coordinators specified.
+    pub(super) fn here(&self) -> Target {
+        Target {
+            data_dir: self.data_dir.clone(),
+            to: Vec::new(),
+            credentials: None,
+        }
+    }
+
+    /// The data directory in a folder.
+    pub(super) fn in_folder(folder: &std::path::Path) -> Target {
+        Target {
+            data_dir: DataDir(folder.to_path_buf()),
+            to: Vec::new(),
+            credentials: None,
+        }
+    }
+
+    pub(super) fn credentials(&self) -> Option<&Credentials> {
+        self.credentials.as_ref()
+    }
+
+    /// The option that makes another command use the same coordinators.
+    pub(super) fn flag(&self) -> String {
+        match self.to.as_slice() {
+            [] => format!("--data-dir {}", quoted(&self.data_dir.0.display().to_string())),
+            to => format!("--to {}", to.join(",")),
+        }
+    }
+
+    /// Where the ledger is, in a form that is clear on any machine.
+    pub(super) fn place(&self) -> String {
+        if !self.is_local() {
+            return format!("{COORDINATORS}{}", self.to.join(","));
+        }
+        self.data_dir.place()
+    }
+
+    /// Whether the data directory on this machine is used.
+    pub(super) fn is_local(&self) -> bool {
+        self.to.is_empty()
+    }
+
+    pub(super) async fn source(&self) -> anyhow::Result<Source> {
+        match self.named()? {
+            Some(group) => Ok(Source::Running(group)),
+            None => Source::of(&self.data_dir, self.credentials()).await,
+        }
+    }
+
+    /// Like [`Target::source`], for commands that decide which objects in a base are this ledger's own.
+    pub(super) async fn owner(&self) -> anyhow::Result<Source> {
+        let mut source = self.source().await?;
+        if let Source::Offline(state) = &mut source {
+            super::copy::anticipate(state, &self.data_dir)?;
+        }
+        Ok(source)
+    }
+
+    pub(super) fn has_ledger(&self) -> anyhow::Result<bool> {
+        Ok(!self.is_local() || self.data_dir.holder()?.is_some() || self.data_dir.ledger().exists())
+    }
+
+    /// What the builds need from their bases; `None` if there is no ledger.
+    pub(super) async fn needs(&self) -> anyhow::Result<Option<Needs>> {
+        if !self.has_ledger()? {
+            return Ok(None);
+        }
+        self.owner().await?.needs().await.map(Some)
+    }
+
+    /// The build that `build` refers to, as described in [`Source::find`].
+    pub(super) async fn view(&self, build: Option<&str>) -> anyhow::Result<BuildView> {
+        let mut source = self.source().await?;
+        let id = source.find(build).await?;
+        source.view(&id).await
+    }
+
+    /// The group at the given addresses, or that of the coordinator that uses the data directory.
+    pub(super) async fn group(&self) -> anyhow::Result<LeaderClient> {
+        if let Some(group) = self.named()? {
+            return Ok(group);
+        }
+        let holder = self.data_dir.holder()?;
+        let found = holder.and_then(|holder| Some((holder.address?, holder.is_secure)));
+        let (address, is_secure) = found.with_context(|| {
+            format!(
+                "no coordinator is using {}; start one with `imgcalc serve`, or name a running one with --to host:port",
+                self.data_dir.0.display()
+            )
+        })?;
+        let credentials = self.credentials.clone().filter(|_| is_secure);
+        Ok(LeaderClient::new(&[address], credentials)?)
+    }
+
+    fn named(&self) -> anyhow::Result<Option<LeaderClient>> {
+        if self.to.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(LeaderClient::new(&self.to, self.credentials.clone())?))
+    }
+}

@@ -1,0 +1,181 @@
+//! Read-only requests: builds and their formats, tasks, images and logs. Field names are the same as with `--json`.
+
+use super::gateway::{Found, Gateway, Seen};
+use super::reply::Answer;
+use super::{brief, ranked, tasks, trainings, work};
+use crate::explore::{self, LimitArgs};
+use crate::{candidate, report, status, units};
+use anyhow::anyhow;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderName, header};
+use axum::response::Html;
+use axum::routing::get;
+use axum::{Json, Router};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use imgcalc_data::show::Stored;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+use tokio::task::block_in_place;
+
+/// Maximum number of versions of an image in one response.
+const SHOWN_MAX: usize = 16;
+
+/// The report contains a script and styles. A sandbox isolates them from the rest of the site.
+const REPORT_POLICY: &str = "sandbox allow-scripts; default-src 'none'; img-src data:; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
+
+pub(super) fn router() -> Router<Arc<Gateway>> {
+    Router::new()
+        .route("/overview", get(overview))
+        .route("/builds/{build}", get(build))
+        .route("/builds/{build}/brief", get(brief::get))
+        .route("/builds/{build}/workers", get(work::get))
+        .route("/builds/{build}/formats", get(formats))
+        .route("/builds/{build}/ranked", get(ranked::get))
+        .route("/builds/{build}/explore", get(explore))
+        .route("/builds/{build}/tasks", get(tasks::get))
+        .route("/builds/{build}/trainings", get(trainings::get))
+        .route("/builds/{build}/log", get(log))
+        .route("/builds/{build}/report", get(report))
+        .route("/builds/{build}/images/{image}", get(image))
+}
+
+async fn overview(State(gateway): State<Arc<Gateway>>) -> Answer {
+    let ledger = gateway.overview().await?;
+    Ok(Json(json!({
+        "coordinator": ledger.coordinator,
+        "place": gateway.target.place(),
+        "builds": ledger.overview.builds,
+        "workers": ledger.overview.workers,
+        "pools": ledger.overview.pools,
+    })))
+}
+
+/// Progress and results of a build. Its tasks and formats are separate, because there can be many.
+async fn build(Found(seen): Found) -> Answer {
+    let Seen {
+        view, plan, answer, ..
+    } = &*seen;
+    let mut value = status::value(view, plan, answer, seen.waits.as_deref(), seen.coordinator);
+    if let Value::Object(fields) = &mut value {
+        fields.remove("attempts");
+    }
+    Ok(Json(value))
+}
+
+/// Every feasible format, one list per field, densest first; with the baselines and buckets.
+async fn formats(Found(seen): Found) -> Answer {
+    let answer = &seen.answer;
+    let mut columns = Map::new();
+    for candidate in &answer.candidates {
+        let Value::Object(row) = candidate::value(candidate) else {
+            continue;
+        };
+        for (field, value) in row {
+            let column = columns.entry(field).or_insert_with(|| json!([]));
+            if let Value::Array(column) = column {
+                column.push(value);
+            }
+        }
+    }
+    Ok(Json(json!({
+        "build": answer.build,
+        "hardware": answer.hardware,
+        "batch": answer.batch,
+        "formats": columns,
+        "baselines": answer.baselines,
+        "reference": answer.reference().map(|reference| reference.files),
+        "buckets": answer.buckets,
+    })))
+}
+
+/// Budgets as written for `imgcalc explore`.
+#[derive(Deserialize)]
+struct Budgets {
+    time: Option<String>,
+    space: Option<String>,
+    energy: Option<String>,
+    min_accuracy: Option<String>,
+}
+
+/// The formats within the budgets, best first. Fails with the reason if there are none.
+async fn explore(Found(seen): Found, Query(budgets): Query<Budgets>) -> Answer {
+    let limits = LimitArgs {
+        time: parsed(budgets.time, str::parse)?,
+        space: parsed(budgets.space, units::parse_bytes)?,
+        energy: parsed(budgets.energy, units::parse_energy)?,
+        min_accuracy: parsed(budgets.min_accuracy, str::parse)?,
+    };
+    let query = limits.query(&seen.answer)?;
+    let found = seen.answer.within(query);
+    if found.is_empty() {
+        return Err(anyhow!(explore::why_none_fits(&seen.answer, query)).into());
+    }
+    Ok(Json(found.into_iter().map(candidate::value).collect()))
+}
+
+fn parsed<T>(text: Option<String>, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Option<T>> {
+    text.map(|text| parse(&text))
+        .transpose()
+        .map_err(anyhow::Error::msg)
+}
+
+#[derive(Deserialize)]
+struct Lines {
+    /// Only lines that contain this text.
+    #[serde(default)]
+    text: String,
+    /// Return at most this many lines from the end; all lines if absent.
+    last: Option<usize>,
+}
+
+async fn log(State(gateway): State<Arc<Gateway>>, Found(seen): Found, Query(wanted): Query<Lines>) -> Answer {
+    let lines = gateway.log(&seen.view.id).await?;
+    let text = wanted.text.to_lowercase();
+    let suits = |line: &&String| text.is_empty() || line.to_lowercase().contains(&text);
+    let found: Vec<&String> = lines.iter().filter(suits).collect();
+    let before = wanted.last.map_or(0, |last| found.len().saturating_sub(last));
+    Ok(Json(json!({ "total": found.len(), "lines": found[before..] })))
+}
+
+async fn report(Found(seen): Found) -> ([(HeaderName, &'static str); 1], Html<String>) {
+    let page = report::html(&seen.view, &seen.plan, &seen.answer);
+    ([(header::CONTENT_SECURITY_POLICY, REPORT_POLICY)], Html(page))
+}
+
+#[derive(Deserialize)]
+struct Ways {
+    /// Ways to store the image, separated by commas: `pixels`, formats, or files such as `jpeg-75`.
+    stored: String,
+}
+
+/// An image from the build's dataset as it looks after being stored in each of the given ways.
+async fn image(
+    State(gateway): State<Arc<Gateway>>,
+    Found(seen): Found,
+    Path((_, image)): Path<(String, u32)>,
+    Query(Ways { stored }): Query<Ways>,
+) -> Answer {
+    let ways: Vec<&str> = stored.split(',').collect();
+    let count = ways.len();
+    if count > SHOWN_MAX {
+        return Err(anyhow!("{count} ways to store an image: at most {SHOWN_MAX} at a time").into());
+    }
+    let stored: Vec<Stored> = ways.iter().map(|way| way.parse()).collect::<Result<_, _>>()?;
+    // Access to a base blocks while it waits for the object store.
+    let (gallery, shown) = block_in_place(|| {
+        let gallery = gateway.gallery(&seen)?;
+        let shown = gallery.show(image, &stored)?;
+        anyhow::Ok((gallery, shown))
+    })?;
+    let shown = ways.iter().zip(shown).map(|(way, shown)| {
+        let png = BASE64_STANDARD.encode(&shown.png);
+        json!({ "stored": way, "bytes": shown.bytes, "png": png })
+    });
+    Ok(Json(json!({
+        "images": gallery.images(),
+        "class": gallery.class(image),
+        "shown": shown.collect::<Vec<_>>(),
+    })))
+}

@@ -1,0 +1,104 @@
+//! All formats as the page needs them: best first, one list per field, and rounded to save space.
+//!
+//! Rounding does not change the answer. The order comes from the exact values. Costs are rounded up and accuracies down,
+//! so a budget of up to [`DIGITS`] digits admits the same formats as on the command line.
+
+use super::gateway::Found;
+use super::reply::Answer;
+use axum::Json;
+use imgcalc_planning::explore::{Candidate, Query};
+use serde_json::{Value, json};
+
+/// Significant digits of each number. Digits barely compress, and an exact value has about 17.
+const DIGITS: i32 = 6;
+
+pub(super) async fn get(Found(seen): Found) -> Answer {
+    let answer = &seen.answer;
+    let mut value = json!({
+        "hardware": answer.hardware,
+        "batch": answer.batch,
+        "baselines": answer.baselines,
+        "reference": answer.reference().map(|reference| reference.files),
+    });
+    value["formats"] = columns(&answer.within(Query::default()));
+    Ok(Json(value))
+}
+
+type Field = (&'static str, fn(&Candidate) -> Value);
+
+const FIELDS: [Field; 11] = [
+    ("format", |one| json!(one.format)),
+    ("bucket", |one| json!(one.bucket)),
+    ("measured", |one| json!(one.measured)),
+    ("doubtful", |one| json!(one.doubtful)),
+    ("accuracy", |one| json!(one.accuracy.map(down))),
+    ("accuracy_low", |one| json!(one.accuracy_low.map(down))),
+    ("accuracy_high", |one| json!(one.accuracy_high.map(up))),
+    ("time_us", |one| json!(up(one.time_us))),
+    ("latency_us", |one| json!(up(one.latency_us))),
+    ("bytes", |one| json!(up(one.bytes))),
+    ("energy_uj", |one| json!(one.energy_uj.map(up))),
+];
+
+fn columns(formats: &[&Candidate]) -> Value {
+    let column = |(name, field): Field| (name, formats.iter().copied().map(field).collect::<Value>());
+    FIELDS.into_iter().map(column).collect()
+}
+
+/// The smallest number with [`DIGITS`] digits that is not below `value`. Digits before the point are all kept.
+fn up(value: f64) -> f64 {
+    let magnitude = value.abs().max(1e-9).log10().floor() as i32;
+    let scale = 10_f64.powi((DIGITS - 1 - magnitude).max(0));
+    // The product is inexact, so `ceil` could move a value that already has few digits.
+    let nearest = (value * scale).round();
+    (nearest + f64::from(nearest / scale < value)) / scale
+}
+
+fn down(value: f64) -> f64 {
+    -up(-value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::web::reply::compressed;
+    use imgcalc_planning::plan::testing;
+
+    #[test]
+    fn rounding_never_moves_a_value_across_a_budget() {
+        for budget in (1..1000).flat_map(|digits| [1.0, 1e2, 1e3, 1e5].map(|by| f64::from(digits) / by)) {
+            assert_eq!((up(budget), down(budget)), (budget, budget));
+            assert!(up(budget.next_up()) > budget && up(budget.next_down()) <= budget);
+            assert!(down(budget.next_down()) < budget && down(budget.next_up()) >= budget);
+        }
+        assert_eq!([0.0, 1.0 / 3.0, 1234567.1].map(up), [0.0, 0.333334, 1234568.0]);
+    }
+
+    #[test]
+    fn the_published_design_space_takes_at_most_300_kilobytes() {
+        let build = testing::build();
+        let (plan, _) = testing::run(&build, |_| 0, |_| false);
+        let model = plan.answer(&build).candidates.remove(0);
+        // Unrelated values are the worst case for compression.
+        let mut shares = (1..).map(|at| f64::from(at).powi(2).sin().abs());
+        let mut share = || shares.next().unwrap();
+        let invented = |at: usize| Candidate {
+            format: format!("1x1-b256-k{}-q{}", 1 + at * 101 % 256, 1 + at * 7 % 100)
+                .parse()
+                .unwrap(),
+            bucket: at * 13 % 40,
+            accuracy: Some(share()),
+            accuracy_low: Some(share()),
+            accuracy_high: Some(share()),
+            time_us: 1e3 * share(),
+            latency_us: 1e4 * share(),
+            bytes: 1e5 * share(),
+            energy_uj: Some(1e4 * share()),
+            ..model.clone()
+        };
+        let formats: Vec<Candidate> = (0..6048).map(invented).collect();
+        let text = columns(&formats.iter().collect::<Vec<_>>()).to_string();
+        let bytes = compressed(text.as_bytes()).unwrap().len();
+        assert!(bytes <= 300_000, "{bytes} bytes");
+    }
+}

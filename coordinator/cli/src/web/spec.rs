@@ -1,0 +1,153 @@
+//! Specs as the page sends them: what they would do, or which line is wrong.
+
+use super::gateway::Gateway;
+use super::reply::{Answer, Problem};
+use crate::plan;
+use crate::spec_file::{self, SpecFile};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::routing::post;
+use axum::{Json, Router};
+use imgcalc_planning::spec::SpecError;
+use imgcalc_shared::field::FieldError;
+use serde_json::json;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
+
+pub(super) fn router() -> Router<Arc<Gateway>> {
+    Router::new().route("/plan", post(dry_run))
+}
+
+/// Shows what a spec would do and cost. The text of the spec is the body of the request.
+async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
+    let found = async {
+        let file = parse(&text, None)?;
+        let earlier = gateway.build(&file.spec.name, true).await.ok();
+        // Planning takes a while, and so does access to a base.
+        while_awaited(move |is_abandoned| {
+            let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
+            plan::dry_run(&file, None, earlier, is_abandoned)
+        })
+        .await?
+    };
+    let found = match found.await {
+        Ok(found) => found,
+        // A spec that is being typed is invalid most of the time, so the request itself does not fail.
+        Err(error) => return Ok(problem(error, &text).into_json()),
+    };
+    let facts = found
+        .facts
+        .into_iter()
+        .map(|(name, words)| [name.to_string(), words]);
+    Ok(Json(
+        json!({ "plan": found.value, "facts": facts.collect::<Vec<_>>() }),
+    ))
+}
+
+/// Runs `work` on a thread of its own. Its argument returns true once nothing waits for the result: the server drops a
+/// request when its client has gone.
+async fn while_awaited<T: Send + 'static>(
+    work: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static,
+) -> anyhow::Result<T> {
+    let (awaited, _waiting) = oneshot::channel::<()>();
+    Ok(spawn_blocking(move || work(&|| awaited.is_closed())).await?)
+}
+
+/// Parses a spec that was sent, as TOML or JSON. Paths in it are relative to `folder`, or else to this program's working
+/// directory.
+pub(super) fn parse(text: &str, folder: Option<PathBuf>) -> anyhow::Result<SpecFile> {
+    let folder = folder.map_or_else(std::env::current_dir, Ok)?;
+    if text.trim_start().starts_with('{') {
+        let table: toml::Table = serde_json::from_str(text)?;
+        return spec_file::parse(table.to_string().as_bytes(), &folder);
+    }
+    spec_file::parse(text.as_bytes(), &folder)
+}
+
+/// What is wrong with a spec, and where.
+pub(super) fn problem(error: anyhow::Error, text: &str) -> Problem {
+    let (why, line) = match (
+        error.downcast_ref::<SpecError>(),
+        error.downcast_ref::<FieldError>(),
+    ) {
+        (Some(SpecError::Syntax(why)), _) => (why.clone(), named_line(why)),
+        (Some(SpecError::Field(error)), _) | (_, Some(error)) => {
+            (error.to_string(), line_of(text, &error.field))
+        }
+        _ => return error.into(),
+    };
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, why).at_line(line)
+}
+
+/// The line number reported by the TOML parser.
+fn named_line(why: &str) -> Option<usize> {
+    let (_, rest) = why.split_once("at line ")?;
+    rest.split(|letter: char| !letter.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
+}
+
+/// The line that sets a field, starting at 1; if there is no such line, the line of the nearest enclosing table.
+fn line_of(text: &str, field: &str) -> Option<usize> {
+    let mut table = String::new();
+    let mut nearest: Option<(usize, usize)> = None;
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        let path = match (line.strip_prefix('['), line.split_once('=')) {
+            (Some(rest), _) => {
+                let name = rest.trim_start_matches('[').split(']').next().unwrap_or_default();
+                table = format!("{}.", name.trim());
+                name.trim().to_string()
+            }
+            (None, Some((key, _))) => format!("{table}{}", key.trim()),
+            _ => continue,
+        };
+        let rest = field.strip_prefix(path.as_str());
+        let contains = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
+        if contains && nearest.is_none_or(|(length, _)| path.len() > length) {
+            nearest = Some((path.len(), number));
+        }
+    }
+    nearest.map(|(_, number)| number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_learns_when_its_request_is_dropped() {
+        let (started, has_started) = oneshot::channel();
+        let (dropped, is_dropped) = std::sync::mpsc::channel();
+        let (ended, has_ended) = oneshot::channel();
+        let request = tokio::spawn(while_awaited(move |is_abandoned| {
+            started.send(is_abandoned()).unwrap();
+            is_dropped.recv().unwrap();
+            ended.send(is_abandoned()).unwrap();
+        }));
+        assert!(!has_started.await.unwrap());
+        request.abort();
+        assert!(request.await.unwrap_err().is_cancelled());
+        dropped.send(()).unwrap();
+        assert!(has_ended.await.unwrap());
+    }
+
+    #[test]
+    fn errors_in_a_spec_are_found_at_their_line() {
+        let text = "name = \"n\"\n[training]\nepochs = 0\n[training.augment] # more\ncrop = 7\n[[search.x]]\na = 1\n";
+        let lines = [
+            "name",
+            "training.epochs",
+            "training.augment.crop",
+            "training.augment.flip",
+            "search.x[0].a",
+            "chain",
+        ];
+        let found = lines.map(|field| line_of(text, field));
+        assert_eq!(found, [Some(1), Some(3), Some(5), Some(4), Some(6), None]);
+        let error = parse("name = \"n\"\nbase = 3\n", None).unwrap_err();
+        assert!(matches!(error.downcast_ref(), Some(SpecError::Syntax(why)) if named_line(why) == Some(2)));
+    }
+}

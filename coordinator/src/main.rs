@@ -1,5 +1,0 @@
-//! `imgcalc`: the command line and the coordinator. It runs without libtorch.
-
-fn main() -> std::process::ExitCode {
-    imgcalc_coordinator::cli::main()
-}
