@@ -3,10 +3,11 @@
 
 use super::local::LocalCoordinator;
 use super::recommendation::AnswerArgs;
-use super::source::Source;
-use super::target::Target;
-use super::{first_weights, submit};
+use super::submit;
 use anyhow::bail;
+use imgcalc_client::first_weights;
+use imgcalc_client::source::Source;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Amendment;

@@ -3,9 +3,12 @@
 
 use super::local::LocalCoordinator;
 use super::recommendation::AnswerArgs;
-use super::target::Target;
-use super::{first_weights, profile, repair, space, spec_file};
+use super::{profile, repair, space};
 use anyhow::bail;
+use imgcalc_client::notes;
+use imgcalc_client::recorded;
+use imgcalc_client::target::Target;
+use imgcalc_client::{first_weights, spec_file};
 use imgcalc_cluster::hardware_class;
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_planning::plan::{Ended, Stage, plan};
@@ -37,7 +40,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let dataset = spec_file::dataset(&file)?;
     let workers = arguments.workers.unwrap_or(file.spec.workers.count);
     let hardware = hardware_class(file.spec.workers.threads, 1)?;
-    let recorded = arguments.profile.as_deref().map(profile::read).transpose()?;
+    let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
     let measured_on = recorded.as_ref().map_or(&hardware, |recorded| &recorded.hardware);
     let named = file.spec.profile.hardware.as_ref();
     if let Some(named) = named.filter(|named| recorded.is_none() && **named != hardware) {
@@ -86,7 +89,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     let (_, known) = peer.submit(build.clone(), arguments.priority).await?;
     first_weights::check(&peer.view(id.clone()).await?)?;
-    space::leave_note(&build, &peer.needs().await?, target);
+    notes::leave_note(&build, &peer.needs().await?, target);
     note!(
         "{} build {id} in {}",
         if known { "continuing" } else { "started" },

@@ -2,8 +2,8 @@
 //! the host needs them.
 
 use super::output::{self, Output};
-use super::units::percent;
 use anyhow::{Context, anyhow, bail, ensure};
+use imgcalc_client::units::percent;
 use imgcalc_codec::prepare;
 use imgcalc_data::{image_file, local_files};
 use imgcalc_program::{note, printable, printable_path};

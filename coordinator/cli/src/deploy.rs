@@ -1,12 +1,12 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
 use super::amendment::{HowArgs, amend};
-use super::explore::{LimitArgs, why_none_fits};
 use super::output::{self, Output};
-use super::target::Target;
-use super::units::{self, percent};
 use super::worker_program;
 use anyhow::{Context, ensure};
+use imgcalc_client::limits::{LimitArgs, why_none_fits};
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Amendment;

@@ -3,9 +3,9 @@
 use super::gc::bases;
 use super::output::{self, Output};
 use super::space::{self, Part, usual};
-use super::target::Target;
-use super::units;
 use anyhow::Context;
+use imgcalc_client::target::Target;
+use imgcalc_client::units;
 use imgcalc_data::Base;
 use imgcalc_program::note;
 use serde::Serialize;

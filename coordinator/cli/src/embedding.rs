@@ -1,7 +1,7 @@
 //! A search by embedding, as `status` and `explain` show it.
 
 use super::output;
-use super::units::{self, percent};
+use imgcalc_client::units::{self, percent};
 use imgcalc_planning::embedding::{EmbeddingFacts, Step};
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::{Plan, Stage};

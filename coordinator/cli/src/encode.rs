@@ -1,9 +1,9 @@
 //! `imgcalc encode`: converts images to `.ic` files.
 
 use super::output::{self, Output};
-use super::units::parse_size;
 use anyhow::bail;
 use comfy_table::Table;
+use imgcalc_client::units::parse_size;
 use imgcalc_data::encode::Encoded;
 use imgcalc_data::local_files;
 use imgcalc_program::note;

@@ -1,9 +1,9 @@
 //! `imgcalc explain`: gives the reasons for the decisions of a search.
 
 use super::output::{self, Output};
-use super::target::Target;
 use super::{embedding, net_search, sensitivity, trials};
 use anyhow::{Context, bail};
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::SearchFound;
 use imgcalc_planning::plan::Plan;

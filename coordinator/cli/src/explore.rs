@@ -1,17 +1,16 @@
 //! `imgcalc explore`: lists the formats that meet the given budgets.
 
-mod min_accuracy;
-
-use super::candidate;
 use super::output::{self, ListOutput};
-use super::target::Target;
-use super::units::{self, percent};
 use anyhow::{Context, bail};
 use comfy_table::Table;
+use imgcalc_client::candidate;
+use imgcalc_client::limits::{LimitArgs, why_none_fits};
+use imgcalc_client::min_accuracy;
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, percent};
 use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
 use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_program::{note, printable};
-use min_accuracy::MinAccuracy;
 use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
@@ -34,37 +33,6 @@ pub(super) struct Args {
     limit: Option<usize>,
     #[command(flatten)]
     output: ListOutput,
-}
-
-/// Limits that a format must meet.
-#[derive(Debug, clap::Args)]
-pub(super) struct LimitArgs {
-    /// Maximum inference time per image: a time such as 200us or 0.5ms, or a multiple of a measured one, such as
-    /// "0.5x jpeg" or "2x fastest".
-    #[arg(long, value_parser = units::parse_time)]
-    pub(super) time: Option<TimeBudget>,
-    /// Maximum bytes per image, for example 300B or 2KiB.
-    #[arg(long, visible_alias = "bytes", value_parser = units::parse_bytes)]
-    pub(super) space: Option<f64>,
-    /// Maximum energy per image, for example 300uJ or 2mJ. Workers measure it where they can read the energy counters of
-    /// the processors and the GPU.
-    #[arg(long, value_parser = units::parse_energy)]
-    pub(super) energy: Option<f64>,
-    /// Minimum accuracy, for example 0.85 or 85%, or "jpeg - 1%" for one percentage point below that of full-size JPEG
-    /// files.
-    #[arg(long)]
-    pub(super) min_accuracy: Option<MinAccuracy>,
-}
-
-impl LimitArgs {
-    pub(super) fn query(&self, answer: &Answer) -> anyhow::Result<Query> {
-        Ok(Query {
-            time_us: self.time.map(|time| time_us(answer, time)).transpose()?,
-            bytes: self.space,
-            energy_uj: self.energy,
-            min_accuracy: self.min_accuracy.map(|least| least.share(answer)).transpose()?,
-        })
-    }
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
@@ -140,16 +108,6 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
     }
     Ok(())
-}
-
-/// A time budget in µs.
-pub(super) fn time_us(answer: &Answer, time: TimeBudget) -> anyhow::Result<f64> {
-    time.us(&answer.references()).with_context(|| {
-        format!(
-            "{time}: build {} has not measured the time to compare with; its profile is incomplete, or it has no JPEG baseline",
-            answer.build
-        )
-    })
 }
 
 /// Says how many inference times were probably affected by other work; `None` if there are none.
@@ -234,59 +192,4 @@ fn table(found: &[&Candidate], measure: &str, has_top5: bool) -> Table {
     let energy = if has_energy { " | >energy" } else { "" };
     let top5 = if has_top5 { " | >top-5" } else { "" };
     output::table(&format!("{headings}{energy}{top5}"), found.iter().map(row))
-}
-
-/// Says why no format meets the budgets, and what the closest possible values are.
-pub(super) fn why_none_fits(answer: &Answer, query: Query) -> String {
-    let mut reasons = Vec::new();
-    let (fastest, smallest) = answer.lowest_costs().unwrap_or((0.0, 0.0));
-    if query.time_us.is_some_and(|budget| budget < fastest) {
-        reasons.push(format!("the fastest format takes {}", units::time(fastest)));
-    }
-    if query.bytes.is_some_and(|budget| budget < smallest) {
-        reasons.push(format!("the smallest format takes {}", units::bytes(smallest)));
-    }
-    if let Some(budget) = query.energy_uj {
-        let known = answer
-            .candidates
-            .iter()
-            .filter_map(|candidate| candidate.energy_uj);
-        match known.min_by(f64::total_cmp) {
-            None => reasons.push(
-                "the energy per image is unknown, because the workers could not read the energy counters of their machines; \
-                 their logs say why"
-                    .into(),
-            ),
-            Some(least) if budget < least => {
-                reasons.push(format!("the most energy-efficient format uses {}", units::energy(least)));
-            }
-            Some(_) => {}
-        }
-    }
-    let best = answer
-        .within(Query {
-            min_accuracy: None,
-            ..query
-        })
-        .first()
-        .and_then(|candidate| candidate.accuracy);
-    if let (Some(least), Some(best)) = (query.min_accuracy, best)
-        && best < least
-    {
-        reasons.push(format!(
-            "without the minimum accuracy, the best is {}",
-            percent(Some(best))
-        ));
-    }
-    if answer
-        .candidates
-        .iter()
-        .all(|candidate| candidate.accuracy.is_none())
-    {
-        reasons.push("no format has an accuracy, because none has been trained".into());
-    }
-    if reasons.is_empty() {
-        reasons.push("each budget can be met, but not all of them together; relax one".into());
-    }
-    format!("no format meets these budgets: {}", reasons.join("; "))
 }

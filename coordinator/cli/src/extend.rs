@@ -1,8 +1,8 @@
 //! `imgcalc extend`: gives a search a larger budget, or lets more of its trials run concurrently.
 
 use super::amendment::{HowArgs, amend};
-use super::target::Target;
 use anyhow::bail;
+use imgcalc_client::target::Target;
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::search::{Budget, Hours};
 

@@ -1,10 +1,10 @@
 //! `imgcalc gc`: deletes unused data.
 
-use super::data_dir::DataDir;
 use super::output;
 use super::space::{self, Delete, Part, ago};
-use super::target::Target;
 use anyhow::Context;
+use imgcalc_client::data_dir::DataDir;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::pool_of;
 use imgcalc_data::Base;
 use imgcalc_data::space::{Case, Needs, Sorted, What};

@@ -2,13 +2,10 @@
 
 mod amendment;
 mod build;
-mod candidate;
 mod certs;
 mod classify;
 mod control;
-mod copy;
 mod data;
-mod data_dir;
 mod decode;
 mod deploy;
 mod df;
@@ -17,7 +14,6 @@ mod encode;
 mod explain;
 mod explore;
 mod extend;
-mod first_weights;
 mod gc;
 mod host;
 mod html;
@@ -27,7 +23,6 @@ mod logs;
 mod ls;
 mod maintain;
 mod migrate;
-mod missing_worker;
 mod named;
 mod net_search;
 mod nets;
@@ -45,14 +40,10 @@ mod rm;
 mod scale;
 mod sensitivity;
 mod serve;
-mod source;
 mod space;
-mod spec_file;
 mod status;
 mod submit;
-mod target;
 mod trials;
-mod units;
 mod watch;
 mod web;
 mod weights;
@@ -60,11 +51,11 @@ mod worker_program;
 mod workers;
 
 use clap::{Parser, Subcommand};
+use imgcalc_client::target::{Target, TargetArgs};
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_program::logging;
 use output::Exit;
 use std::process::ExitCode;
-use target::{Target, TargetArgs};
 use tokio::task::block_in_place;
 
 /// Finds the storage format that gives an image-AI task the best accuracy for its inference time and size.

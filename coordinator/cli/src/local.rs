@@ -1,9 +1,10 @@
 //! A coordinator inside this process, on a data directory that no other process uses.
 
-use super::data_dir::{DataDir, Lock};
 use super::output::Exit;
 use super::watch::Watch;
 use anyhow::bail;
+use imgcalc_client::data_dir::{DataDir, Lock};
+use imgcalc_client::offline::open_alone;
 use imgcalc_cluster::{Place, Pool, Report, Worker};
 use imgcalc_coordinator::leader::LeaseTerms;
 use imgcalc_coordinator::ledger::BuildPhase;
@@ -23,8 +24,6 @@ use tokio::signal::unix::{SignalKind, signal};
 const POLL: Duration = Duration::from_millis(500);
 /// How long workers are given to shut down on their own.
 const GRACE: Duration = Duration::from_secs(10);
-/// How long to wait while another subcommand is reading the ledger.
-const LEDGER_WAIT: Duration = Duration::from_secs(5);
 
 /// A coordinator inside this process, the only peer of its data directory.
 pub(super) struct LocalCoordinator {
@@ -143,36 +142,6 @@ async fn restart_ended(peer: &Peer, pool: &mut Pool, say: impl Fn(&str)) -> anyh
         }
     }
     Ok(())
-}
-
-/// Starts a peer on the ledger of a data directory that has no other peers.
-pub(super) async fn open_alone(data_dir: &DataDir) -> anyhow::Result<Peer> {
-    super::migrate::refuse_old(data_dir)?;
-    let since = Instant::now();
-    loop {
-        let options = Options {
-            data_dir: data_dir.0.clone(),
-            identity: Identity::alone(),
-            // All workers are on this machine, so a failed task need not wait for a worker on another machine.
-            terms: LeaseTerms {
-                second_opinion: Duration::ZERO,
-                ..LeaseTerms::default()
-            },
-            timing: Timing::default(),
-            credentials: None,
-        };
-        match Peer::start(options) {
-            Err(StartError::Node(NodeError::Log(LogError::Busy { .. }))) if since.elapsed() < LEDGER_WAIT => {
-                tokio::time::sleep(Duration::from_millis(50)).await
-            }
-            started => {
-                let peer = started?;
-                peer.leads().await?;
-                super::copy::make_original(&peer, data_dir, false).await?;
-                return Ok(peer);
-            }
-        }
-    }
 }
 
 /// Watches a build and its workers until the build ends.

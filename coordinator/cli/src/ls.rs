@@ -1,8 +1,8 @@
 //! `imgcalc ls`: lists builds.
 
 use super::output::{self, ListOutput};
-use super::target::Target;
-use super::units::date;
+use imgcalc_client::target::Target;
+use imgcalc_client::units::date;
 use imgcalc_coordinator::view::BuildSummary;
 
 #[derive(Debug, clap::Args)]

@@ -1,11 +1,11 @@
 //! `imgcalc backup | restore | relocate`: saves the ledger to a file, loads it into a new one, and follows a base that
 //! has moved.
 
-use super::local::open_alone;
-use super::source::Source;
-use super::space::leave_notes;
-use super::target::Target;
 use anyhow::{Context, bail, ensure};
+use imgcalc_client::notes::leave_notes;
+use imgcalc_client::offline::open_alone;
+use imgcalc_client::source::Source;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::leader::Maintenance;
 use imgcalc_coordinator::ledger::{State, backup};
 use imgcalc_coordinator::peer::read_whole_log;

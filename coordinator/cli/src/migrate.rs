@@ -13,18 +13,17 @@ pub(super) mod aliases;
 mod base;
 mod ledger;
 mod objects;
-mod old_ledger;
 mod replay;
 mod translate;
 
-use super::data_dir::DataDir;
 use super::output::{self, Exit, Output};
 use anyhow::ensure;
 use base::Bases;
+use imgcalc_client::data_dir::DataDir;
+use imgcalc_client::old_ledger::{self, OldLedger};
 use imgcalc_coordinator::replica::stamp;
 use imgcalc_shared::location::Location;
 use imgcalc_shared::task::{Failure, FailureClass};
-use old_ledger::OldLedger;
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -172,16 +171,4 @@ fn resolved(path: &Path) -> PathBuf {
         )
     };
     path.ancestors().find_map(through).unwrap_or_else(|| path.into())
-}
-
-/// Refuses a data directory of release 87673cb, before anything is written to it.
-pub(super) fn refuse_old(dir: &DataDir) -> anyhow::Result<()> {
-    // That release wrote no stamp, so most ledgers need not be read.
-    ensure!(
-        dir.0.join(stamp::FILE).exists() || !old_ledger::is_old(dir),
-        "the data directory {0} was written by release 87673cb; convert it with `imgcalc migrate --dir {0} NEW_DIR \
-         --base OLD_BASE NEW_BASE`",
-        dir.0.display()
-    );
-    Ok(())
 }

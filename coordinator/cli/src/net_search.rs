@@ -2,8 +2,8 @@
 
 use super::output;
 use super::trials::hours_words;
-use super::units::{self, percent};
 use anyhow::Context;
+use imgcalc_client::units::{self, percent};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::{NetCandidate, NetSearchFacts, NetStatus};
 use imgcalc_planning::plan::{Plan, Planned, Stage};

@@ -2,10 +2,10 @@
 
 use super::named::{self, Named};
 use super::output::{self, Output};
-use super::units::parse_size;
 use super::worker_program;
 use anyhow::Context;
 use comfy_table::Table;
+use imgcalc_client::units::parse_size;
 use imgcalc_data::Base;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::net::{self, SCRIPT_SIDE_MAX, ScriptFacts};

@@ -1,8 +1,8 @@
 //! `imgcalc peers`: shows and changes the members of a group of coordinators.
 
 use super::output::{self, ListOutput};
-use super::target::Target;
 use comfy_table::Table;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::replica::{Change, PeerId, Step};
 use imgcalc_coordinator::view::{MemberView, Members};
 use imgcalc_program::note;

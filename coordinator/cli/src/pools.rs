@@ -1,8 +1,8 @@
 //! `imgcalc pools`: shows the pools of workers that `imgcalc scale` serves.
 
 use super::output::{self, ListOutput};
-use super::target::Target;
-use super::units;
+use imgcalc_client::target::Target;
+use imgcalc_client::units;
 use imgcalc_coordinator::view::{HoursBudget, PoolView};
 
 #[derive(Debug, clap::Args)]

@@ -1,7 +1,7 @@
-//! Progress and cost of a build, in numbers and in words.
+//! The progress of a build in words.
 
 use super::net_search;
-use super::units::{self, percent};
+use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::chain::Strategy;
@@ -77,29 +77,6 @@ pub(super) fn reads_words(reads: &Reads) -> Option<String> {
     (reads.requests > 0 || reads.bytes_cached > 0).then_some(words)
 }
 
-/// Bytes read by trainings: only columns and pixels for finished trainings, everything for running ones.
-pub(super) fn bytes_read(view: &BuildView) -> u64 {
-    let finished = view.results.values().filter_map(|ended| ended.outcome.as_ref());
-    let finished = finished.map(Outcome::bytes_read);
-    let running = view.running.iter().filter(|running| running.progress.is_some());
-    finished.sum::<u64>() + running.map(|running| running.reads.bytes_read).sum::<u64>()
-}
-
-/// Bytes read by finished trainings on formats, with what they would have read without columns.
-pub(super) fn bytes_beside(view: &BuildView, plan: &Plan) -> BytesRead {
-    let trained = plan.tasks.iter().filter_map(|planned| {
-        let Task::Train(TrainTask {
-            input: Input::Format(format),
-            ..
-        }) = planned.task
-        else {
-            return None;
-        };
-        Some((format, view.results.trained(&planned.id)?))
-    });
-    BytesRead::of(&view.build, &plan.findings, trained)
-}
-
 /// Describes how the bytes read compare with the alternatives; `None` if there is nothing to compare with yet.
 pub(super) fn bytes_words(bytes: &BytesRead) -> Option<String> {
     let beside = |other: Option<f64>, times: Option<f64>, what: &str| {
@@ -123,167 +100,9 @@ pub(super) fn bytes_words(bytes: &BytesRead) -> Option<String> {
     })
 }
 
-/// Estimates the seconds until the build's current workers have completed all trainings, based on how long the finished
-/// trainings took. Known trainings are counted at their cost, and those not chosen yet at the mean cost of the chosen
-/// ones. `None` until a training has finished.
-pub(super) fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
-    if plan.complete {
-        return None;
-    }
-    let build = &view.build;
-    let trainings = || {
-        plan.tasks
-            .iter()
-            .filter(|planned| matches!(planned.task, Task::Train(_)))
-    };
-    let seconds = |id| Some(view.results.trained(id)?.seconds);
-    let (mut spent, mut cost_done, mut cost_left) = (0.0, 0.0, 0.0);
-    for planned in trainings() {
-        let cost = planned.cost;
-        match seconds(&planned.id) {
-            Some(seconds) => {
-                spent += seconds;
-                cost_done += cost;
-            }
-            // The build gave up on it.
-            None if planned.has_ended() => {}
-            None => cost_left += cost,
-        }
-    }
-    let chain: Vec<f64> = plan
-        .findings
-        .chain
-        .iter()
-        .map(|link| build.epoch_cost(build.shape(link.link.format)))
-        .collect();
-    let unknown = plan.chain_expected.saturating_sub(plan.progress(Stage::Chain).1) as f64;
-    let mean = chain.iter().sum::<f64>() / chain.len().max(1) as f64;
-    let strategies = std::iter::once(&build.strategy).chain(&build.compared);
-    let epochs = strategies.map(|strategy| build.hyper(*strategy != Strategy::Scratch, None).epochs);
-    let epochs: f64 = epochs.map(f64::from).sum();
-    let nets = plan.findings.nets.iter().map(|nets| {
-        let each = f64::from(nets.epochs) * build.epoch_cost(build.shape(nets.format));
-        nets.trainings_unknown() as f64 * each
-    });
-    let trials = build.hyper_search().map_or(0.0, |search| {
-        let found = plan.findings.hyper.as_ref();
-        let epoch = found.map_or(mean, |found| build.epoch_cost(build.shape(found.facts.format)));
-        plan.trials_unknown as f64 * epochs_per_trial(&search.search) * epoch
-    });
-    let baselines = plan.baselines_unknown as f64 * f64::from(build.scratch.epochs);
-    let unknown = unknown * mean * epochs + nets.sum::<f64>() + trials + baselines;
-    let left = cost_left + unknown;
-    let workers = view.running.len().max(1) as f64;
-    // Workers share the trainings, but those that depend on one another run in sequence.
-    let longest = plan.tasks.iter().map(|planned| planned.path).fold(0.0, f64::max);
-    (cost_done > 0.0 && left > 0.0).then(|| spent / cost_done * longest.clamp(left / workers, left))
-}
-
-/// Expected mean number of epochs per trial.
-fn epochs_per_trial(search: &Search) -> f64 {
-    let Some((eta, halving)) = search.algorithm.halving() else {
-        return f64::from(search.epochs.max);
-    };
-    let mut brackets = brackets(search.epochs, eta);
-    if halving == Halving::Asha {
-        brackets.truncate(1);
-    }
-    let (mut trials, mut epochs) = (0.0, 0.0);
-    for bracket in &brackets {
-        trials += f64::from(bracket.trials[0]);
-        let mut before = 0;
-        for (level, reached) in bracket.levels.iter().zip(&bracket.trials) {
-            epochs += f64::from(level - before) * f64::from(*reached);
-            before = *level;
-        }
-    }
-    epochs / trials
-}
-
-/// Two costs in epochs on pixels: that of the embedding, the chain and the strategies compared with it, as
-/// planned so far; and that of training every feasible format from scratch.
-pub(super) fn costs(build: &Build, plan: &Plan) -> (f64, f64) {
-    let on_formats =
-        |planned: &&Planned| matches!(planned.stage, Stage::Embedding | Stage::Chain | Stage::Compared);
-    let of_chain = plan.tasks.iter().filter(on_formats);
-    let chain = of_chain.map(|planned| planned.cost).sum();
-    let all = plan
-        .feasible
-        .iter()
-        .map(|&format| build.epoch_cost(build.shape(format)))
-        .sum::<f64>();
-    (chain, all * f64::from(build.scratch.epochs))
-}
-
-/// What a training starts from if it does not start from another format.
-pub(super) fn start_words(start: Start) -> String {
-    match start {
-        Start::Scratch => "scratch".into(),
-        Start::Weights(task) => format!("task {}", task.0.short()),
-        Start::File(digest) => format!("weights {}", digest.short()),
-        Start::State(task) => format!("the state of {}", task.0.short()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_coordinator::ledger::BuildPhase;
-    use imgcalc_planning::plan::testing;
-    use imgcalc_planning::search::Algorithm;
-
-    #[test]
-    fn several_workers_need_less_time_but_not_less_than_the_longest_training() {
-        let build = testing::build();
-        let (plan, mut results) = testing::run(&build, |_| 0, |_| false);
-        // Two trainings that do not depend on each other.
-        for planned in &plan.tasks {
-            if planned.stage == Stage::Baseline {
-                results.remove(&planned.id);
-            }
-        }
-        let left = |workers| {
-            let running = RunningAttempt {
-                worker: "w".into(),
-                what: "train".into(),
-                progress: None,
-                curve: Vec::new(),
-                reads: Reads::default(),
-            };
-            let view = BuildView {
-                id: build.id(),
-                build: build.clone(),
-                phase: BuildPhase::Running,
-                submitted_at_ms: 0,
-                results: testing::ended(&results),
-                attempts: Vec::new(),
-                running: vec![running; workers],
-            };
-            time_left(&view, &view.plan()).unwrap()
-        };
-        assert!(left(2) < left(1));
-        assert_eq!(left(2), left(9));
-    }
-
-    #[test]
-    fn trials_that_have_not_started_take_time_too() {
-        let left = |trainings| {
-            let mut build = testing::searching(Algorithm::Asha { eta: 3 }, None);
-            build.search_hyper.as_mut().unwrap().search.budget.trainings = Some(trainings);
-            let (_, results) = testing::run(&testing::build(), |_| 0, |_| false);
-            let view = BuildView {
-                id: build.id(),
-                build,
-                phase: BuildPhase::Running,
-                submitted_at_ms: 0,
-                results: testing::ended(&results),
-                attempts: Vec::new(),
-                running: Vec::new(),
-            };
-            time_left(&view, &view.plan()).unwrap()
-        };
-        assert!(left(12) > 2.0 * left(3));
-    }
 
     #[test]
     fn reads_are_described_once_there_are_any() {

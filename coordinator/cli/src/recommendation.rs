@@ -1,10 +1,11 @@
 //! The answer of a build: the recommended format for each of several budgets, compared with JPEG.
 
 use super::output::{self, Output};
-use super::target::Target;
-use super::units::{self, percent};
-use super::{candidate, explore, net_search, report, sensitivity};
+use super::{explore, net_search, report, sensitivity};
 use anyhow::{bail, ensure};
+use imgcalc_client::candidate;
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Build, BuildId};

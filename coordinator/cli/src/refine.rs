@@ -1,10 +1,12 @@
 //! `imgcalc refine`: trains formats in a bucket, to measure their accuracy instead of predicting it.
 
 use super::amendment::{HowArgs, amend};
-use super::target::Target;
-use super::units::{self, percent};
-use super::{candidate, explore, output};
+use super::{explore, output};
 use anyhow::{Context, bail};
+use imgcalc_client::candidate;
+use imgcalc_client::refinement::{ChoiceArgs, refinement, trained};
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::explore::{Answer, Candidate, Promising};
@@ -23,43 +25,6 @@ pub(super) struct Args {
     how: HowArgs,
 }
 
-/// The formats to train.
-#[derive(Debug, Default, clap::Args)]
-pub(super) struct ChoiceArgs {
-    /// Number of the bucket, as shown by `imgcalc explore --buckets` [default: the bucket where measurements can
-    /// improve the answer most].
-    #[arg(long, value_name = "N")]
-    pub(super) bucket: Option<u16>,
-    /// Choose among the formats within this inference time, for example 200us or "0.5x jpeg".
-    #[arg(long, conflicts_with = "bucket")]
-    pub(super) time: Option<TimeBudget>,
-    /// Number of formats in the bucket to train in total, including those already trained, or `all` [default:
-    /// those already trained plus the spec's `formats_per_bucket`, or the previous total if --bucket names a refined
-    /// bucket].
-    #[arg(long, value_name = "N|all")]
-    pub(super) formats: Option<Formats>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Formats {
-    All,
-    Some(u16),
-    /// Those already trained plus the spec's `formats_per_bucket`.
-    More,
-}
-
-impl std::str::FromStr for Formats {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Formats, String> {
-        match (text, text.parse()) {
-            ("all", _) => Ok(Formats::All),
-            (_, Ok(count @ 1..)) => Ok(Formats::Some(count)),
-            _ => Err("write a number from 1 to 65535, or all".into()),
-        }
-    }
-}
-
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let mut source = target.source().await?;
     let id = source.find(Some(&arguments.build)).await?;
@@ -71,115 +36,6 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     };
     let changed = changed(&before, &after, bucket);
     arguments.how.answer.give(&after, Some(changed), target)
-}
-
-/// The bucket to refine, and the total number of formats to train in it; `None` stands for all. Fails if that is
-/// impossible or if the formats have already been trained.
-pub(super) fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u16, Option<u16>)> {
-    let id = &view.id;
-    let plan = view.plan();
-    if let Some(reason) = &plan.refused {
-        bail!("build {id} cannot be done: {reason}");
-    }
-    let Some(buckets) = &plan.findings.buckets else {
-        let (done, all) = plan.progress(Stage::Profile);
-        bail!(
-            "build {id} has no buckets until its profile is complete: {done} of {all} results are in; let it continue, \
-             and try again"
-        );
-    };
-    let earlier = |of: Option<u16>| {
-        let refinements = view.build.amendments.iter().rev();
-        refinements
-            .filter_map(|amendment| match amendment {
-                Amendment::Refine { bucket, formats } => Some((*bucket, *formats)),
-                Amendment::Budget(_) | Amendment::Slots { .. } | Amendment::Deploy { .. } => None,
-            })
-            .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))
-    };
-    // The same command continues an interrupted refinement instead of choosing another bucket.
-    let unfinished = earlier(None).filter(|_| !plan.chain_complete && arguments.bucket.is_none());
-    let bucket = match (arguments.bucket, unfinished) {
-        (Some(bucket), _) => bucket,
-        (None, Some((bucket, _))) => {
-            note!("continuing the refinement of bucket {bucket}");
-            if arguments.time.is_some() {
-                note!("--time has no effect until that is complete; name another bucket with --bucket");
-            }
-            bucket
-        }
-        (None, None) => most_useful(view, &plan, arguments.time)?,
-    };
-    anyhow::ensure!(
-        usize::from(bucket) < buckets.len(),
-        "there is no bucket {bucket}: build {id} has {}, counted from 0; `imgcalc explore {id} --buckets` shows them",
-        buckets.len()
-    );
-    let formats = buckets.formats(usize::from(bucket));
-    let (trained, inside) = (trained(&plan, bucket), formats.len());
-    let wanted = match (arguments.formats, earlier(Some(bucket))) {
-        (Some(Formats::All), _) => None,
-        (Some(Formats::Some(count)), _) => Some(count),
-        (None, Some((_, formats))) if arguments.bucket.is_some() || unfinished.is_some() => formats,
-        (None | Some(Formats::More), _) => {
-            let chosen = plan.chosen_formats();
-            let chosen = formats.iter().filter(|format| chosen.contains(format)).count();
-            let more = usize::from(view.build.formats_per_bucket);
-            Some(u16::try_from(inside.min(chosen + more)).unwrap_or(u16::MAX))
-        }
-    };
-    // Repeating a known refinement continues it or, if it is complete, prints the same result again.
-    let known = view.build.amendments.contains(&Amendment::Refine {
-        bucket,
-        formats: wanted,
-    });
-    if !known && trained >= inside {
-        bail!("all {inside} formats in bucket {bucket} have been trained; nothing in it is predicted");
-    }
-    if !known && wanted.is_some_and(|wanted| trained >= usize::from(wanted)) {
-        bail!(
-            "{trained} of the {inside} formats in bucket {bucket} have already been trained; specify a larger total with \
-             --formats, for example --formats all"
-        );
-    }
-    Ok((bucket, wanted))
-}
-
-/// The bucket where measurements can improve the answer most. Prints the reason.
-fn most_useful(view: &BuildView, plan: &Plan, time: Option<TimeBudget>) -> anyhow::Result<u16> {
-    let answer = plan.answer(&view.build);
-    let time_us = time.map(|time| explore::time_us(&answer, time)).transpose()?;
-    let found = answer.most_promising(&plan.chosen_formats(), time_us);
-    let Promising {
-        candidate,
-        high,
-        measured,
-    } = found.with_context(|| match time_us {
-        Some(time) => format!(
-            "there is nothing to refine: no untrained format within {} has a predicted accuracy",
-            units::time(time)
-        ),
-        None => "there is nothing to refine: no untrained format has a predicted accuracy".to_string(),
-    })?;
-    let beside = measured.map_or(String::new(), |measured| {
-        let measured = percent(Some(measured));
-        format!("; the best measured format that is at least as fast reaches {measured}")
-    });
-    note!(
-        "chose bucket {}: {} has a predicted accuracy of {} and may reach {}{beside}",
-        candidate.bucket,
-        candidate.format,
-        percent(candidate.accuracy),
-        percent(Some(high))
-    );
-    Ok(u16::try_from(candidate.bucket).unwrap_or(u16::MAX))
-}
-
-fn trained(plan: &Plan, bucket: u16) -> usize {
-    let inside = plan.findings.buckets.as_ref();
-    let inside = inside.map_or(&[][..], |buckets| buckets.formats(usize::from(bucket)));
-    let links = plan.findings.chain.iter();
-    links.filter(|link| inside.contains(&link.link.format)).count()
 }
 
 /// Compares the best format of a bucket before and after the amendment.

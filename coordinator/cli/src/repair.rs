@@ -2,10 +2,10 @@
 
 use super::local::LocalCoordinator;
 use super::maintain::too_old;
-use super::source::Source;
 use super::submit;
-use super::target::Target;
 use anyhow::{bail, ensure};
+use imgcalc_client::source::Source;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::leader::Maintenance;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::BuildView;

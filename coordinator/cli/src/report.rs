@@ -2,10 +2,11 @@
 
 mod examples;
 
-use super::target::Target;
-use super::{output, progress};
+use super::output;
 use crate::html::{self, ReportFacts};
 use anyhow::Context;
+use imgcalc_client::progress;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::local_files;
 use imgcalc_planning::explore::Answer;
@@ -71,7 +72,7 @@ pub(super) fn html(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
         column_bytes: progress::bytes_read(view),
         bytes: progress::bytes_beside(view, plan),
         start: progress::start_words(view.build.start),
-        has_top5: super::candidate::shows_top5(&view.build),
+        has_top5: imgcalc_client::candidate::shows_top5(&view.build),
         examples: examples::of(&view.build, &plan.findings, answer, &recommendations),
     };
     html::html(answer, &recommendations, &facts)

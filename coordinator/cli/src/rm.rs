@@ -1,11 +1,11 @@
 //! `imgcalc rm`: removes builds, datasets, nets and weights, and deletes the objects that nothing else needs.
 
-use super::local::open_alone;
 use super::output;
-use super::source::{Source, remove};
 use super::space::{self, Delete, usual};
-use super::target::Target;
 use anyhow::{Context, ensure};
+use imgcalc_client::offline::open_alone;
+use imgcalc_client::source::{Source, remove};
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::Removal;
 use imgcalc_data::Base;
 use imgcalc_data::space::Contents;

@@ -7,8 +7,8 @@
 mod pools;
 
 use super::output;
-use super::target::Target;
 use anyhow::{bail, ensure};
+use imgcalc_client::target::Target;
 use imgcalc_cluster::scale::{Coordinators, Pool, PoolSpec, PoolsFile};
 use imgcalc_coordinator::replica::Identity;
 use imgcalc_coordinator::view::{Demand, ONLOOKER, PoolView, WorkerView};

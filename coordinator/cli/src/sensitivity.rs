@@ -1,7 +1,7 @@
 //! A sensitivity analysis, as shown by `explain` and in a build's answer.
 
 use super::output;
-use super::units::{self, percent};
+use imgcalc_client::units::{self, percent};
 use imgcalc_planning::sensitivity::{Effect, Estimate, InteractionFacts, PrimitiveFacts, SensitivityFacts};
 
 /// Effects, means and interactions as tables, then the recommended space for the next spec.

@@ -2,10 +2,10 @@
 
 mod candidate;
 
-use super::copy::make_original;
-use super::target::Target;
 use anyhow::{Context, bail};
 use candidate::Candidate;
+use imgcalc_client::copy::make_original;
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::leader::LeaseTerms;
 use imgcalc_coordinator::peer::{Contents, Options, Peer, contents};
 use imgcalc_coordinator::replica::stamp::{self, Origin};
@@ -79,7 +79,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let data_dir = &target.data_dir;
     let what = format!("imgcalc serve --id {}", identity.id);
     let lock = data_dir.lock(&what)?;
-    super::migrate::refuse_old(data_dir)?;
+    imgcalc_client::old_ledger::refuse_old(data_dir)?;
     // Listen before the peer starts, because starting a peer binds the data directory to its id for good.
     let listener = server::listen(resolve(&listen)?, target.credentials()).await?;
     let address = listener.local_addr()?;

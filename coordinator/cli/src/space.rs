@@ -1,9 +1,9 @@
 //! How much space everything takes, and how to delete it: shared by `df`, `rm` and `gc`.
 
 use super::output::{self, Output};
-use super::target::Target;
-use super::units;
 use anyhow::Context;
+use imgcalc_client::target::Target;
+use imgcalc_client::units;
 use imgcalc_coordinator::view::build_needs;
 use imgcalc_data::Base;
 use imgcalc_data::space::{BuildNeeds, Case, Contents, Needs, Note, Sorted, Unused, What};
@@ -97,30 +97,6 @@ pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
         note!("warning: {why}; anything it may refer to will be kept");
     }
     Ok(contents)
-}
-
-/// Leaves a note about a build in its base, so that other users of the base keep the objects that the build needs.
-pub(super) fn leave_note(build: &Build, needs: &Needs, target: &Target) {
-    leave_notes(&[build_needs(&build.id(), build)], needs, &target.place());
-}
-
-/// Like [`leave_note`], for several builds of the ledger at `place`.
-pub(super) fn leave_notes(builds: &[BuildNeeds], needs: &Needs, place: &str) {
-    for build in builds {
-        let note = Note {
-            ledger: *needs.tokens.start(),
-            place: place.into(),
-            needs: build.clone(),
-        };
-        let left = block_in_place(|| imgcalc_data::space::note(&Base::open_existing(&build.base)?, &note));
-        if let Err(failure) = left {
-            note!(
-                "warning: {}; `imgcalc rm` and `imgcalc gc` with other data directories will not know that the build uses \
-                 its dataset",
-                failure.message
-            );
-        }
-    }
 }
 
 /// Deletes objects, unless they have been written again since they were listed.

@@ -1,14 +1,18 @@
 //! `imgcalc status`: shows the progress of a build.
 
-use super::control::NOT_RUNNING;
-use super::missing_worker::waits_for;
 use super::output::{self, Output};
-use super::progress::{self, start_words};
 use super::recommendation::LEARNED_NOTHING;
-use super::source::Source;
-use super::target::Target;
-use super::units::{self, percent};
-use super::{embedding, explore, net_search, pools, trials};
+use super::{embedding, explore, net_search, pools, progress, trials};
+use imgcalc_client::control::NOT_RUNNING;
+use imgcalc_client::missing_worker::waits_for;
+use imgcalc_client::progress::bytes_beside;
+use imgcalc_client::progress::bytes_read;
+use imgcalc_client::progress::start_words;
+use imgcalc_client::progress::time_left;
+use imgcalc_client::source::Source;
+use imgcalc_client::status::{device_seconds, refusal, value};
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
@@ -53,8 +57,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let value = super::migrate::aliases::added(value);
     arguments.output.print(&value, |_| {
         let (done, expected) = plan.counts();
-        let left = progress::time_left(&view, &plan);
-        let bytes = progress::bytes_beside(&view, &plan);
+        let left = time_left(&view, &plan);
+        let bytes = bytes_beside(&view, &plan);
         let mut facts = vec![("build", format!("{} ({})", view.id, view.phase))];
         if let Some(reason) = refusal(&view.phase) {
             facts.push(("refused", reason.to_string()));
@@ -76,7 +80,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         let used = format!("{} of worker time", units::duration(device_seconds(&view)));
         facts.push(("used", used));
         facts.extend(pools::budget_facts(&budgets, None));
-        facts.push(("read", units::bytes(progress::bytes_read(&view) as f64)));
+        facts.push(("read", units::bytes(bytes_read(&view) as f64)));
         facts.extend(progress::bytes_words(&bytes).map(|words| ("", words)));
         if let (Some(batch), true) = (plan.findings.batch, view.build.scratch.batch_auto) {
             facts.push(("batch", format!("{batch} images per step, as measured")));
@@ -115,66 +119,12 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     })
 }
 
-/// The progress of a build as JSON. The field names are part of the public interface. `coordinator` says whether a
-/// coordinator is running.
-pub(super) fn value(
-    view: &BuildView,
-    plan: &Plan,
-    answer: &Answer,
-    waits: Option<&str>,
-    coordinator: bool,
-) -> Value {
-    let (done, expected) = plan.counts();
-    json!({
-        "build": view.id,
-        "state": view.phase.to_string(),
-        "refused": refusal(&view.phase),
-        "coordinator": coordinator,
-        "tasks_done": done,
-        "tasks_expected": expected,
-        "seconds_left": progress::time_left(view, plan),
-        "device_seconds": device_seconds(view),
-        "bytes_read": progress::bytes_read(view),
-        "running": view.running,
-        "waits_for": waits,
-        "bytes_beside": progress::bytes_beside(view, plan),
-        "batch_size": plan.findings.batch.unwrap_or(view.build.scratch.batch_size),
-        "chain": answer.chain,
-        "strategies": answer.strategies,
-        "embedding": answer.embedding,
-        "sensitivity": answer.sensitivity,
-        "nets": answer.nets,
-        "search": answer.hyper,
-        "times_doubtful": answer.doubtful().0,
-        "missing": answer.missing,
-        "versions": view.build.versions,
-        "attempts": view.attempts,
-        "quarantined": view.quarantined().collect::<Vec<_>>(),
-    })
-}
-
-/// Why the build cannot be done.
-pub(super) fn refusal(phase: &BuildPhase) -> Option<&str> {
-    match phase {
-        BuildPhase::Ended {
-            ending: Ending::Refused(reason),
-            ..
-        } => Some(reason),
-        _ => None,
-    }
-}
-
-pub(super) fn device_seconds(view: &BuildView) -> f64 {
-    let took = view.results.values().filter_map(|ended| ended.took_for(&view.id));
-    took.map(|took| took.device_ms() as f64 / 1e3).sum()
-}
-
 /// The finished trainings of the chain.
 fn chain(view: &BuildView, plan: &Plan, measure: &str) -> String {
     if plan.progress(Stage::Chain).0 == 0 {
         return String::new();
     }
-    let has_top5 = super::candidate::shows_top5(&view.build);
+    let has_top5 = imgcalc_client::candidate::shows_top5(&view.build);
     let trained = plan.findings.chain.iter().map(|link| {
         let parent = link.link.parent;
         let parent = parent.map_or(start_words(view.build.start), |parent| parent.to_string());

@@ -1,7 +1,7 @@
 //! A search over hyper-parameters, as shown by `status` and `explain`.
 
 use super::output;
-use super::units::{self, percent};
+use imgcalc_client::units::{self, percent};
 use imgcalc_planning::explore::{SearchFacts, TrialFacts, TrialStatus};
 use imgcalc_planning::plan::Plan;
 use imgcalc_planning::search::{Budget, Hours};

@@ -1,8 +1,9 @@
 //! Live progress of a build on stderr: bars on a terminal, otherwise lines.
 
 use super::net_search;
-use super::progress::{bytes_read, running_words, stage_words, time_left};
-use super::units::{self, percent};
+use super::progress::{running_words, stage_words};
+use imgcalc_client::progress::{bytes_read, time_left};
+use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::plan::{Plan, Results, Stage};
 use imgcalc_program::note;

@@ -26,7 +26,6 @@ mod work;
 
 use super::local::LocalCoordinator;
 use super::output;
-use super::target::Target;
 use access::Access;
 use anyhow::{Context, ensure};
 use axum::extract::DefaultBodyLimit;
@@ -34,6 +33,7 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::get;
 use axum::{Json, Router};
 use gateway::Gateway;
+use imgcalc_client::target::Target;
 use imgcalc_program::note;
 use imgcalc_proto::security::Token;
 use serde_json::json;

@@ -2,9 +2,10 @@
 
 use super::named::{self, Named};
 use super::output::{self, ListOutput, Output};
-use super::{nets, units, worker_program};
+use super::{nets, worker_program};
 use anyhow::Context;
 use comfy_table::Table;
+use imgcalc_client::units;
 use imgcalc_data::Base;
 use imgcalc_shared::net::WeightsFacts;
 use std::path::PathBuf;

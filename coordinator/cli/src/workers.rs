@@ -1,11 +1,12 @@
 //! `imgcalc workers`: lists the workers of a group, or shuts one of them down.
 
 use super::output::{self, ListOutput};
-use super::source::Source;
-use super::target::Target;
-use super::{progress, units};
+use super::progress;
 use anyhow::Context;
 use comfy_table::Table;
+use imgcalc_client::source::Source;
+use imgcalc_client::target::Target;
+use imgcalc_client::units;
 use imgcalc_coordinator::view::{Overview, Trouble, WorkerView};
 use imgcalc_program::{note, printable};
 use imgcalc_proto::v1::DrainRequest;

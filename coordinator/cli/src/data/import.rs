@@ -3,7 +3,7 @@
 use super::progress::{Display, stopped};
 use super::sizes;
 use crate::output::{self, Output};
-use crate::units::{self, parse_size};
+use imgcalc_client::units::{self, parse_size};
 use imgcalc_data::Base;
 use imgcalc_data::import::{Imported, Options, Split};
 use imgcalc_shared::dataset::{ObjectRef, Skipped, Splits};

@@ -1,7 +1,7 @@
 //! Shows the progress of data operations: a bar on a terminal, otherwise an occasional line.
 
 use crate::output::Exit;
-use crate::units;
+use imgcalc_client::units;
 use imgcalc_data::{Observer, Progress};
 use imgcalc_program::note;
 use imgcalc_shared::task::{Failure, FailureClass};

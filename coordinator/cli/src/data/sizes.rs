@@ -1,6 +1,7 @@
 //! Sizes of columns as a table.
 
-use crate::{output, units};
+use crate::output;
+use imgcalc_client::units;
 use imgcalc_data::sizes::{ColumnsSizes, KeepSize};
 
 /// One row per keep; empty if there are no columns.

@@ -3,7 +3,7 @@
 use super::progress::Display;
 use super::sizes;
 use crate::output::{self, Output};
-use crate::units;
+use imgcalc_client::units;
 use imgcalc_data::Base;
 use imgcalc_data::stats::{Diagonal, Selection, Stats};
 use imgcalc_shared::format::{Family, Format};

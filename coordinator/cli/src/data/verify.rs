@@ -2,8 +2,8 @@
 
 use super::progress::Display;
 use crate::output::{self, Output};
-use crate::units;
 use anyhow::ensure;
+use imgcalc_client::units;
 use imgcalc_data::Base;
 use imgcalc_data::verify::Verified;
 

@@ -1,8 +1,7 @@
 //! Formats numbers with units, and escapes external text for the page. Numbers that are not finite become a dash.
 
-use bytesize::ByteSize;
-
-const NONE: &str = "–";
+use imgcalc_client::units::NONE;
+pub(crate) use imgcalc_client::units::{bytes, duration, energy, measured, time};
 
 /// Escapes text for an element or a quoted attribute. Line breaks and tabs become spaces. Other control
 /// characters, which XML forbids, become U+FFFD.
@@ -21,50 +20,6 @@ pub(super) fn escape(text: &str) -> String {
         }
     }
     out
-}
-
-/// Formats a time in µs.
-pub(crate) fn time(us: f64) -> String {
-    let (value, decimals, unit) = match us {
-        us if !us.is_finite() => return NONE.to_string(),
-        0.0 => (0.0, 0, "s"),
-        us if us < 10.0 => (us, 2, "µs"),
-        us if us < 1e3 => (us, 1, "µs"),
-        us if us < 1e6 => (us / 1e3, 2, "ms"),
-        us if us < 90e6 => (us / 1e6, 0, "s"),
-        us if us < 5400e6 => (us / 60e6, 0, "min"),
-        us => (us / 3600e6, 1, "h"),
-    };
-    format!("{value:.decimals$} {unit}")
-}
-
-/// Formats a measured time. A question mark indicates that other work probably interfered with the measurement.
-pub(crate) fn measured(us: f64, doubtful: bool) -> String {
-    let mark = if doubtful { "?" } else { "" };
-    time(us) + mark
-}
-
-/// Formats an energy that is given in µJ.
-pub(crate) fn energy(uj: f64) -> String {
-    match uj {
-        uj if uj < 1e3 => format!("{uj:.1} µJ"),
-        uj if uj < 1e6 => format!("{:.2} mJ", uj / 1e3),
-        uj => format!("{:.2} J", uj / 1e6),
-    }
-}
-
-/// Formats a time in seconds.
-pub(crate) fn duration(seconds: f64) -> String {
-    time(seconds * 1e6)
-}
-
-/// Formats a number of bytes, which may be a mean, for the page and the command line.
-pub(crate) fn bytes(bytes: f64) -> String {
-    if bytes.is_finite() {
-        ByteSize(bytes.round() as u64).to_string()
-    } else {
-        NONE.to_string()
-    }
 }
 
 /// Formats a share as a percentage with one decimal place.

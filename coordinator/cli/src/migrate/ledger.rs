@@ -1,14 +1,14 @@
 //! Writes the new data directory, and says what became of each build.
 
 use super::base::Bases;
-use super::old_ledger::OldLedger;
 use super::replay::Replay;
 use super::{Item, Summary};
-use crate::data_dir::{DataDir, Lock};
-use crate::space::leave_note;
-use crate::target::Target;
-use crate::units::percent;
 use anyhow::{Context, ensure};
+use imgcalc_client::data_dir::{DataDir, Lock};
+use imgcalc_client::notes::leave_note;
+use imgcalc_client::old_ledger::OldLedger;
+use imgcalc_client::target::Target;
+use imgcalc_client::units::percent;
 use imgcalc_coordinator::ledger::{BuildPhase, Ending, State};
 use imgcalc_coordinator::peer::read_state;
 use imgcalc_coordinator::replica::Identity;

@@ -3,9 +3,9 @@
 //! The commands are applied to a state as they are made. Every new id and token comes from their effects.
 
 use super::base::Bases;
-use super::old_ledger::{EndedTask, OldAttempt, OldBuild, OldLedger};
 use super::{Item, Summary, objects, translate};
 use anyhow::{Context, bail};
+use imgcalc_client::old_ledger::{EndedTask, OldAttempt, OldBuild, OldLedger};
 use imgcalc_coordinator::ledger::{Command, Effect, State};
 use imgcalc_data::attempts;
 use imgcalc_planning::build::BuildId;

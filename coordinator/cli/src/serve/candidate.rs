@@ -3,8 +3,8 @@
 
 use super::Args;
 use crate::peers;
-use crate::target::Target;
 use anyhow::{Context, bail};
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::peer::Peer;
 use imgcalc_coordinator::peer::admission::{Admission, Past, Standing, admit};
 use imgcalc_coordinator::replica::{Identity, PeerId, Step, stamp};

@@ -2,8 +2,8 @@
 
 use super::gateway::{Found, Seen};
 use super::reply::Answer;
-use crate::{progress, status};
 use axum::Json;
+use imgcalc_client::{progress, status};
 use imgcalc_planning::explore::{ChainLink, NetSearchFacts, Scored, SearchFacts};
 use serde::Serialize;
 use serde_json::{Value, json};

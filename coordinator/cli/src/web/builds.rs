@@ -3,8 +3,7 @@
 use super::gateway::{Found, Gateway, Seen};
 use super::reply::Answer;
 use super::{brief, ranked, tasks, trainings, work};
-use crate::explore::{self, LimitArgs};
-use crate::{candidate, report, status, units};
+use crate::report;
 use anyhow::anyhow;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderName, header};
@@ -13,6 +12,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use imgcalc_client::limits::{self, LimitArgs};
+use imgcalc_client::{candidate, status, units};
 use imgcalc_data::show::Stored;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -110,7 +111,7 @@ async fn explore(Found(seen): Found, Query(budgets): Query<Budgets>) -> Answer {
     let query = limits.query(&seen.answer)?;
     let found = seen.answer.within(query);
     if found.is_empty() {
-        return Err(anyhow!(explore::why_none_fits(&seen.answer, query)).into());
+        return Err(anyhow!(limits::why_none_fits(&seen.answer, query)).into());
     }
     Ok(Json(found.into_iter().map(candidate::value).collect()))
 }

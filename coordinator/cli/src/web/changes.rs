@@ -3,15 +3,15 @@
 use super::gateway::Gateway;
 use super::reply::{Answer, Problem};
 use super::spec::{self, problem};
-use crate::control::{direct, retry_tasks};
-use crate::refine::{ChoiceArgs, Formats, refinement};
-use crate::submit::submit;
 use axum::extract::{Path, Query, Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::post;
 use axum::{Json, Router};
+use imgcalc_client::control::{direct, retry_tasks};
+use imgcalc_client::refinement::{ChoiceArgs, Formats, refinement};
+use imgcalc_client::submit::submit;
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_planning::build::Amendment;
 use imgcalc_proto::client::LeaderClient;

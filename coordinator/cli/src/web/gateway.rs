@@ -3,13 +3,13 @@
 use super::latest::{Latest, PAUSE_MAX};
 use super::reply::Problem;
 use super::tasks::{self, Keys};
-use crate::logs;
-use crate::missing_worker::waits_for;
-use crate::source::{Source, find_among};
-use crate::target::Target;
 use axum::extract::{FromRequestParts, Path};
 use axum::http::header;
 use axum::http::request::Parts;
+use imgcalc_client::logs;
+use imgcalc_client::missing_worker::waits_for;
+use imgcalc_client::source::{Source, find_among};
+use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::{Attempt, BuildPhase};
 use imgcalc_coordinator::view::{BuildSummary, BuildView, Overview, TaskAttempts, WorkerView};
 use imgcalc_data::show::Gallery;

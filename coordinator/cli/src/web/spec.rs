@@ -2,12 +2,12 @@
 
 use super::gateway::Gateway;
 use super::reply::{Answer, Problem};
-use crate::plan;
-use crate::spec_file::{self, SpecFile};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
+use imgcalc_client::dry_run;
+use imgcalc_client::spec_file::{self, SpecFile};
 use imgcalc_planning::spec::SpecError;
 use imgcalc_shared::field::FieldError;
 use serde_json::json;
@@ -28,7 +28,7 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
         // Planning takes a while, and so does access to a base.
         while_awaited(move |is_abandoned| {
             let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
-            plan::dry_run(&file, None, earlier, is_abandoned)
+            dry_run::dry_run(&file, None, earlier, is_abandoned)
         })
         .await?
     };

@@ -10,7 +10,7 @@ const ROUNDING: f64 = 1e-9;
 
 /// All values are shares from 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum MinAccuracy {
+pub enum MinAccuracy {
     Share(f64),
     /// At most this much below the accuracy of full-size JPEG files.
     BelowJpeg(f64),
@@ -18,7 +18,7 @@ pub(crate) enum MinAccuracy {
 
 impl MinAccuracy {
     /// The minimum accuracy for this build, 0 to 1.
-    pub(super) fn share(self, answer: &Answer) -> anyhow::Result<f64> {
+    pub fn share(self, answer: &Answer) -> anyhow::Result<f64> {
         match self {
             MinAccuracy::Share(share) => Ok(share),
             MinAccuracy::BelowJpeg(loss) => {
@@ -57,7 +57,7 @@ impl FromStr for MinAccuracy {
 }
 
 /// Names the fastest and the smallest of the formats that reach this accuracy; `None` if there are none.
-pub(super) fn cheapest(found: &[&Candidate], accuracy: f64) -> Option<String> {
+pub fn cheapest(found: &[&Candidate], accuracy: f64) -> Option<String> {
     let fastest = found.iter().min_by(|a, b| a.time_us.total_cmp(&b.time_us))?;
     let smallest = found.iter().min_by(|a, b| a.bytes.total_cmp(&b.bytes))?;
     Some(format!(

@@ -5,6 +5,7 @@
 use crate::data_dir::DataDir;
 use anyhow::{Context, bail, ensure};
 use imgcalc_coordinator::replica::log::{EntryKind, FolderDisk, Log, Recovered};
+use imgcalc_coordinator::replica::stamp;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
 use imgcalc_shared::task::FailureClass;
@@ -17,10 +18,10 @@ type Object = Map<String, Value>;
 
 /// The state of the ledger, in the form of its snapshots. Builds and tasks are listed by their old ids.
 #[derive(Debug, Default, Deserialize)]
-pub(super) struct OldLedger {
+pub struct OldLedger {
     /// The last token that was issued.
     next_token: u64,
-    pub(super) builds: BTreeMap<String, OldBuild>,
+    pub builds: BTreeMap<String, OldBuild>,
     open: BTreeMap<String, OldTask>,
     committed: BTreeMap<String, OldTask>,
     results: BTreeMap<String, Object>,
@@ -30,36 +31,36 @@ pub(super) struct OldLedger {
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct OldBuild {
-    pub(super) build: Object,
+pub struct OldBuild {
+    pub build: Object,
     /// `"running"`, `"paused"`, `"cancelled"`, or `{"ended": …}` with the fields of the command that finished it.
-    pub(super) phase: Value,
-    pub(super) submitted_at_ms: u64,
-    pub(super) priority: i32,
+    pub phase: Value,
+    pub submitted_at_ms: u64,
+    pub priority: i32,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct OldTask {
-    pub(super) task: Object,
-    pub(super) attempts: Vec<OldAttempt>,
+pub struct OldTask {
+    pub task: Object,
+    pub attempts: Vec<OldAttempt>,
     /// Number of attempts that no longer count against the failure budgets.
     forgiven: usize,
     /// Token of the attempt whose result was committed.
-    pub(super) token: Option<u64>,
+    pub token: Option<u64>,
     /// Time of that commit.
-    pub(super) at_ms: u64,
+    pub at_ms: u64,
 }
 
 #[derive(Debug, Deserialize)]
-pub(super) struct OldAttempt {
-    pub(super) token: u64,
-    pub(super) worker: String,
-    pub(super) host: String,
-    pub(super) build: String,
-    pub(super) started_at_ms: u64,
-    pub(super) failure: Option<(FailureClass, String)>,
-    pub(super) failed_at_ms: Option<u64>,
+pub struct OldAttempt {
+    pub token: u64,
+    pub worker: String,
+    pub host: String,
+    pub build: String,
+    pub started_at_ms: u64,
+    pub failure: Option<(FailureClass, String)>,
+    pub failed_at_ms: Option<u64>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -68,12 +69,12 @@ struct Order {
 }
 
 /// A task that has a result or was quarantined.
-pub(super) struct EndedTask<'a> {
-    pub(super) id: &'a str,
+pub struct EndedTask<'a> {
+    pub id: &'a str,
     /// Increases with every task that ends.
-    pub(super) order: u64,
-    pub(super) record: &'a OldTask,
-    pub(super) outcome: Option<&'a Object>,
+    pub order: u64,
+    pub record: &'a OldTask,
+    pub outcome: Option<&'a Object>,
 }
 
 /// JSON as it was written. Ids are hashes of this text, in which the order of the fields matters.
@@ -85,8 +86,20 @@ struct Batch<'a> {
     commands: Vec<Written<'a>>,
 }
 
+/// Refuses a data directory of release 87673cb, before anything is written to it.
+pub fn refuse_old(dir: &DataDir) -> anyhow::Result<()> {
+    // That release wrote no stamp, so most ledgers need not be read.
+    ensure!(
+        dir.0.join(stamp::FILE).exists() || !is_old(dir),
+        "the data directory {0} was written by release 87673cb; convert it with `imgcalc migrate --dir {0} NEW_DIR \
+         --base OLD_BASE NEW_BASE`",
+        dir.0.display()
+    );
+    Ok(())
+}
+
 /// Whether release 87673cb wrote the ledger in this directory.
-pub(super) fn is_old(dir: &DataDir) -> bool {
+pub fn is_old(dir: &DataDir) -> bool {
     Log::read(&FolderDisk::at(dir.ledger())).is_ok_and(|log| is_old_log(&log))
 }
 
@@ -115,7 +128,7 @@ fn batches(log: &Recovered) -> impl Iterator<Item = &[u8]> {
 
 impl OldLedger {
     /// Changes nothing in the directory.
-    pub(super) fn read(dir: &DataDir) -> anyhow::Result<OldLedger> {
+    pub fn read(dir: &DataDir) -> anyhow::Result<OldLedger> {
         let name = dir.0.display();
         ensure!(
             dir.ledger().exists(),
@@ -142,7 +155,7 @@ impl OldLedger {
     }
 
     /// In the order in which they ended, which searches depend on.
-    pub(super) fn ended(&self) -> Vec<EndedTask<'_>> {
+    pub fn ended(&self) -> Vec<EndedTask<'_>> {
         let ended = self.order.iter().filter_map(|(id, order)| {
             Some(EndedTask {
                 id,

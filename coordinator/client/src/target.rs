@@ -1,7 +1,7 @@
 //! Where a subcommand finds its coordinators: at the given addresses, or through a data directory on this machine.
 
-use super::data_dir::DataDir;
-use super::source::Source;
+use crate::data_dir::DataDir;
+use crate::source::Source;
 use anyhow::Context;
 use imgcalc_cluster::quoted;
 use imgcalc_coordinator::view::BuildView;
@@ -11,12 +11,12 @@ use imgcalc_proto::security::Credentials;
 use std::path::PathBuf;
 
 /// The start of the place of a ledger that is known by its addresses.
-pub(super) const COORDINATORS: &str = "coordinators ";
+pub const COORDINATORS: &str = "coordinators ";
 
 /// Where to find coordinators, as given by [`TargetArgs`].
 #[derive(Debug)]
-pub(super) struct Target {
-    pub(super) data_dir: DataDir,
+pub struct Target {
+    pub data_dir: DataDir,
     /// Addresses of coordinators of one group. If empty, the data directory is used.
     to: Vec<String>,
     credentials: Option<Credentials>,
@@ -25,7 +25,7 @@ pub(super) struct Target {
 /// Global options that say where the coordinators are.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Coordinators")]
-pub(super) struct TargetArgs {
+pub struct TargetArgs {
     /// Data directory of the coordinator, with its ledger, logs and reports [default: ~/.local/share/imgcalc].
     #[arg(
         long,
@@ -58,7 +58,7 @@ pub(super) struct TargetArgs {
 }
 
 impl Target {
-    pub(super) fn of(arguments: TargetArgs) -> anyhow::Result<Target> {
+    pub fn of(arguments: TargetArgs) -> anyhow::Result<Target> {
         let data_dir = DataDir::of(arguments.data_dir.as_deref())?;
         // A ledger named on the command line takes precedence over coordinators named only in the environment.
         let is_typed = |option: &str| {
@@ -73,7 +73,7 @@ impl Target {
     }
 
     /// The data directory on this machine, regardless of any coordinators specified.
-    pub(super) fn here(&self) -> Target {
+    pub fn here(&self) -> Target {
         Target {
             data_dir: self.data_dir.clone(),
             to: Vec::new(),
@@ -82,7 +82,7 @@ impl Target {
     }
 
     /// The data directory in a folder.
-    pub(super) fn in_folder(folder: &std::path::Path) -> Target {
+    pub fn in_folder(folder: &std::path::Path) -> Target {
         Target {
             data_dir: DataDir(folder.to_path_buf()),
             to: Vec::new(),
@@ -90,12 +90,12 @@ impl Target {
         }
     }
 
-    pub(super) fn credentials(&self) -> Option<&Credentials> {
+    pub fn credentials(&self) -> Option<&Credentials> {
         self.credentials.as_ref()
     }
 
     /// The option that makes another command use the same coordinators.
-    pub(super) fn flag(&self) -> String {
+    pub fn flag(&self) -> String {
         match self.to.as_slice() {
             [] => format!("--data-dir {}", quoted(&self.data_dir.0.display().to_string())),
             to => format!("--to {}", to.join(",")),
@@ -103,7 +103,7 @@ impl Target {
     }
 
     /// Where the ledger is, in a form that is clear on any machine.
-    pub(super) fn place(&self) -> String {
+    pub fn place(&self) -> String {
         if !self.is_local() {
             return format!("{COORDINATORS}{}", self.to.join(","));
         }
@@ -111,11 +111,11 @@ impl Target {
     }
 
     /// Whether the data directory on this machine is used.
-    pub(super) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         self.to.is_empty()
     }
 
-    pub(super) async fn source(&self) -> anyhow::Result<Source> {
+    pub async fn source(&self) -> anyhow::Result<Source> {
         match self.named()? {
             Some(group) => Ok(Source::Running(group)),
             None => Source::of(&self.data_dir, self.credentials()).await,
@@ -123,20 +123,20 @@ impl Target {
     }
 
     /// Like [`Target::source`], for commands that decide which objects in a base are this ledger's own.
-    pub(super) async fn owner(&self) -> anyhow::Result<Source> {
+    pub async fn owner(&self) -> anyhow::Result<Source> {
         let mut source = self.source().await?;
         if let Source::Offline(state) = &mut source {
-            super::copy::anticipate(state, &self.data_dir)?;
+            crate::copy::anticipate(state, &self.data_dir)?;
         }
         Ok(source)
     }
 
-    pub(super) fn has_ledger(&self) -> anyhow::Result<bool> {
+    pub fn has_ledger(&self) -> anyhow::Result<bool> {
         Ok(!self.is_local() || self.data_dir.holder()?.is_some() || self.data_dir.ledger().exists())
     }
 
     /// What the builds need from their bases; `None` if there is no ledger.
-    pub(super) async fn needs(&self) -> anyhow::Result<Option<Needs>> {
+    pub async fn needs(&self) -> anyhow::Result<Option<Needs>> {
         if !self.has_ledger()? {
             return Ok(None);
         }
@@ -144,14 +144,14 @@ impl Target {
     }
 
     /// The build that `build` refers to, as described in [`Source::find`].
-    pub(super) async fn view(&self, build: Option<&str>) -> anyhow::Result<BuildView> {
+    pub async fn view(&self, build: Option<&str>) -> anyhow::Result<BuildView> {
         let mut source = self.source().await?;
         let id = source.find(build).await?;
         source.view(&id).await
     }
 
     /// The group at the given addresses, or that of the coordinator that uses the data directory.
-    pub(super) async fn group(&self) -> anyhow::Result<LeaderClient> {
+    pub async fn group(&self) -> anyhow::Result<LeaderClient> {
         if let Some(group) = self.named()? {
             return Ok(group);
         }

@@ -11,7 +11,7 @@ use tokio::task::block_in_place;
 
 /// Fails if the weights that the next trainings start from are missing. Results are shared by all builds on a dataset,
 /// but their weights may be in another build's base or may have been deleted.
-pub(super) fn check(view: &BuildView) -> anyhow::Result<()> {
+pub fn check(view: &BuildView) -> anyhow::Result<()> {
     if view.phase != BuildPhase::Running {
         return Ok(());
     }

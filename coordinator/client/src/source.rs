@@ -1,7 +1,7 @@
 //! Where subcommands read builds from: running coordinators, or the ledger in a data directory.
 
-use super::data_dir::DataDir;
-use super::migrate;
+use crate::data_dir::DataDir;
+use crate::old_ledger;
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::State;
 use imgcalc_coordinator::peer::{NodeError, read_state};
@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 /// How long to wait for a process that holds the directory but has not published its address yet.
 const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
 
-pub(super) enum Source {
+pub enum Source {
     Running(LeaderClient),
     /// The state in the ledger of a data directory that no process holds.
     Offline(Box<State>),
@@ -27,7 +27,7 @@ pub(super) enum Source {
 
 impl Source {
     /// Finds the coordinator that is running on a data directory or, if there is none, reads the ledger.
-    pub(super) async fn of(data_dir: &DataDir, credentials: Option<&Credentials>) -> anyhow::Result<Source> {
+    pub async fn of(data_dir: &DataDir, credentials: Option<&Credentials>) -> anyhow::Result<Source> {
         let since = Instant::now();
         loop {
             match data_dir.holder()? {
@@ -50,7 +50,7 @@ impl Source {
                     Ok(state) => return Ok(Source::Offline(Box::new(state))),
                     // Another subcommand is reading the ledger, or a build has just started.
                     Err(NodeError::Log(LogError::Busy { .. })) => {}
-                    Err(error) => return migrate::refuse_old(data_dir).and(Err(error.into())),
+                    Err(error) => return old_ledger::refuse_old(data_dir).and(Err(error.into())),
                 },
             }
             anyhow::ensure!(
@@ -62,7 +62,7 @@ impl Source {
         }
     }
 
-    pub(super) async fn overview(&mut self) -> anyhow::Result<Overview> {
+    pub async fn overview(&mut self) -> anyhow::Result<Overview> {
         match self {
             Source::Running(group) => {
                 let reply = group.call(BuildsClient::overview, OverviewRequest {}).await?;
@@ -73,7 +73,7 @@ impl Source {
     }
 
     /// What the builds need from their bases.
-    pub(super) async fn needs(&mut self) -> anyhow::Result<Needs> {
+    pub async fn needs(&mut self) -> anyhow::Result<Needs> {
         match self {
             Source::Running(group) => {
                 let reply = group.call(BuildsClient::needs, NeedsRequest {}).await?;
@@ -84,14 +84,14 @@ impl Source {
     }
 
     /// What would be removed with these builds.
-    pub(super) async fn removal(&mut self, builds: &[BuildId]) -> anyhow::Result<Removal> {
+    pub async fn removal(&mut self, builds: &[BuildId]) -> anyhow::Result<Removal> {
         match self {
             Source::Running(group) => remove(group, builds, true).await,
             Source::Offline(state) => Removal::of(state, builds).map_err(anyhow::Error::msg),
         }
     }
 
-    pub(super) async fn view(&mut self, build: &BuildId) -> anyhow::Result<BuildView> {
+    pub async fn view(&mut self, build: &BuildId) -> anyhow::Result<BuildView> {
         match self {
             Source::Running(group) => {
                 let build = build.to_string();
@@ -106,7 +106,7 @@ impl Source {
 
     /// Finds the build that `text` refers to: by id, by name (the latest build of that name), or by an id prefix if only
     /// one build matches. Without `text`, returns the latest build.
-    pub(super) async fn find(&mut self, text: Option<&str>) -> anyhow::Result<BuildId> {
+    pub async fn find(&mut self, text: Option<&str>) -> anyhow::Result<BuildId> {
         let ids: Vec<BuildId> = match self {
             // An overview would plan every build, and only the ids are needed here.
             Source::Offline(state) => {
@@ -127,7 +127,7 @@ impl Source {
 }
 
 /// Finds a build as [`Source::find`] does. `ids` lists all builds, oldest first.
-pub(super) fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId> {
+pub fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId> {
     let Some(text) = text else {
         return ids
             .last()
@@ -160,11 +160,7 @@ pub(super) fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<
 }
 
 /// Removes builds from the ledger of running coordinators. A dry run changes nothing.
-pub(super) async fn remove(
-    group: &LeaderClient,
-    builds: &[BuildId],
-    dry_run: bool,
-) -> anyhow::Result<Removal> {
+pub async fn remove(group: &LeaderClient, builds: &[BuildId], dry_run: bool) -> anyhow::Result<Removal> {
     let request = RemoveRequest {
         builds: builds.iter().map(BuildId::to_string).collect(),
         dry_run,

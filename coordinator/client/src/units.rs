@@ -1,16 +1,17 @@
-//! Parses and formats times, sizes and shares. Times and sizes are formatted by the same functions as in the report.
+//! Parses and formats times, sizes and shares.
 
-use bytesize::Unit;
+use bytesize::{ByteSize, Unit};
 use imgcalc_planning::time_budget::{TimeBudget, number_and_unit};
 use imgcalc_shared::dataset::SIDE_MAX;
 use imgcalc_shared::format::Size;
 use std::time::{Duration, UNIX_EPOCH};
 
-pub(super) use crate::html::text::{bytes, duration, energy, measured, time};
+/// Stands for a number that is not finite.
+pub const NONE: &str = "–";
 
 /// Parses a size, for example `300B` or `1.5KiB`, and returns bytes. Fractions are allowed, because a mean image size need
 /// not be a whole number.
-pub(super) fn parse_bytes(text: &str) -> Result<f64, String> {
+pub fn parse_bytes(text: &str) -> Result<f64, String> {
     let unit = |unit: &str| {
         if unit.is_empty() {
             Ok(Unit::Byte)
@@ -27,7 +28,7 @@ pub(super) fn parse_bytes(text: &str) -> Result<f64, String> {
 }
 
 /// Parses an energy value, for example `300uJ` or `2mJ`, and returns µJ.
-pub(super) fn parse_energy(text: &str) -> Result<f64, String> {
+pub fn parse_energy(text: &str) -> Result<f64, String> {
     let scale = |unit: &str| match unit {
         "uJ" | "µJ" => Some(1.0),
         "mJ" => Some(1e3),
@@ -39,7 +40,7 @@ pub(super) fn parse_energy(text: &str) -> Result<f64, String> {
 }
 
 /// Parses a share, written as `0.85` or `85%`.
-pub(super) fn parse_share(text: &str) -> Result<f64, String> {
+pub fn parse_share(text: &str) -> Result<f64, String> {
     match number_and_unit(text) {
         Some((share, "")) if share <= 1.0 => Ok(share),
         Some((percent, "%")) if percent <= 100.0 => Ok(percent / 100.0),
@@ -50,7 +51,7 @@ pub(super) fn parse_share(text: &str) -> Result<f64, String> {
 }
 
 /// Parses the size of an image in pixels, `HEIGHTxWIDTH` or one number for both.
-pub(super) fn parse_size(text: &str) -> Result<Size, String> {
+pub fn parse_size(text: &str) -> Result<Size, String> {
     let (height, width) = text.split_once('x').unwrap_or((text, text));
     let side = |text: &str| text.parse().ok().filter(|side| (1..=SIDE_MAX).contains(side));
     match (side(height), side(width)) {
@@ -62,15 +63,59 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
 }
 
 /// Parses a time budget. A number without a unit is in µs.
-pub(super) fn parse_time(text: &str) -> Result<TimeBudget, String> {
+pub fn parse_time(text: &str) -> Result<TimeBudget, String> {
     match number_and_unit(text) {
         Some((us, "")) => format!("{us}us").parse(),
         _ => text.parse(),
     }
 }
 
+/// Formats a time in µs.
+pub fn time(us: f64) -> String {
+    let (value, decimals, unit) = match us {
+        us if !us.is_finite() => return NONE.to_string(),
+        0.0 => (0.0, 0, "s"),
+        us if us < 10.0 => (us, 2, "µs"),
+        us if us < 1e3 => (us, 1, "µs"),
+        us if us < 1e6 => (us / 1e3, 2, "ms"),
+        us if us < 90e6 => (us / 1e6, 0, "s"),
+        us if us < 5400e6 => (us / 60e6, 0, "min"),
+        us => (us / 3600e6, 1, "h"),
+    };
+    format!("{value:.decimals$} {unit}")
+}
+
+/// Formats a measured time. A question mark indicates that other work probably interfered with the measurement.
+pub fn measured(us: f64, doubtful: bool) -> String {
+    let mark = if doubtful { "?" } else { "" };
+    time(us) + mark
+}
+
+/// Formats an energy that is given in µJ.
+pub fn energy(uj: f64) -> String {
+    match uj {
+        uj if uj < 1e3 => format!("{uj:.1} µJ"),
+        uj if uj < 1e6 => format!("{:.2} mJ", uj / 1e3),
+        uj => format!("{:.2} J", uj / 1e6),
+    }
+}
+
+/// Formats a time in seconds.
+pub fn duration(seconds: f64) -> String {
+    time(seconds * 1e6)
+}
+
+/// Formats a number of bytes, which may be a mean.
+pub fn bytes(bytes: f64) -> String {
+    if bytes.is_finite() {
+        ByteSize(bytes.round() as u64).to_string()
+    } else {
+        NONE.to_string()
+    }
+}
+
 /// Formats a time budget in µs, followed by what the user wrote if that was a multiple of a measured time.
-pub(super) fn budget(us: f64, written: Option<TimeBudget>) -> String {
+pub fn budget(us: f64, written: Option<TimeBudget>) -> String {
     match written.filter(|written| written.is_relative()) {
         Some(written) => format!("{} ({written})", time(us)),
         None => time(us),
@@ -78,12 +123,12 @@ pub(super) fn budget(us: f64, written: Option<TimeBudget>) -> String {
 }
 
 /// Formats an estimate of the time left, given in seconds. Fractions of a second are rounded up.
-pub(super) fn time_left(seconds: f64) -> String {
+pub fn time_left(seconds: f64) -> String {
     duration(seconds.max(1.0))
 }
 
 /// Formats a large integer with few digits, for example `1.23 M`.
-pub(super) fn count(value: u64) -> String {
+pub fn count(value: u64) -> String {
     match value as f64 {
         value if value < 1e4 => format!("{value:.0}"),
         value if value < 1e6 => format!("{:.1} k", value / 1e3),
@@ -93,12 +138,12 @@ pub(super) fn count(value: u64) -> String {
 }
 
 /// Formats a share as a percentage, or a dash for `None`.
-pub(super) fn percent(share: Option<f64>) -> String {
+pub fn percent(share: Option<f64>) -> String {
     share.map_or("-".into(), |share| format!("{:.1} %", 100.0 * share))
 }
 
 /// Formats a time in milliseconds since 1970.
-pub(super) fn date(at_ms: u64) -> String {
+pub fn date(at_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string()
 }
 

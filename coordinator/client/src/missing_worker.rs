@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 const TROUBLES_MAX: usize = 3;
 
 /// Describes the missing worker, if none of the registered workers can run any of the ready tasks.
-pub(super) fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<String> {
+pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<String> {
     let ready = plan.tasks.iter();
     let ready: Vec<&Planned> = ready
         .filter(|planned| planned.status == Readiness::Ready)

@@ -1,17 +1,17 @@
 //! A format with its cost and accuracy, as several subcommands show it.
 
-use super::units::percent;
+use crate::units::percent;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::Candidate;
 use serde_json::{Value, json};
 
 /// Whether tables show the top-5 accuracy. With few classes it is close to 100 % for every format.
-pub(super) fn shows_top5(build: &Build) -> bool {
+pub fn shows_top5(build: &Build) -> bool {
     build.classes >= 100 && build.net.detector().is_none()
 }
 
 /// A candidate as JSON. The field names are part of the public interface.
-pub(super) fn value(candidate: &Candidate) -> Value {
+pub fn value(candidate: &Candidate) -> Value {
     json!({
         "format": candidate.format,
         "time_us": candidate.time_us,
@@ -38,7 +38,7 @@ pub(super) fn value(candidate: &Candidate) -> Value {
 }
 
 /// Accuracy, 95 % interval, and whether the accuracy was measured or predicted.
-pub(super) fn accuracy(candidate: &Candidate) -> [String; 3] {
+pub fn accuracy(candidate: &Candidate) -> [String; 3] {
     let interval = match (candidate.accuracy_low, candidate.accuracy_high) {
         (Some(low), Some(high)) => format!("{:.1}–{:.1}", 100.0 * low, 100.0 * high),
         _ => "-".into(),

@@ -9,27 +9,27 @@ use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Debug)]
-pub(super) struct DataDir(pub(super) PathBuf);
+pub struct DataDir(pub PathBuf);
 
 /// The process that is using a data directory. Stored in the lock file by that process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Holder {
-    pub(super) pid: u32,
+pub struct Holder {
+    pub pid: u32,
     /// Address of its coordinator; `None` until the coordinator is listening.
-    pub(super) address: Option<String>,
+    pub address: Option<String>,
     /// Whether its coordinator requires credentials.
-    pub(super) is_secure: bool,
+    pub is_secure: bool,
     /// The command that it is running, for use in messages.
-    pub(super) what: String,
+    pub what: String,
 }
 
 /// The lock on a data directory. Released when dropped, or when the process ends for any reason.
 #[derive(Debug)]
-pub(super) struct Lock(File);
+pub struct Lock(File);
 
 impl DataDir {
     /// The directory named by an option or the environment, otherwise the user's default directory.
-    pub(super) fn of(named: Option<&Path>) -> anyhow::Result<DataDir> {
+    pub fn of(named: Option<&Path>) -> anyhow::Result<DataDir> {
         if let Some(named) = named {
             return Ok(DataDir(std::path::absolute(named)?));
         }
@@ -44,30 +44,30 @@ impl DataDir {
     }
 
     /// Where it is, in a form that is clear on any machine.
-    pub(super) fn place(&self) -> String {
+    pub fn place(&self) -> String {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         format!("{}:{}", host.trim(), self.0.display())
     }
 
-    pub(super) fn ledger(&self) -> PathBuf {
+    pub fn ledger(&self) -> PathBuf {
         imgcalc_coordinator::peer::ledger_folder(&self.0)
     }
 
     /// The report that a build writes when it ends.
-    pub(super) fn report(&self, build: &BuildId) -> PathBuf {
+    pub fn report(&self, build: &BuildId) -> PathBuf {
         self.reports().join(format!("{build}.html"))
     }
 
-    pub(super) fn reports(&self) -> PathBuf {
+    pub fn reports(&self) -> PathBuf {
         self.0.join("reports")
     }
 
-    pub(super) fn logs(&self) -> PathBuf {
+    pub fn logs(&self) -> PathBuf {
         imgcalc_coordinator::peer::log_folder(&self.0)
     }
 
     /// Locks the directory for this process. If that fails, the error names the process that holds it.
-    pub(super) fn lock(&self, what: &str) -> anyhow::Result<Lock> {
+    pub fn lock(&self, what: &str) -> anyhow::Result<Lock> {
         create_folder(&self.0)
             .with_context(|| format!("cannot create the data directory {}", self.0.display()))?;
         let path = self.0.join("lock");
@@ -108,7 +108,7 @@ impl DataDir {
     }
 
     /// The process that holds the directory, if there is one.
-    pub(super) fn holder(&self) -> anyhow::Result<Option<Holder>> {
+    pub fn holder(&self) -> anyhow::Result<Option<Holder>> {
         let path = self.0.join("lock");
         // Opened read-only, so that anyone who can read the directory can look up the holder.
         let file = match File::open(&path) {
@@ -134,12 +134,7 @@ impl DataDir {
 
 impl Lock {
     /// Writes the address of this process's coordinator to the lock file.
-    pub(super) fn announce(
-        &self,
-        address: std::net::SocketAddr,
-        what: &str,
-        is_secure: bool,
-    ) -> anyhow::Result<()> {
+    pub fn announce(&self, address: std::net::SocketAddr, what: &str, is_secure: bool) -> anyhow::Result<()> {
         self.write(&Holder {
             pid: std::process::id(),
             address: Some(address.to_string()),

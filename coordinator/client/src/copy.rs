@@ -3,9 +3,9 @@
 //! A ledger deletes only what was written under its own tokens. So a copy forks before it is first changed: it gets
 //! new tokens, and from then on it is another ledger that shares the base.
 
-use super::data_dir::DataDir;
-use super::space::leave_notes;
-use super::target::COORDINATORS;
+use crate::data_dir::DataDir;
+use crate::notes::leave_notes;
+use crate::target::COORDINATORS;
 use imgcalc_coordinator::leader::Maintenance;
 use imgcalc_coordinator::ledger::{Command, Logged, State};
 use imgcalc_coordinator::peer::Peer;
@@ -19,7 +19,7 @@ use tokio::task::block_in_place;
 
 /// Forks the ledger of a standalone peer if its directory is a copy, and stamps the directory. `is_served` says whether
 /// clients may know it by an address.
-pub(super) async fn make_original(peer: &Peer, data_dir: &DataDir, is_served: bool) -> anyhow::Result<()> {
+pub async fn make_original(peer: &Peer, data_dir: &DataDir, is_served: bool) -> anyhow::Result<()> {
     let (needs, origin) = (peer.needs().await?, stamp::origin(&data_dir.0)?);
     if is_copy(origin, &needs, data_dir, is_served) {
         peer.maintain(Maintenance::Fork).await?;
@@ -38,7 +38,7 @@ pub(super) async fn make_original(peer: &Peer, data_dir: &DataDir, is_served: bo
 }
 
 /// Changes a state that was read from a data directory as [`make_original`] would. Nothing is written.
-pub(super) fn anticipate(state: &mut State, data_dir: &DataDir) -> anyhow::Result<()> {
+pub fn anticipate(state: &mut State, data_dir: &DataDir) -> anyhow::Result<()> {
     if is_copy(stamp::origin(&data_dir.0)?, &view::needs(state), data_dir, false) {
         let tokens_after = state.fork_after(0);
         state.replay(&Logged {

@@ -15,13 +15,13 @@ const BYTES_MAX: u64 = 1 << 20;
 
 /// A spec with the URL of its base.
 #[derive(Debug)]
-pub(super) struct SpecFile {
-    pub(super) spec: Spec,
-    pub(super) base: String,
+pub struct SpecFile {
+    pub spec: Spec,
+    pub base: String,
 }
 
 /// Reads and checks a spec.
-pub(super) fn read(path: &Path) -> anyhow::Result<SpecFile> {
+pub fn read(path: &Path) -> anyhow::Result<SpecFile> {
     anyhow::ensure!(
         !path.is_dir(),
         "{} is a folder; give the path of the spec, a TOML file",
@@ -34,7 +34,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<SpecFile> {
 }
 
 /// Parses and checks a spec. Paths in it are relative to `folder`.
-pub(super) fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
+pub fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
     let spec = Spec::parse(text(bytes)?)?;
     let base = arguments::base(&spec.base, folder);
     let base = base.map_err(|why| FieldError::new("base", format!("{:?}", spec.base), why.to_string()))?;
@@ -57,14 +57,14 @@ fn text(bytes: &[u8]) -> anyhow::Result<&str> {
     })
 }
 
-pub(super) fn dataset(file: &SpecFile) -> anyhow::Result<DatasetFacts> {
+pub fn dataset(file: &SpecFile) -> anyhow::Result<DatasetFacts> {
     let manifest = find(file, "dataset", &file.spec.dataset, dataset::load_by_name)?;
     Ok(DatasetFacts::from(&manifest))
 }
 
 /// Everything outside the spec that a build depends on: the dataset, the hardware class, and the script and
 /// weights that the spec names.
-pub(super) fn surroundings(
+pub fn surroundings(
     file: &SpecFile,
     dataset: DatasetFacts,
     hardware: String,

@@ -1,0 +1,318 @@
+//! A dry run. Feeds made-up results to the real planner to show what a build would do.
+
+mod words;
+
+use crate::progress;
+use crate::spec_file::{self, SpecFile};
+use crate::units::duration;
+use anyhow::{Context, bail};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::build::Build;
+use imgcalc_planning::plan::{Plan, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse};
+use imgcalc_planning::search::Budget;
+use imgcalc_planning::spec::DatasetFacts;
+use imgcalc_planning::time_budget::TimeBudget;
+use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::space::Infeasible;
+use imgcalc_shared::task::{Task, TaskId};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// A dry run starts no further step after this time.
+const TIME_LIMIT: Duration = Duration::from_secs(30);
+
+/// What a build would do.
+pub struct DryRun {
+    /// The field names are part of the public interface.
+    pub value: Value,
+    /// The same information as text, with a label for each line.
+    pub facts: Vec<(&'static str, String)>,
+}
+
+/// An earlier build with its plan.
+type Earlier<'a> = (&'a Plan, &'a BuildView);
+
+/// Plans a build for its dataset, or for images of `size`. `earlier` is the latest build of the same name.
+/// Gives up once `stop` returns true.
+pub fn dry_run(
+    file: &SpecFile,
+    size: Option<Size>,
+    earlier: Option<Earlier>,
+    stop: &dyn Fn() -> bool,
+) -> anyhow::Result<DryRun> {
+    let dataset = match size {
+        Some(size) => imagined(size, &file.spec),
+        None => spec_file::dataset(file).context(
+            "the dataset cannot be opened (to plan without it, pass a size such as --size 256x256)",
+        )?,
+    };
+    let hardware = file.spec.profile.hardware.clone().unwrap_or("any".into());
+    let mut surroundings = spec_file::surroundings(file, dataset, hardware)?;
+    if let (Some(_), Some(script)) = (size, &surroundings.script) {
+        let dataset = &mut surroundings.dataset;
+        (dataset.channels, dataset.classes) = (script.channels, script.classes.into());
+    }
+    let build = file.spec.resolve(&surroundings)?;
+    let space = build.space.formats().len();
+    let (feasible, infeasible) = build.space.split(build.size);
+    let Rehearsal {
+        plan: whole,
+        is_simplified,
+    } = rehearse_in_time(&build, stop)?;
+    let (cost, brute_force) = progress::costs(&build, &whole);
+    let profiles = |wanted: fn(&Task) -> bool| {
+        let profile = whole
+            .tasks
+            .iter()
+            .filter(|planned| planned.stage == Stage::Profile);
+        profile.filter(|planned| wanted(&planned.task)).count()
+    };
+    let shapes = profiles(|task| matches!(task, Task::ProfileExecute(_)));
+    let families = profiles(|task| matches!(task, Task::ProfileAccess(_)));
+    let trainings = whole.progress(Stage::Chain).1;
+    let compared = whole.progress(Stage::Compared).1;
+    let baselines = whole.progress(Stage::Baseline).1;
+    let of_baselines = whole
+        .tasks
+        .iter()
+        .filter(|planned| planned.stage == Stage::Baseline);
+    let baselines_cost = of_baselines.fold(0.0, |sum, planned| sum + planned.task.cost(build.size));
+    let nets = whole.findings.nets.as_ref();
+    let trials = whole.findings.hyper.as_ref().map(|found| &found.facts);
+    let embedding = whole.findings.embedding.as_ref();
+    let critical = whole.critical_path(&build);
+    let spec = file.spec.for_script(surroundings.script.as_ref());
+    let training = &spec.training;
+    let budgets = budgets(&build, earlier);
+    let hours = earlier.and_then(|earlier| hours(&build, &whole, earlier));
+    let value = json!({
+        "formats": space,
+        "feasible": feasible.len(),
+        "infeasible": infeasible.len(),
+        "shapes": shapes,
+        "families": families,
+        "buckets": build.buckets,
+        "buckets_sampled": build.buckets_sampled,
+        "net": build.net.name(),
+        "preset": training.preset().name(),
+        "scratch": build.scratch,
+        "transfer": build.transfer,
+        "start": build.start,
+        "strategy": build.strategy,
+        "compared": build.compared,
+        "trainings": trainings,
+        "trainings_compared": compared,
+        "trainings_baselines": baselines,
+        "cost_epochs_baselines": baselines_cost,
+        "segments": build.segments,
+        "nets_candidates": nets.map_or(0, |facts| facts.candidates.len()),
+        "nets_trainings": nets.map_or(0, |facts| facts.chosen().len()),
+        "nets_epochs": nets.map_or(0, |facts| facts.chosen().len() as u64 * u64::from(facts.epochs)),
+        "trials": trials.map_or(0, |facts| facts.trials.len()),
+        "trials_epochs": trials.map_or(0, |facts| facts.epochs_spent),
+        "embedding_epochs": embedding.map(|facts| facts.cost_epochs),
+        "trainings_in_sequence": critical.trainings,
+        "cost_epochs_in_sequence": critical.cost,
+        "time_budgets": budgets.iter().map(|(field, time, us)| json!({ "field": field, "time": time, "time_us": us }))
+            .collect::<Vec<_>>(),
+        "hours": hours,
+        "simplified": is_simplified,
+        "cost_epochs": cost,
+        "cost_epochs_brute_force": brute_force,
+    });
+    let facts = {
+        let Size { height, width } = build.size;
+        let (channels, classes) = (build.channels, build.classes);
+        let buckets = match (embedding, &build.sensitivity) {
+            (Some(facts), _) => words::embedding(&build, facts),
+            (None, Some(sensitivity)) => words::sensitivity(&build, sensitivity),
+            (None, None) => {
+                let choice = format!("{:?}", build.choice).to_lowercase();
+                format!(
+                    "{} of {} sampled ({choice})",
+                    build.buckets_sampled, build.buckets
+                )
+            }
+        };
+        let more = match compared {
+            0 => String::new(),
+            // Trainings that two strategies share run only once.
+            more => format!(", {more} more for the strategies compared with it"),
+        };
+        let mut facts = vec![
+            (
+                "images",
+                format!("{height}x{width}, {channels} channel(s), {classes} classes"),
+            ),
+            (
+                "formats",
+                format!("{space} in the space (preset {})", spec.space_preset()),
+            ),
+            ("feasible", feasible.len().to_string()),
+            (
+                "infeasible",
+                format!("{}{}", infeasible.len(), reasons(&infeasible)),
+            ),
+            (
+                "profile",
+                format!("{shapes} shapes to execute, {families} families to read and decode"),
+            ),
+            ("buckets", buckets),
+            ("training", words::training(training, &build)),
+        ];
+        facts.extend(words::augment(&build.scratch.augment).map(|words| ("augment", words)));
+        facts.push(("strategy", words::strategy(&build, &training.start)));
+        let is_pretrained = surroundings
+            .script
+            .is_some_and(|script| script.pretrained.is_some());
+        facts.push(("input", words::input(&build, training, is_pretrained)));
+        let part = match build.sensitivity {
+            Some(_) => "in the design",
+            None => "in the chain",
+        };
+        let trainings = format!("{trainings} {part}{more}, {baselines} for the baselines");
+        facts.push(("trainings", trainings));
+        if let (Some(found), Some(search)) = (nets, &build.search_nets) {
+            facts.push(("nets", words::nets(found, search)));
+        }
+        if let Some(found) = trials {
+            facts.push(("trials", words::trials(found)));
+            let budget = build.hyper_search().map(|search| search.search.budget);
+            let budget = budget.filter(Budget::is_in_hours);
+            facts.extend(budget.map(|budget| {
+                let words = format!(
+                    "until the budget of {budget} is used up, here assumed to be {TRIALS_GUESSED} trials"
+                );
+                ("", words)
+            }));
+        }
+        let budget = |(field, time, us): &(&str, TimeBudget, Option<f64>)| match us {
+            Some(us) => format!("{field} = {}", time.with_us(*us)),
+            None => format!("{field} = {time}, which is known once times are measured"),
+        };
+        let names = ["time budgets"].into_iter().chain(std::iter::repeat(""));
+        facts.extend(names.zip(budgets.iter().map(budget)));
+        let ratio = brute_force / cost.max(f64::MIN_POSITIVE);
+        let segments = match build.segments {
+            1 => "one segment; use `chain.segments` to split it".to_string(),
+            segments => format!("{segments} segments"),
+        };
+        facts.extend([
+            (
+                "cost",
+                format!(
+                    "about {cost:.0} epochs on pixels, brute force {brute_force:.0} ({ratio:.0}×); the baselines add {baselines_cost:.0}"
+                ),
+            ),
+            (
+                "hours",
+                hours.map_or("known once a build of this name has trained this net".into(), |hours| {
+                    let time = duration(3600.0 * hours);
+                    format!("about {time} of training on one worker, at the speed of the previous build")
+                }),
+            ),
+            (
+                "in sequence",
+                format!(
+                    "{} trainings in the chain, about {:.0} epochs: more workers will not shorten this ({segments})",
+                    critical.trainings, critical.cost
+                ),
+            ),
+        ]);
+        if is_simplified {
+            let words = "there are too many rounds to go through, so these figures assume evenly spaced buckets in one round";
+            facts.push(("estimate", words.into()));
+        }
+        facts
+    };
+    Ok(DryRun { value, facts })
+}
+
+fn rehearse_in_time(build: &Build, stop: &dyn Fn() -> bool) -> anyhow::Result<Rehearsal> {
+    let start = Instant::now();
+    let is_late = || start.elapsed() > TIME_LIMIT;
+    match rehearse(build, &|| stop() || is_late()) {
+        Err(Unrehearsed::Stopped) if is_late() => bail!(
+            "the spec is valid, but its dry run takes longer than the {} s allowed; lower the budgets of its searches to \
+             see a plan, or build it without one",
+            TIME_LIMIT.as_secs()
+        ),
+        rehearsal => Ok(rehearsal?),
+    }
+}
+
+/// Estimates how many hours all trainings would take on one worker, at the speed of an earlier build. `None` if that
+/// build trained a different net, used different images, or has not finished any training.
+fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
+    let earlier = &before.build;
+    if (earlier.dataset, earlier.images, &earlier.net) != (build.dataset, build.images, &build.net) {
+        return None;
+    }
+    let trainings = |plan: &Plan| -> Vec<(TaskId, f64)> {
+        let trainings = plan.tasks.iter();
+        let trainings = trainings.filter(|planned| matches!(planned.task, Task::Train(_)));
+        trainings.map(|planned| (planned.id, planned.cost)).collect()
+    };
+    let (mut seconds, mut cost) = (0.0, 0.0);
+    for (task, its_cost) in trainings(plan) {
+        if let Some(trained) = before.results.trained(&task) {
+            seconds += trained.seconds;
+            cost += its_cost;
+        }
+    }
+    let all: f64 = trainings(whole).iter().map(|(_, cost)| cost).sum();
+    (cost > 0.0).then(|| seconds / cost * all / 3600.0)
+}
+
+/// The time budgets of a build with their fields, and their values in µs where an earlier run of the same build
+/// measured the reference times.
+fn budgets(build: &Build, earlier: Option<Earlier>) -> Vec<(&'static str, TimeBudget, Option<f64>)> {
+    // A dry run does not know the hardware class.
+    let is_same = |(_, earlier): &Earlier| {
+        let hardware = earlier.build.hardware.clone();
+        let on_its_hardware = Build {
+            hardware,
+            ..build.clone()
+        };
+        on_its_hardware.id() == earlier.id
+    };
+    let references = earlier
+        .filter(is_same)
+        .map(|(plan, earlier)| plan.findings.references(&earlier.build));
+    let references = references.unwrap_or_default();
+    let with_us = |(field, time): (&'static str, TimeBudget)| (field, time, time.us(&references));
+    build.time_budgets().map(with_us).collect()
+}
+
+/// A made-up dataset of this size with enough images in each split for the spec.
+fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
+    let training = &spec.training;
+    let splits = Splits {
+        train: training.train_images.unwrap_or(1).max(1024),
+        validation: training.validation_images.unwrap_or(1).max(1024),
+        test: training.test_images.unwrap_or(0),
+    };
+    DatasetFacts {
+        digest: Digest::of(b"imagined"),
+        size,
+        channels: 3,
+        classes: 10,
+        splits,
+        has_jpeg_files: false,
+        truth: spec.net.truth(),
+    }
+}
+
+fn reasons(infeasible: &[(Format, Infeasible)]) -> String {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for (_, why) in infeasible {
+        *counts.entry(why.to_string()).or_default() += 1;
+    }
+    counts
+        .iter()
+        .map(|(why, count)| format!("\n{count:5}: {why}"))
+        .collect()
+}

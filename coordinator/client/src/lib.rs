@@ -1,0 +1,32 @@
+//! What the command line and the page both ask of coordinators, or of a data directory on which none is running.
+//!
+//! - Where the ledger is: [`target`], [`source`], [`data_dir`], [`offline`], [`copy`], [`old_ledger`].
+//! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
+//!   [`control`], [`refinement`].
+//! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
+//!   [`units`].
+//!
+//! Nothing here writes to stdout.
+
+pub mod candidate;
+pub mod control;
+pub mod copy;
+pub mod data_dir;
+pub mod dry_run;
+pub mod first_weights;
+pub mod limits;
+pub mod logs;
+pub mod min_accuracy;
+pub mod missing_worker;
+pub mod notes;
+pub mod offline;
+pub mod old_ledger;
+pub mod progress;
+pub mod recorded;
+pub mod refinement;
+pub mod source;
+pub mod spec_file;
+pub mod status;
+pub mod submit;
+pub mod target;
+pub mod units;

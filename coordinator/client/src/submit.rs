@@ -1,0 +1,131 @@
+//! Submits a build to running coordinators.
+
+use crate::control::direct;
+use crate::first_weights;
+use crate::notes;
+use crate::recorded::Recorded;
+use crate::source::Source;
+use crate::spec_file::{self, SpecFile};
+use crate::target::Target;
+use anyhow::{Context, bail};
+use imgcalc_coordinator::ledger::Wanted;
+use imgcalc_coordinator::view::{Overview, PoolView};
+use imgcalc_planning::build::BuildId;
+use imgcalc_program::{note, printable};
+use imgcalc_proto::client::LeaderClient;
+use imgcalc_proto::to_wire;
+use imgcalc_proto::v1::builds_client::BuildsClient;
+use imgcalc_proto::v1::{AdoptRequest, SubmitRequest};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(500);
+/// How many times to look for a worker before reporting that there is none.
+const WORKER_LOOKS: usize = 20;
+
+/// Number of further checks after a pool last could provide a worker. A paused pool tries again, and a new leader hears of
+/// the pools only with their next report.
+const POOL_LOOKS: usize = 120;
+
+/// Submits a build to running coordinators. Returns its id, and whether it had been submitted before. `hardware` is the
+/// class to profile on, if the user named one.
+pub async fn submit(
+    file: &SpecFile,
+    hardware: Option<String>,
+    recorded: Option<Recorded>,
+    priority: i32,
+    group: &LeaderClient,
+    target: &Target,
+) -> anyhow::Result<(BuildId, bool)> {
+    let dataset = spec_file::dataset(file)?;
+    let mut source = Source::Running(group.clone());
+    let named = hardware.or_else(|| file.spec.profile.hardware.clone());
+    let named = named.or_else(|| Some(recorded.as_ref()?.hardware.clone()));
+    let hardware = match named {
+        Some(hardware) => hardware,
+        None => only_class(&mut source).await?,
+    };
+    let surroundings = spec_file::surroundings(file, dataset, hardware)?;
+    let build = file.spec.resolve(&surroundings)?;
+    let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
+    if let Some(records) = records {
+        let record_json = to_wire(&records);
+        let reply = group.call(BuildsClient::adopt, AdoptRequest { record_json });
+        note!("imported {} recorded profile results", reply.await?.adopted);
+    }
+    let request = SubmitRequest {
+        build_json: to_wire(&build),
+        priority,
+    };
+    let reply = group.call(BuildsClient::submit, request).await?;
+    notes::leave_note(&build, &source.needs().await?, target);
+    let id = BuildId(reply.build);
+    let view = source.view(&id).await?;
+    if let Err(missing) = first_weights::check(&view) {
+        direct(&id.0, Some(Wanted::Cancel), None, target).await?;
+        bail!("{missing}\n  the build was cancelled; submit it again afterwards");
+    }
+    Ok((id, reply.known))
+}
+
+/// The hardware class that all workers and pools share. Fails if there is no class or more than one.
+async fn only_class(source: &mut Source) -> anyhow::Result<String> {
+    let overview = with_workers(source).await?;
+    let of_workers = overview
+        .workers
+        .iter()
+        .filter_map(|worker| worker.hardware.as_ref());
+    let of_pools = overview.pools.iter().filter_map(|pool| pool.hardware.as_ref());
+    let classes: BTreeSet<&String> = of_workers.chain(of_pools).collect();
+    let mut classes = classes.into_iter();
+    let paused = overview
+        .pools
+        .iter()
+        .find_map(|pool| Some((&pool.name, pool.paused.as_ref()?)));
+    if let (0, Some((name, why))) = (classes.len(), paused) {
+        bail!(
+            "there is no worker, so the hardware class to profile on is unknown; pool {name} is paused: {why}"
+        );
+    }
+    let first = classes.next().context(
+        "there is no worker, so the hardware class to profile on is unknown; start one with \
+         `imgcalc-worker --coordinators …`, or name the class with --hardware, or with `profile.hardware` in the spec \
+         (`imgcalc-worker hardware` prints it)",
+    )?;
+    let others: Vec<&str> = classes.map(String::as_str).collect();
+    anyhow::ensure!(
+        others.is_empty(),
+        "the workers belong to several hardware classes, {} and {}; name the one to profile on with --hardware, or with \
+         `profile.hardware` in the spec",
+        printable(first),
+        printable(others.join(", "))
+    );
+    Ok(first.clone())
+}
+
+/// Waits until the hardware class of a worker or a pool is known, and returns the overview. Workers may be starting,
+/// or the leader may be new. While a pool can still provide a worker, there is no timeout.
+async fn with_workers(source: &mut Source) -> anyhow::Result<Overview> {
+    let (mut looks, mut looks_max) = (0, WORKER_LOOKS);
+    loop {
+        let overview = source.overview().await?;
+        let mut workers = overview.workers.iter();
+        let mut pools = overview.pools.iter();
+        let is_known =
+            workers.any(|worker| worker.hardware.is_some()) || pools.any(|pool| pool.hardware.is_some());
+        let provides = |pool: &PoolView| pool.paused.is_none() || pool.seen.queued + pool.seen.starting > 0;
+        if overview.pools.iter().any(provides) || (looks == 0 && !overview.pools.is_empty()) {
+            looks_max = looks + POOL_LOOKS;
+        }
+        if is_known || looks >= looks_max {
+            return Ok(overview);
+        }
+        if looks == WORKER_LOOKS {
+            note!(
+                "waiting for the first worker of a pool, which will report its hardware class; `imgcalc pools` shows the pools"
+            );
+        }
+        looks += 1;
+        tokio::time::sleep(POLL).await;
+    }
+}
