@@ -106,8 +106,9 @@ fn gateway(sandbox: &Sandbox, more: &[&str]) -> anyhow::Result<(Running, String)
 
 #[test]
 fn every_file_of_the_page_is_listed() {
-    let folder = root().join("coordinator/web");
-    let listed = std::fs::read_to_string(root().join("coordinator/cli/src/web/page.rs")).expect("the list");
+    let folder = root().join("coordinator/web/page");
+    let listed =
+        std::fs::read_to_string(root().join("coordinator/web/src/server/page.rs")).expect("the list");
     let files = std::fs::read_dir(&folder)
         .expect("the page")
         .filter_map(|file| Some(file.ok()?.path()));

@@ -16,7 +16,6 @@ mod explore;
 mod extend;
 mod gc;
 mod host;
-mod html;
 mod inspect;
 mod local;
 mod logs;

@@ -1,9 +1,6 @@
 //! `imgcalc report`: writes the answer of a build to one HTML file.
 
-mod examples;
-
 use super::output;
-use crate::html::{self, ReportFacts};
 use anyhow::Context;
 use imgcalc_client::progress;
 use imgcalc_client::target::Target;
@@ -51,29 +48,5 @@ pub(super) fn save(
 }
 
 fn write(view: &BuildView, plan: &Plan, answer: &Answer, path: &Path) -> anyhow::Result<()> {
-    local_files::write(path, html(view, plan, answer).as_bytes())
-}
-
-pub(super) fn html(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
-    let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
-    let (spent, brute_force) = progress::costs(&view.build, plan);
-    let ended = plan.tasks.iter().filter(|planned| planned.has_ended());
-    let trained = ended
-        .filter(|planned| matches!(planned.task, Task::Train(_)))
-        .count();
-    let facts = ReportFacts {
-        name: view.id.to_string(),
-        generated_at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
-        feasible: plan.feasible.len() as u64,
-        infeasible: (view.build.space.formats().len() - plan.feasible.len()) as u64,
-        trainings: trained as u64,
-        epochs: spent,
-        epochs_brute_force: brute_force,
-        column_bytes: progress::bytes_read(view),
-        bytes: progress::bytes_beside(view, plan),
-        start: progress::start_words(view.build.start),
-        has_top5: imgcalc_client::candidate::shows_top5(&view.build),
-        examples: examples::of(&view.build, &plan.findings, answer, &recommendations),
-    };
-    html::html(answer, &recommendations, &facts)
+    local_files::write(path, imgcalc_web::report(view, plan, answer).as_bytes())
 }

@@ -137,8 +137,10 @@ pub fn start_words(start: Start) -> String {
 mod tests {
     use super::*;
     use imgcalc_coordinator::ledger::BuildPhase;
+    use imgcalc_coordinator::view::RunningAttempt;
     use imgcalc_planning::plan::testing;
     use imgcalc_planning::search::Algorithm;
+    use imgcalc_shared::attempt::Reads;
 
     #[test]
     fn several_workers_need_less_time_but_not_less_than_the_longest_training() {

@@ -18,7 +18,7 @@ PARAMETERS = {"build": "chain", "name": "chain", "image": "0", "priority": "0", 
 
 def declared(source: Path, server: str) -> Iterator[str]:
     """The routes in the source of the page's server or the host: `GET /v2/models/{name}`."""
-    folder, prefix = {"page": ("coordinator/cli/src/web", "/api"), "host": ("worker/host/src", "")}[server]
+    folder, prefix = {"page": ("coordinator/web/src/server", "/api"), "host": ("worker/host/src", "")}[server]
     if server == "page":
         yield "GET /"
     for file in (source / folder).rglob("*.rs"):

@@ -61,7 +61,7 @@ fn down(value: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::web::reply::compressed;
+    use crate::server::reply::compressed;
     use imgcalc_planning::plan::testing;
 
     #[test]

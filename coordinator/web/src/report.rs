@@ -7,6 +7,7 @@
 //!   sensitivity analysis.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
 //! - [`detections`]: a detector's precisions, and its boxes on a few images.
+//! - [`facts`], [`examples`]: what is collected from the build and its base.
 //! - [`style`]: colours and layout.
 
 mod bars;
@@ -16,6 +17,8 @@ mod chain;
 mod curves;
 mod detections;
 mod embedding;
+mod examples;
+mod facts;
 mod nets;
 mod plot;
 mod scale;
@@ -32,7 +35,8 @@ mod sample;
 #[cfg(test)]
 mod tests;
 
-pub use detections::{Examples, Scene};
+use detections::{Examples, Scene};
+pub use facts::report;
 use imgcalc_planning::explore::{Answer, BytesRead, Recommendation};
 use imgcalc_shared::task::{Codec, Encoding, Files};
 use scatter::CostAxis;
@@ -41,7 +45,7 @@ use text::{bytes, count, escape, number, percent, ratio};
 
 /// What a report shows in addition to the answer.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ReportFacts {
+struct ReportFacts {
     /// Name of the build, shown as the title.
     pub name: String,
     /// Time at which the report was generated, formatted for display.
@@ -69,7 +73,7 @@ pub struct ReportFacts {
 }
 
 /// Renders the report. The recommendations keep their order, and the plots name their formats.
-pub fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts) -> String {
+fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts) -> String {
     let front = answer.front();
     let name = escape(&facts.name);
     let parts = [

@@ -287,7 +287,7 @@ fn samples_are_written_for_inspection() {
 }
 
 fn write(name: &str, page: &str) {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../target");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target");
     std::fs::create_dir_all(folder).unwrap();
     std::fs::write(format!("{folder}/{name}"), page).unwrap();
 }

@@ -1,9 +1,9 @@
 //! The progress of a search over nets: accuracy in training order, expected and actual results, learning curves.
 
 use super::{accuracies, in_words};
-use crate::html::plot::{Area, Axis, Mark, Plot, figure};
-use crate::html::scale::Scale;
-use crate::html::text::{number, percent};
+use crate::report::plot::{Area, Axis, Mark, Plot, figure};
+use crate::report::scale::Scale;
+use crate::report::text::{number, percent};
 use imgcalc_planning::explore::{NetCandidate, NetSearchFacts};
 use imgcalc_planning::search::{NetScore, Reason};
 

@@ -9,7 +9,7 @@ use imgcalc_shared::training::{Net, ResnetStage};
 const BUDGET_US: f64 = 100.0;
 
 /// A search with this many candidates, of which at most a third are trained.
-pub(in crate::html) fn nets(candidates: u32, algorithm: NetAlgorithm) -> NetSearchFacts {
+pub(in crate::report) fn nets(candidates: u32, algorithm: NetAlgorithm) -> NetSearchFacts {
     let trainings = candidates / 3;
     let mut candidates: Vec<NetCandidate> = (0..candidates).map(candidate).collect();
     let is_fast = |candidate: &&mut NetCandidate| candidate.time_us.is_some_and(|time| time <= BUDGET_US);

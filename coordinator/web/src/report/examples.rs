@@ -1,6 +1,6 @@
 //! Reads the images on which a report draws a detector's boxes. They come straight from the base.
 
-use crate::html::{Examples, Scene};
+use crate::report::{Examples, Scene};
 use imgcalc_data::show::{Gallery, Stored};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::{Answer, Findings, Recommendation, TrainedLink};

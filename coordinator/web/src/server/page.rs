@@ -1,13 +1,13 @@
 //! The page's files. They are plain text and served as they are, so nothing has to be built before the program.
 
 use super::reply::Problem;
-use crate::html;
+use crate::report::colours;
 use axum::http::{HeaderName, StatusCode, Uri, header};
 use std::borrow::Cow;
 
 macro_rules! files {
     ($($name:literal)*) => {
-        [$(($name, include_bytes!(concat!("../../../web/", $name)))),*]
+        [$(($name, include_bytes!(concat!("../../page/", $name)))),*]
     };
 }
 
@@ -30,7 +30,7 @@ pub(super) async fn file(address: Uri) -> Result<Found, Problem> {
     let name = if name.is_empty() { "index.html" } else { name };
     let bytes = match name {
         // The page uses the same colours as the report.
-        "colours.css" => Cow::Owned(html::colours().into_bytes()),
+        "colours.css" => Cow::Owned(colours().into_bytes()),
         _ => match FILES.iter().find(|(known, _)| *known == name) {
             Some((_, bytes)) => Cow::Borrowed(*bytes),
             None => return Err(Problem::new(StatusCode::NOT_FOUND, format!("there is no {name}"))),

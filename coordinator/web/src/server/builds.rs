@@ -3,7 +3,6 @@
 use super::gateway::{Found, Gateway, Seen};
 use super::reply::Answer;
 use super::{brief, ranked, tasks, trainings, work};
-use crate::report;
 use anyhow::anyhow;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderName, header};
@@ -141,7 +140,7 @@ async fn log(State(gateway): State<Arc<Gateway>>, Found(seen): Found, Query(want
 }
 
 async fn report(Found(seen): Found) -> ([(HeaderName, &'static str); 1], Html<String>) {
-    let page = report::html(&seen.view, &seen.plan, &seen.answer);
+    let page = crate::report(&seen.view, &seen.plan, &seen.answer);
     ([(header::CONTENT_SECURITY_POLICY, REPORT_POLICY)], Html(page))
 }
 

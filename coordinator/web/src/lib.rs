@@ -1,0 +1,7 @@
+//! Shows builds in a browser: the page with its server, and the report, which is one file that works offline.
+
+mod report;
+mod server;
+
+pub use report::report;
+pub use server::serve;

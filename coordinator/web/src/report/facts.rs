@@ -1,0 +1,34 @@
+//! Collects what a report shows besides the answer.
+
+use super::{ReportFacts, examples, html};
+use imgcalc_client::{candidate, progress};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::explore::Answer;
+use imgcalc_planning::plan::Plan;
+use imgcalc_shared::task::Task;
+use std::time::SystemTime;
+
+/// The report of a build.
+pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
+    let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
+    let (spent, brute_force) = progress::costs(&view.build, plan);
+    let ended = plan.tasks.iter().filter(|planned| planned.has_ended());
+    let trained = ended
+        .filter(|planned| matches!(planned.task, Task::Train(_)))
+        .count();
+    let facts = ReportFacts {
+        name: view.id.to_string(),
+        generated_at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
+        feasible: plan.feasible.len() as u64,
+        infeasible: (view.build.space.formats().len() - plan.feasible.len()) as u64,
+        trainings: trained as u64,
+        epochs: spent,
+        epochs_brute_force: brute_force,
+        column_bytes: progress::bytes_read(view),
+        bytes: progress::bytes_beside(view, plan),
+        start: progress::start_words(view.build.start),
+        has_top5: candidate::shows_top5(&view.build),
+        examples: examples::of(&view.build, &plan.findings, answer, &recommendations),
+    };
+    html(answer, &recommendations, &facts)
+}
