@@ -3,12 +3,10 @@
 
 use super::local::LocalCoordinator;
 use super::recommendation::AnswerArgs;
-use super::{profile, repair, space};
+use super::repair;
 use anyhow::bail;
-use imgcalc_client::notes;
-use imgcalc_client::recorded;
 use imgcalc_client::target::Target;
-use imgcalc_client::{first_weights, spec_file};
+use imgcalc_client::{first_weights, notes, recorded, spec_file};
 use imgcalc_cluster::hardware_class;
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_planning::plan::{Ended, Stage, plan};

@@ -2,14 +2,9 @@
 //! its failed tasks.
 
 use imgcalc_client::control::{direct, retry_tasks};
-use imgcalc_client::offline::open_alone;
-use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::Wanted;
-use imgcalc_planning::build::BuildId;
 use imgcalc_program::note;
-use imgcalc_proto::v1::builds_client::BuildsClient;
-use imgcalc_proto::v1::{self, DirectRequest, RetryRequest};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -1,17 +1,14 @@
 //! `imgcalc explore`: lists the formats that meet the given budgets.
 
 use super::output::{self, ListOutput};
-use anyhow::{Context, bail};
+use anyhow::bail;
 use comfy_table::Table;
-use imgcalc_client::candidate;
 use imgcalc_client::limits::{LimitArgs, why_none_fits};
-use imgcalc_client::min_accuracy;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
+use imgcalc_client::{candidate, min_accuracy};
 use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
-use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_program::{note, printable};
-use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -71,7 +68,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .min_accuracy
         .and_then(|least| min_accuracy::cheapest(&found, least));
     found.truncate(arguments.limit.unwrap_or(usize::MAX));
-    let values: Vec<Value> = found.iter().map(|found| candidate::value(found)).collect();
+    let values: Vec<_> = found.iter().map(|found| candidate::value(found)).collect();
     arguments
         .output
         .print(&values, |_| table(&found, answer.measure(), has_top5))?;

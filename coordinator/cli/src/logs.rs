@@ -6,17 +6,11 @@ use imgcalc_client::logs::{Counts, collect, is_new, offline};
 use imgcalc_client::source::Source;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::BuildPhase;
-use imgcalc_coordinator::view::Members;
 use imgcalc_planning::build::BuildId;
 use imgcalc_proto::client::{CallError, LeaderClient};
-use imgcalc_proto::from_wire;
-use imgcalc_proto::security::Line;
+use imgcalc_proto::v1::LogsRequest;
 use imgcalc_proto::v1::builds_client::BuildsClient;
-use imgcalc_proto::v1::peers_client::PeersClient;
-use imgcalc_proto::v1::{LogsRequest, MembersRequest};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use tonic::Status;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

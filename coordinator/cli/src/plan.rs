@@ -1,29 +1,17 @@
 //! `imgcalc plan`: shows what a build would do and cost.
 
 use super::output::{self, Output};
-use super::{pools, progress};
-use anyhow::{Context, bail};
+use super::pools;
 use imgcalc_client::dry_run::dry_run;
 use imgcalc_client::source::Source;
-use imgcalc_client::spec_file::{self, SpecFile};
+use imgcalc_client::spec_file::{self};
 use imgcalc_client::target::Target;
-use imgcalc_client::units::{duration, parse_size};
+use imgcalc_client::units::parse_size;
 use imgcalc_coordinator::view::{BuildView, HoursBudget};
-use imgcalc_planning::build::Build;
-use imgcalc_planning::plan::{Plan, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse};
-use imgcalc_planning::search::Budget;
-use imgcalc_planning::spec::DatasetFacts;
-use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_program::note;
-use imgcalc_shared::dataset::Splits;
-use imgcalc_shared::digest::Digest;
-use imgcalc_shared::format::{Format, Size};
-use imgcalc_shared::space::Infeasible;
-use imgcalc_shared::task::{Task, TaskId};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use imgcalc_shared::format::Size;
+use serde_json::json;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -52,11 +40,10 @@ pub(super) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
     )?;
     found
         .facts
-        .extend(pools::budget_facts(&budgets, found.value["hours"].as_f64()));
-    found.value["budgets"] = json!(budgets);
-    arguments
-        .output
-        .print(&found.value, |_| output::facts(found.facts))?;
+        .extend(pools::budget_facts(&budgets, found.value.hours));
+    let mut value = serde_json::to_value(found.value)?;
+    value["budgets"] = json!(budgets);
+    arguments.output.print(&value, |_| output::facts(found.facts))?;
     note!(
         "The sampled buckets depend on measured times and accuracies; the cost is estimated with made-up ones."
     );

@@ -1,17 +1,13 @@
 //! `imgcalc profile export`: writes measured times and sizes to a file, for use by builds elsewhere, even on
 //! machines of another hardware class.
 
-use anyhow::{Context, bail};
 use imgcalc_client::recorded;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_data::local_files;
-use imgcalc_planning::build::Build;
 use imgcalc_planning::plan::{Results, Stage};
 use imgcalc_program::{note, printable};
-use imgcalc_shared::envelope;
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -2,15 +2,11 @@
 
 use super::net_search;
 use imgcalc_client::units::{self, percent};
-use imgcalc_coordinator::view::{BuildView, RunningAttempt};
-use imgcalc_planning::build::Build;
-use imgcalc_planning::chain::Strategy;
+use imgcalc_coordinator::view::RunningAttempt;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Plan, Planned, Results, Stage};
-use imgcalc_planning::search::{Halving, Search, brackets};
+use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_program::printable;
 use imgcalc_shared::attempt::Reads;
-use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
 
 /// Progress of the stages in one line.
 pub(super) fn stage_words(plan: &Plan) -> String {

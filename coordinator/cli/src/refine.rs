@@ -1,18 +1,14 @@
 //! `imgcalc refine`: trains formats in a bucket, to measure their accuracy instead of predicting it.
 
 use super::amendment::{HowArgs, amend};
-use super::{explore, output};
-use anyhow::{Context, bail};
+use super::output;
 use imgcalc_client::candidate;
 use imgcalc_client::refinement::{ChoiceArgs, refinement, trained};
 use imgcalc_client::target::Target;
-use imgcalc_client::units::{self, percent};
+use imgcalc_client::units::{self};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Amendment;
-use imgcalc_planning::explore::{Answer, Candidate, Promising};
-use imgcalc_planning::plan::{Plan, Stage};
-use imgcalc_planning::time_budget::TimeBudget;
-use imgcalc_program::note;
+use imgcalc_planning::explore::{Answer, Candidate};
 use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]

@@ -2,15 +2,12 @@
 
 use super::output;
 use anyhow::Context;
-use imgcalc_client::progress;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::local_files;
 use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
-use imgcalc_shared::task::Task;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

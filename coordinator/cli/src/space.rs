@@ -2,19 +2,15 @@
 
 use super::output::{self, Output};
 use anyhow::Context;
-use imgcalc_client::target::Target;
 use imgcalc_client::units;
-use imgcalc_coordinator::view::build_needs;
 use imgcalc_data::Base;
-use imgcalc_data::space::{BuildNeeds, Case, Contents, Needs, Note, Sorted, Unused, What};
-use imgcalc_planning::build::Build;
+use imgcalc_data::space::{Case, Contents, Needs, Sorted, Unused, What};
 use imgcalc_program::note;
 use imgcalc_shared::task::Failure;
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
-use tokio::task::block_in_place;
 
 /// By default, objects written or replaced within this period are not treated as unused.
 const RECENT: Duration = Duration::from_secs(24 * 3600);

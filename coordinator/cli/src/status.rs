@@ -5,21 +5,18 @@ use super::recommendation::LEARNED_NOTHING;
 use super::{embedding, explore, net_search, pools, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
 use imgcalc_client::missing_worker::waits_for;
-use imgcalc_client::progress::bytes_beside;
-use imgcalc_client::progress::bytes_read;
-use imgcalc_client::progress::start_words;
-use imgcalc_client::progress::time_left;
+use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, time_left};
 use imgcalc_client::source::Source;
-use imgcalc_client::status::{device_seconds, refusal, value};
+use imgcalc_client::status::{Status, device_seconds, refusal};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
-use imgcalc_coordinator::ledger::{BuildPhase, Ending};
+use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::{Answer, StrategyFacts};
 use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_shared::detection::MeanPrecision;
 use imgcalc_shared::task::Failure;
-use serde_json::{Value, json};
+use serde_json::json;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -46,13 +43,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         Source::Offline(_) => (None, Vec::new()),
     };
     let answer = plan.answer(&view.build);
-    let mut value = value(
-        &view,
-        &plan,
-        &answer,
-        waits.as_deref(),
-        matches!(source, Source::Running(_)),
-    );
+    let is_running = matches!(source, Source::Running(_));
+    let mut value = serde_json::to_value(Status::new(&view, &plan, &answer, waits.as_deref(), is_running))?;
     value["budgets"] = json!(budgets);
     let value = super::migrate::aliases::added(value);
     arguments.output.print(&value, |_| {

@@ -3,7 +3,9 @@
 use crate::units::percent;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::Candidate;
-use serde_json::{Value, json};
+use imgcalc_shared::detection::MeanPrecision;
+use imgcalc_shared::format::Format;
+use serde::Serialize;
 
 /// Whether tables show the top-5 accuracy. With few classes it is close to 100 % for every format.
 pub fn shows_top5(build: &Build) -> bool {
@@ -11,30 +13,55 @@ pub fn shows_top5(build: &Build) -> bool {
 }
 
 /// A candidate as JSON. The field names are part of the public interface.
-pub fn value(candidate: &Candidate) -> Value {
-    json!({
-        "format": candidate.format,
-        "time_us": candidate.time_us,
-        "time_us_p95": candidate.time_us_p95,
-        "latency_us": candidate.latency_us,
-        "latency_us_p95": candidate.latency_us_p95,
-        "read_us": candidate.parts.read_us,
-        "decode_us": candidate.parts.decode_us,
-        "transfer_us": candidate.parts.transfer_us,
-        "execute_us": candidate.parts.execute_us,
-        "doubtful": candidate.doubtful,
-        "energy_uj": candidate.energy_uj,
-        "bytes": candidate.bytes,
-        "image_bytes": candidate.image_bytes,
-        "accuracy": candidate.accuracy,
-        "accuracy_low": candidate.accuracy_low,
-        "accuracy_high": candidate.accuracy_high,
-        "map": candidate.map,
-        "accuracy_predicted": candidate.accuracy_predicted,
-        "top5_accuracy": candidate.top5_accuracy,
-        "measured": candidate.measured,
-        "bucket": candidate.bucket,
-    })
+#[derive(Serialize)]
+pub struct CandidateRow {
+    format: Format,
+    time_us: f64,
+    time_us_p95: f64,
+    latency_us: f64,
+    latency_us_p95: f64,
+    read_us: f64,
+    decode_us: f64,
+    transfer_us: f64,
+    execute_us: f64,
+    doubtful: bool,
+    energy_uj: Option<f64>,
+    bytes: f64,
+    image_bytes: f64,
+    accuracy: Option<f64>,
+    accuracy_low: Option<f64>,
+    accuracy_high: Option<f64>,
+    map: Option<MeanPrecision>,
+    accuracy_predicted: Option<f64>,
+    top5_accuracy: Option<f64>,
+    measured: bool,
+    bucket: usize,
+}
+
+pub fn value(candidate: &Candidate) -> CandidateRow {
+    CandidateRow {
+        format: candidate.format,
+        time_us: candidate.time_us,
+        time_us_p95: candidate.time_us_p95,
+        latency_us: candidate.latency_us,
+        latency_us_p95: candidate.latency_us_p95,
+        read_us: candidate.parts.read_us,
+        decode_us: candidate.parts.decode_us,
+        transfer_us: candidate.parts.transfer_us,
+        execute_us: candidate.parts.execute_us,
+        doubtful: candidate.doubtful,
+        energy_uj: candidate.energy_uj,
+        bytes: candidate.bytes,
+        image_bytes: candidate.image_bytes,
+        accuracy: candidate.accuracy,
+        accuracy_low: candidate.accuracy_low,
+        accuracy_high: candidate.accuracy_high,
+        map: candidate.map,
+        accuracy_predicted: candidate.accuracy_predicted,
+        top5_accuracy: candidate.top5_accuracy,
+        measured: candidate.measured,
+        bucket: candidate.bucket,
+    }
 }
 
 /// Accuracy, 95 % interval, and whether the accuracy was measured or predicted.

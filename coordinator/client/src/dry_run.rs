@@ -1,6 +1,9 @@
 //! A dry run. Feeds made-up results to the real planner to show what a build would do.
 
+mod summary;
 mod words;
+
+pub use summary::Summary;
 
 use crate::progress;
 use crate::spec_file::{self, SpecFile};
@@ -17,17 +20,16 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::space::Infeasible;
 use imgcalc_shared::task::{Task, TaskId};
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use summary::ResolvedBudget;
 
 /// A dry run starts no further step after this time.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// What a build would do.
 pub struct DryRun {
-    /// The field names are part of the public interface.
-    pub value: Value,
+    pub value: Summary,
     /// The same information as text, with a label for each line.
     pub facts: Vec<(&'static str, String)>,
 }
@@ -88,41 +90,43 @@ pub fn dry_run(
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
     let hours = earlier.and_then(|earlier| hours(&build, &whole, earlier));
-    let value = json!({
-        "formats": space,
-        "feasible": feasible.len(),
-        "infeasible": infeasible.len(),
-        "shapes": shapes,
-        "families": families,
-        "buckets": build.buckets,
-        "buckets_sampled": build.buckets_sampled,
-        "net": build.net.name(),
-        "preset": training.preset().name(),
-        "scratch": build.scratch,
-        "transfer": build.transfer,
-        "start": build.start,
-        "strategy": build.strategy,
-        "compared": build.compared,
-        "trainings": trainings,
-        "trainings_compared": compared,
-        "trainings_baselines": baselines,
-        "cost_epochs_baselines": baselines_cost,
-        "segments": build.segments,
-        "nets_candidates": nets.map_or(0, |facts| facts.candidates.len()),
-        "nets_trainings": nets.map_or(0, |facts| facts.chosen().len()),
-        "nets_epochs": nets.map_or(0, |facts| facts.chosen().len() as u64 * u64::from(facts.epochs)),
-        "trials": trials.map_or(0, |facts| facts.trials.len()),
-        "trials_epochs": trials.map_or(0, |facts| facts.epochs_spent),
-        "embedding_epochs": embedding.map(|facts| facts.cost_epochs),
-        "trainings_in_sequence": critical.trainings,
-        "cost_epochs_in_sequence": critical.cost,
-        "time_budgets": budgets.iter().map(|(field, time, us)| json!({ "field": field, "time": time, "time_us": us }))
-            .collect::<Vec<_>>(),
-        "hours": hours,
-        "simplified": is_simplified,
-        "cost_epochs": cost,
-        "cost_epochs_brute_force": brute_force,
-    });
+    let value = Summary {
+        formats: space,
+        feasible: feasible.len(),
+        infeasible: infeasible.len(),
+        shapes,
+        families,
+        buckets: build.buckets,
+        buckets_sampled: build.buckets_sampled,
+        net: build.net.name(),
+        preset: training.preset().name(),
+        scratch: build.scratch.clone(),
+        transfer: build.transfer.clone(),
+        start: build.start,
+        strategy: build.strategy,
+        compared: build.compared.clone(),
+        trainings,
+        trainings_compared: compared,
+        trainings_baselines: baselines,
+        cost_epochs_baselines: baselines_cost,
+        segments: build.segments,
+        nets_candidates: nets.map_or(0, |facts| facts.candidates.len()),
+        nets_trainings: nets.map_or(0, |facts| facts.chosen().len()),
+        nets_epochs: nets.map_or(0, |facts| facts.chosen().len() as u64 * u64::from(facts.epochs)),
+        trials: trials.map_or(0, |facts| facts.trials.len()),
+        trials_epochs: trials.map_or(0, |facts| facts.epochs_spent),
+        embedding_epochs: embedding.map(|facts| facts.cost_epochs),
+        trainings_in_sequence: critical.trainings,
+        cost_epochs_in_sequence: critical.cost,
+        time_budgets: budgets
+            .iter()
+            .map(|&(field, time, time_us)| ResolvedBudget { field, time, time_us })
+            .collect(),
+        hours,
+        simplified: is_simplified,
+        cost_epochs: cost,
+        cost_epochs_brute_force: brute_force,
+    };
     let facts = {
         let Size { height, width } = build.size;
         let (channels, classes) = (build.channels, build.classes);

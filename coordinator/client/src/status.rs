@@ -1,48 +1,101 @@
 //! The progress and the results of a build, as `--json` and the page's API give them.
 
-use crate::progress::{self};
+use crate::progress;
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
-use imgcalc_coordinator::view::BuildView;
-use imgcalc_planning::explore::Answer;
+use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
+use imgcalc_planning::build::BuildId;
+use imgcalc_planning::embedding::EmbeddingFacts;
+use imgcalc_planning::explore::{Answer, BytesRead, ChainLink, NetSearchFacts, SearchFacts, StrategyFacts};
 use imgcalc_planning::plan::Plan;
-use serde_json::{Value, json};
+use imgcalc_planning::sensitivity::SensitivityFacts;
+use imgcalc_planning::versions::BuildVersions;
+use imgcalc_shared::task::TaskId;
+use serde::Serialize;
 
-/// The progress of a build as JSON. The field names are part of the public interface. `coordinator` says whether a
-/// coordinator is running.
-pub fn value(
-    view: &BuildView,
-    plan: &Plan,
-    answer: &Answer,
-    waits: Option<&str>,
+/// How far a build has come. The field names are part of the public interface.
+#[derive(Serialize)]
+pub struct Headline<'a> {
+    build: &'a BuildId,
+    state: String,
+    refused: Option<&'a str>,
+    tasks_done: usize,
+    tasks_expected: usize,
+    seconds_left: Option<f64>,
+    device_seconds: f64,
+    bytes_read: u64,
+    running: &'a [RunningAttempt],
+    waits_for: Option<&'a str>,
+    missing: &'a [String],
+}
+
+/// The progress and the results of a build. The field names are part of the public interface.
+#[derive(Serialize)]
+pub struct Status<'a> {
+    #[serde(flatten)]
+    headline: Headline<'a>,
+    /// Whether a coordinator is running.
     coordinator: bool,
-) -> Value {
-    let (done, expected) = plan.counts();
-    json!({
-        "build": view.id,
-        "state": view.phase.to_string(),
-        "refused": refusal(&view.phase),
-        "coordinator": coordinator,
-        "tasks_done": done,
-        "tasks_expected": expected,
-        "seconds_left": progress::time_left(view, plan),
-        "device_seconds": device_seconds(view),
-        "bytes_read": progress::bytes_read(view),
-        "running": view.running,
-        "waits_for": waits,
-        "bytes_beside": progress::bytes_beside(view, plan),
-        "batch_size": plan.findings.batch.unwrap_or(view.build.scratch.batch_size),
-        "chain": answer.chain,
-        "strategies": answer.strategies,
-        "embedding": answer.embedding,
-        "sensitivity": answer.sensitivity,
-        "nets": answer.nets,
-        "search": answer.hyper,
-        "times_doubtful": answer.doubtful().0,
-        "missing": answer.missing,
-        "versions": view.build.versions,
-        "attempts": view.attempts,
-        "quarantined": view.quarantined().collect::<Vec<_>>(),
-    })
+    bytes_beside: BytesRead,
+    batch_size: u32,
+    chain: &'a [ChainLink],
+    strategies: &'a [StrategyFacts],
+    embedding: Option<&'a EmbeddingFacts>,
+    sensitivity: Option<&'a SensitivityFacts>,
+    nets: Option<&'a NetSearchFacts>,
+    search: Option<&'a SearchFacts>,
+    times_doubtful: usize,
+    versions: &'a BuildVersions,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<&'a [TaskAttempts]>,
+    /// The abandoned tasks.
+    quarantined: Vec<&'a TaskId>,
+}
+
+impl<'a> Headline<'a> {
+    /// `waits` describes the worker that the build is waiting for.
+    pub fn new(view: &'a BuildView, plan: &Plan, answer: &'a Answer, waits: Option<&'a str>) -> Self {
+        let (tasks_done, tasks_expected) = plan.counts();
+        Headline {
+            build: &view.id,
+            state: view.phase.to_string(),
+            refused: refusal(&view.phase),
+            tasks_done,
+            tasks_expected,
+            seconds_left: progress::time_left(view, plan),
+            device_seconds: device_seconds(view),
+            bytes_read: progress::bytes_read(view),
+            running: &view.running,
+            waits_for: waits,
+            missing: &answer.missing,
+        }
+    }
+}
+
+impl<'a> Status<'a> {
+    pub fn new(
+        view: &'a BuildView,
+        plan: &Plan,
+        answer: &'a Answer,
+        waits: Option<&'a str>,
+        coordinator: bool,
+    ) -> Self {
+        Status {
+            headline: Headline::new(view, plan, answer, waits),
+            coordinator,
+            bytes_beside: progress::bytes_beside(view, plan),
+            batch_size: plan.findings.batch.unwrap_or(view.build.scratch.batch_size),
+            chain: &answer.chain,
+            strategies: &answer.strategies,
+            embedding: answer.embedding.as_ref(),
+            sensitivity: answer.sensitivity.as_ref(),
+            nets: answer.nets.as_ref(),
+            search: answer.hyper.as_ref(),
+            times_doubtful: answer.doubtful().0,
+            versions: &view.build.versions,
+            attempts: Some(&view.attempts),
+            quarantined: view.quarantined().collect(),
+        }
+    }
 }
 
 /// Why the build cannot be done.

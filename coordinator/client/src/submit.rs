@@ -1,12 +1,11 @@
 //! Submits a build to running coordinators.
 
 use crate::control::direct;
-use crate::first_weights;
-use crate::notes;
 use crate::recorded::Recorded;
 use crate::source::Source;
 use crate::spec_file::{self, SpecFile};
 use crate::target::Target;
+use crate::{first_weights, notes};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_coordinator::view::{Overview, PoolView};

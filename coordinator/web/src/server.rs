@@ -32,10 +32,8 @@ use axum::{Json, Router};
 use gateway::Gateway;
 use imgcalc_client::target::Target;
 use imgcalc_proto::security::Token;
-use serde_json::json;
+use serde::Serialize;
 use std::io;
-use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
@@ -51,12 +49,19 @@ pub fn serve(
     Ok(axum::serve(listener, router).into_future())
 }
 
+#[derive(Clone, Serialize)]
+struct Allowed {
+    read_only: bool,
+}
+
 /// Everything under `api` needs the token. URLs are relative, so a proxy can mount the whole site under any path.
 fn router(gateway: Arc<Gateway>, access: Arc<Access>) -> Router {
     let may_change = from_fn_with_state(access.clone(), access::may_change);
     let changes = changes::router(gateway.clone()).layer(may_change);
     let calls = builds::router().merge(spec::router()).merge(changes);
-    let allowed = Json(json!({ "read_only": access.read_only }));
+    let allowed = Json(Allowed {
+        read_only: access.read_only,
+    });
     let calls = calls.route("/access", get(move || std::future::ready(allowed)));
     let calls = calls
         .with_state(gateway)

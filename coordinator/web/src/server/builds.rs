@@ -1,21 +1,27 @@
 //! Read-only requests: builds and their formats, tasks, images and logs. Field names are the same as with `--json`.
 
 use super::gateway::{Found, Gateway, Seen};
-use super::reply::Answer;
+use super::reply::{Answer, fields, json};
 use super::{brief, ranked, tasks, trainings, work};
 use anyhow::anyhow;
+use axum::Router;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderName, header};
 use axum::response::Html;
 use axum::routing::get;
-use axum::{Json, Router};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use imgcalc_client::limits::{self, LimitArgs};
-use imgcalc_client::{candidate, status, units};
+use imgcalc_client::status::Status;
+use imgcalc_client::{candidate, units};
+use imgcalc_coordinator::view::{BuildSummary, PoolView, WorkerView};
 use imgcalc_data::show::Stored;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use imgcalc_planning::build::BuildId;
+use imgcalc_planning::explore::{Baseline, BucketFacts};
+use imgcalc_shared::task::Files;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::block_in_place;
 
@@ -41,15 +47,25 @@ pub(super) fn router() -> Router<Arc<Gateway>> {
         .route("/builds/{build}/images/{image}", get(image))
 }
 
+#[derive(Serialize)]
+struct Overview<'a> {
+    /// Whether a coordinator is running.
+    coordinator: bool,
+    place: String,
+    builds: &'a [BuildSummary],
+    workers: &'a [WorkerView],
+    pools: &'a [PoolView],
+}
+
 async fn overview(State(gateway): State<Arc<Gateway>>) -> Answer {
     let ledger = gateway.overview().await?;
-    Ok(Json(json!({
-        "coordinator": ledger.coordinator,
-        "place": gateway.target.place(),
-        "builds": ledger.overview.builds,
-        "workers": ledger.overview.workers,
-        "pools": ledger.overview.pools,
-    })))
+    json(Overview {
+        coordinator: ledger.coordinator,
+        place: gateway.target.place(),
+        builds: &ledger.overview.builds,
+        workers: &ledger.overview.workers,
+        pools: &ledger.overview.pools,
+    })
 }
 
 /// Progress and results of a build. Its tasks and formats are separate, because there can be many.
@@ -57,37 +73,41 @@ async fn build(Found(seen): Found) -> Answer {
     let Seen {
         view, plan, answer, ..
     } = &*seen;
-    let mut value = status::value(view, plan, answer, seen.waits.as_deref(), seen.coordinator);
-    if let Value::Object(fields) = &mut value {
-        fields.remove("attempts");
-    }
-    Ok(Json(value))
+    let mut status = Status::new(view, plan, answer, seen.waits.as_deref(), seen.coordinator);
+    status.attempts = None;
+    json(status)
 }
 
-/// Every feasible format, one list per field, densest first; with the baselines and buckets.
+#[derive(Serialize)]
+struct Formats<'a> {
+    build: &'a BuildId,
+    hardware: &'a str,
+    batch: u32,
+    /// One list for each field of [`candidate::CandidateRow`].
+    formats: BTreeMap<String, Vec<Value>>,
+    baselines: &'a [Baseline],
+    reference: Option<Files>,
+    buckets: &'a [BucketFacts],
+}
+
+/// Every feasible format, densest first; with the baselines and buckets.
 async fn formats(Found(seen): Found) -> Answer {
     let answer = &seen.answer;
-    let mut columns = Map::new();
+    let mut formats: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for candidate in &answer.candidates {
-        let Value::Object(row) = candidate::value(candidate) else {
-            continue;
-        };
-        for (field, value) in row {
-            let column = columns.entry(field).or_insert_with(|| json!([]));
-            if let Value::Array(column) = column {
-                column.push(value);
-            }
+        for (field, value) in fields(candidate::value(candidate)) {
+            formats.entry(field).or_default().push(value);
         }
     }
-    Ok(Json(json!({
-        "build": answer.build,
-        "hardware": answer.hardware,
-        "batch": answer.batch,
-        "formats": columns,
-        "baselines": answer.baselines,
-        "reference": answer.reference().map(|reference| reference.files),
-        "buckets": answer.buckets,
-    })))
+    json(Formats {
+        build: &answer.build,
+        hardware: &answer.hardware,
+        batch: answer.batch,
+        formats,
+        baselines: &answer.baselines,
+        reference: answer.reference().map(|reference| reference.files),
+        buckets: &answer.buckets,
+    })
 }
 
 /// Budgets as written for `imgcalc explore`.
@@ -112,7 +132,7 @@ async fn explore(Found(seen): Found, Query(budgets): Query<Budgets>) -> Answer {
     if found.is_empty() {
         return Err(anyhow!(limits::why_none_fits(&seen.answer, query)).into());
     }
-    Ok(Json(found.into_iter().map(candidate::value).collect()))
+    json(Vec::from_iter(found.into_iter().map(candidate::value)))
 }
 
 fn parsed<T>(text: Option<String>, parse: fn(&str) -> Result<T, String>) -> anyhow::Result<Option<T>> {
@@ -130,13 +150,22 @@ struct Lines {
     last: Option<usize>,
 }
 
+#[derive(Serialize)]
+struct Log<'a> {
+    total: usize,
+    lines: &'a [&'a String],
+}
+
 async fn log(State(gateway): State<Arc<Gateway>>, Found(seen): Found, Query(wanted): Query<Lines>) -> Answer {
     let lines = gateway.log(&seen.view.id).await?;
     let text = wanted.text.to_lowercase();
     let suits = |line: &&String| text.is_empty() || line.to_lowercase().contains(&text);
     let found: Vec<&String> = lines.iter().filter(suits).collect();
     let before = wanted.last.map_or(0, |last| found.len().saturating_sub(last));
-    Ok(Json(json!({ "total": found.len(), "lines": found[before..] })))
+    json(Log {
+        total: found.len(),
+        lines: &found[before..],
+    })
 }
 
 async fn report(Found(seen): Found) -> ([(HeaderName, &'static str); 1], Html<String>) {
@@ -148,6 +177,22 @@ async fn report(Found(seen): Found) -> ([(HeaderName, &'static str); 1], Html<St
 struct Ways {
     /// Ways to store the image, separated by commas: `pixels`, formats, or files such as `jpeg-75`.
     stored: String,
+}
+
+#[derive(Serialize)]
+struct Images<'a> {
+    /// Number of images in the dataset.
+    images: u32,
+    class: Option<&'a str>,
+    shown: Vec<StoredImage<'a>>,
+}
+
+#[derive(Serialize)]
+struct StoredImage<'a> {
+    stored: &'a str,
+    bytes: usize,
+    /// In Base64.
+    png: String,
 }
 
 /// An image from the build's dataset as it looks after being stored in each of the given ways.
@@ -169,13 +214,14 @@ async fn image(
         let shown = gallery.show(image, &stored)?;
         anyhow::Ok((gallery, shown))
     })?;
-    let shown = ways.iter().zip(shown).map(|(way, shown)| {
-        let png = BASE64_STANDARD.encode(&shown.png);
-        json!({ "stored": way, "bytes": shown.bytes, "png": png })
+    let shown = ways.into_iter().zip(shown).map(|(stored, shown)| StoredImage {
+        stored,
+        bytes: shown.bytes,
+        png: BASE64_STANDARD.encode(&shown.png),
     });
-    Ok(Json(json!({
-        "images": gallery.images(),
-        "class": gallery.class(image),
-        "shown": shown.collect::<Vec<_>>(),
-    })))
+    json(Images {
+        images: gallery.images(),
+        class: gallery.class(image),
+        shown: shown.collect(),
+    })
 }

@@ -1,7 +1,7 @@
 //! Requests that change builds and workers. They make the same calls to the coordinators as the other commands.
 
 use super::gateway::Gateway;
-use super::reply::{Answer, Problem};
+use super::reply::{Answer, Problem, json};
 use super::spec::{self, problem};
 use axum::extract::{Path, Query, Request, State};
 use axum::http::StatusCode;
@@ -13,13 +13,12 @@ use imgcalc_client::control::{direct, retry_tasks};
 use imgcalc_client::refinement::{ChoiceArgs, Formats, refinement};
 use imgcalc_client::submit::submit;
 use imgcalc_coordinator::ledger::Wanted;
-use imgcalc_planning::build::Amendment;
+use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{AmendRequest, DrainRequest};
-use serde::Deserialize;
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -62,6 +61,13 @@ struct Start {
     folder: Option<PathBuf>,
 }
 
+#[derive(Serialize)]
+struct Submitted {
+    build: BuildId,
+    /// Whether it had been submitted before.
+    known: bool,
+}
+
 /// Submits a build. The text of its spec is the body of the request.
 async fn start(State(gateway): State<Arc<Gateway>>, Query(how): Query<Start>, text: String) -> Answer {
     let Start {
@@ -75,7 +81,14 @@ async fn start(State(gateway): State<Arc<Gateway>>, Query(how): Query<Start>, te
     // Runs as a separate task, because it may wait hours for a worker and the page may be closed in the meantime.
     let submitted = tokio::spawn(submission).await?;
     let (build, known) = submitted.map_err(|error| problem(error, &text))?;
-    Ok(Json(json!({ "build": build, "known": known })))
+    json(Submitted { build, known })
+}
+
+#[derive(Serialize)]
+struct Directed {
+    build: BuildId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    priority: Option<i32>,
 }
 
 async fn control(
@@ -92,7 +105,10 @@ async fn control(
         }
     };
     let build = direct(&build, Some(wanted), None, &gateway.target).await?;
-    Ok(Json(json!({ "build": build })))
+    json(Directed {
+        build,
+        priority: None,
+    })
 }
 
 async fn priority(
@@ -100,7 +116,10 @@ async fn priority(
     Path((build, priority)): Path<(String, i32)>,
 ) -> Answer {
     let build = direct(&build, None, Some(priority), &gateway.target).await?;
-    Ok(Json(json!({ "build": build, "priority": priority })))
+    json(Directed {
+        build,
+        priority: Some(priority),
+    })
 }
 
 #[derive(Deserialize)]
@@ -134,6 +153,14 @@ async fn amend(
     request(&gateway, &build, &amendment).await
 }
 
+#[derive(Serialize)]
+struct Amended<'a> {
+    build: BuildId,
+    amendment: &'a Amendment,
+    /// Whether the build already had this amendment.
+    known: bool,
+}
+
 async fn request(gateway: &Gateway, build: &str, amendment: &Amendment) -> Answer {
     let build = gateway.source().await?.find(Some(build)).await?;
     let request = AmendRequest {
@@ -145,9 +172,11 @@ async fn request(gateway: &Gateway, build: &str, amendment: &Amendment) -> Answe
         .call(BuildsClient::amend, request)
         .await?
         .known;
-    Ok(Json(
-        json!({ "build": build, "amendment": amendment, "known": known }),
-    ))
+    json(Amended {
+        build,
+        amendment,
+        known,
+    })
 }
 
 #[derive(Deserialize)]
@@ -156,13 +185,19 @@ struct Retry {
     task: Option<String>,
 }
 
+#[derive(Serialize)]
+struct Retried {
+    build: BuildId,
+    tasks: u64,
+}
+
 async fn retry(
     State(gateway): State<Arc<Gateway>>,
     Path(build): Path<String>,
     Json(Retry { task }): Json<Retry>,
 ) -> Answer {
     let (build, tasks) = retry_tasks(&build, task, &gateway.target).await?;
-    Ok(Json(json!({ "build": build, "tasks": tasks })))
+    json(Retried { build, tasks })
 }
 
 #[derive(Deserialize)]
@@ -170,6 +205,12 @@ struct Drain {
     /// Withdraw an earlier request.
     #[serde(default)]
     cancel: bool,
+}
+
+#[derive(Serialize)]
+struct Drained {
+    worker: String,
+    draining: bool,
 }
 
 async fn drain(
@@ -187,7 +228,10 @@ async fn drain(
         .await?
         .known;
     match known {
-        true => Ok(Json(json!({ "worker": worker, "draining": !cancel }))),
+        true => json(Drained {
+            worker,
+            draining: !cancel,
+        }),
         false => {
             let why = format!("there is no worker {worker:?}");
             Err(Problem::new(StatusCode::NOT_FOUND, why))

@@ -18,7 +18,7 @@ use imgcalc_planning::explore::Answer;
 use imgcalc_planning::plan::Plan;
 use imgcalc_proto::client::LeaderClient;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -52,7 +52,7 @@ pub(super) struct Seen {
     /// What tasks are filtered and sorted by, in the order of `view.attempts`.
     pub(super) keys: Vec<Keys>,
     /// The summary that the page shows. Computed on the first request.
-    pub(super) brief: OnceLock<Value>,
+    pub(super) brief: OnceLock<Box<RawValue>>,
     /// The worker that it is waiting for.
     pub(super) waits: Option<String>,
     /// Whether a coordinator is running.

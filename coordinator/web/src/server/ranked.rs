@@ -4,45 +4,65 @@
 //! so a budget of up to [`DIGITS`] digits admits the same formats as on the command line.
 
 use super::gateway::Found;
-use super::reply::Answer;
-use axum::Json;
-use imgcalc_planning::explore::{Candidate, Query};
-use serde_json::{Value, json};
+use super::reply::{Answer, json};
+use imgcalc_planning::explore::{Baseline, Candidate, Query};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::Files;
+use serde::Serialize;
 
 /// Significant digits of each number. Digits barely compress, and an exact value has about 17.
 const DIGITS: i32 = 6;
 
-pub(super) async fn get(Found(seen): Found) -> Answer {
-    let answer = &seen.answer;
-    let mut value = json!({
-        "hardware": answer.hardware,
-        "batch": answer.batch,
-        "baselines": answer.baselines,
-        "reference": answer.reference().map(|reference| reference.files),
-    });
-    value["formats"] = columns(&answer.within(Query::default()));
-    Ok(Json(value))
+#[derive(Serialize)]
+struct Ranked<'a> {
+    hardware: &'a str,
+    batch: u32,
+    baselines: &'a [Baseline],
+    reference: Option<Files>,
+    formats: Columns,
 }
 
-type Field = (&'static str, fn(&Candidate) -> Value);
+#[derive(Serialize)]
+struct Columns {
+    format: Vec<Format>,
+    bucket: Vec<usize>,
+    measured: Vec<bool>,
+    doubtful: Vec<bool>,
+    accuracy: Vec<Option<f64>>,
+    accuracy_low: Vec<Option<f64>>,
+    accuracy_high: Vec<Option<f64>>,
+    time_us: Vec<f64>,
+    latency_us: Vec<f64>,
+    bytes: Vec<f64>,
+    energy_uj: Vec<Option<f64>>,
+}
 
-const FIELDS: [Field; 11] = [
-    ("format", |one| json!(one.format)),
-    ("bucket", |one| json!(one.bucket)),
-    ("measured", |one| json!(one.measured)),
-    ("doubtful", |one| json!(one.doubtful)),
-    ("accuracy", |one| json!(one.accuracy.map(down))),
-    ("accuracy_low", |one| json!(one.accuracy_low.map(down))),
-    ("accuracy_high", |one| json!(one.accuracy_high.map(up))),
-    ("time_us", |one| json!(up(one.time_us))),
-    ("latency_us", |one| json!(up(one.latency_us))),
-    ("bytes", |one| json!(up(one.bytes))),
-    ("energy_uj", |one| json!(one.energy_uj.map(up))),
-];
+pub(super) async fn get(Found(seen): Found) -> Answer {
+    let answer = &seen.answer;
+    json(Ranked {
+        hardware: &answer.hardware,
+        batch: answer.batch,
+        baselines: &answer.baselines,
+        reference: answer.reference().map(|reference| reference.files),
+        formats: columns(&answer.within(Query::default())),
+    })
+}
 
-fn columns(formats: &[&Candidate]) -> Value {
-    let column = |(name, field): Field| (name, formats.iter().copied().map(field).collect::<Value>());
-    FIELDS.into_iter().map(column).collect()
+fn columns(formats: &[&Candidate]) -> Columns {
+    let all = || formats.iter();
+    Columns {
+        format: all().map(|one| one.format).collect(),
+        bucket: all().map(|one| one.bucket).collect(),
+        measured: all().map(|one| one.measured).collect(),
+        doubtful: all().map(|one| one.doubtful).collect(),
+        accuracy: all().map(|one| one.accuracy.map(down)).collect(),
+        accuracy_low: all().map(|one| one.accuracy_low.map(down)).collect(),
+        accuracy_high: all().map(|one| one.accuracy_high.map(up)).collect(),
+        time_us: all().map(|one| up(one.time_us)).collect(),
+        latency_us: all().map(|one| up(one.latency_us)).collect(),
+        bytes: all().map(|one| up(one.bytes)).collect(),
+        energy_uj: all().map(|one| one.energy_uj.map(up)).collect(),
+    }
 }
 
 /// The smallest number with [`DIGITS`] digits that is not below `value`. Digits before the point are all kept.
@@ -97,7 +117,7 @@ mod tests {
             ..model.clone()
         };
         let formats: Vec<Candidate> = (0..6048).map(invented).collect();
-        let text = columns(&formats.iter().collect::<Vec<_>>()).to_string();
+        let text = serde_json::to_string(&columns(&formats.iter().collect::<Vec<_>>())).unwrap();
         let bytes = compressed(text.as_bytes()).unwrap().len();
         assert!(bytes <= 300_000, "{bytes} bytes");
     }

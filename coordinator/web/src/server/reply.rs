@@ -9,7 +9,8 @@ use axum::response::{IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use imgcalc_proto::client::CallError;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 use std::io::Write;
 use twox_hash::XxHash3_64;
 
@@ -23,12 +24,27 @@ pub(super) const REQUEST_BYTES_MAX: usize = 2 << 20;
 const POLICY: &str =
     "default-src 'self'; img-src 'self' data:; frame-ancestors 'self'; form-action 'none'; base-uri 'none'";
 
-pub(super) type Answer = Result<Json<Value>, Problem>;
+pub(super) type Answer = Result<Response, Problem>;
+
+/// A successful response in JSON. The value may borrow from the request's data.
+pub(super) fn json(value: impl Serialize) -> Answer {
+    Ok(Json(value).into_response())
+}
+
+/// The fields of a struct, by name.
+pub(super) fn fields(row: impl Serialize) -> Map<String, Value> {
+    match serde_json::to_value(row) {
+        Ok(Value::Object(fields)) => fields,
+        _ => unreachable!("a struct becomes an object"),
+    }
+}
 
 /// Why a request failed.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub(super) struct Problem {
+    #[serde(skip)]
     status: StatusCode,
+    #[serde(rename = "error")]
     why: String,
     /// The line of the submitted spec that contains the error, starting at 1, if known.
     line: Option<usize>,
@@ -46,10 +62,6 @@ impl Problem {
     pub(super) fn at_line(self, line: Option<usize>) -> Problem {
         Problem { line, ..self }
     }
-
-    pub(super) fn into_json(self) -> Json<Value> {
-        Json(json!({ "error": self.why, "line": self.line }))
-    }
 }
 
 impl<E: Into<anyhow::Error>> From<E> for Problem {
@@ -65,7 +77,7 @@ impl<E: Into<anyhow::Error>> From<E> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        (self.status, self.into_json()).into_response()
+        (self.status, Json(self)).into_response()
     }
 }
 

@@ -1,16 +1,16 @@
 //! Specs as the page sends them: what they would do, or which line is wrong.
 
 use super::gateway::Gateway;
-use super::reply::{Answer, Problem};
+use super::reply::{Answer, Problem, json};
+use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::post;
-use axum::{Json, Router};
 use imgcalc_client::dry_run;
 use imgcalc_client::spec_file::{self, SpecFile};
 use imgcalc_planning::spec::SpecError;
 use imgcalc_shared::field::FieldError;
-use serde_json::json;
+use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -18,6 +18,13 @@ use tokio::task::spawn_blocking;
 
 pub(super) fn router() -> Router<Arc<Gateway>> {
     Router::new().route("/plan", post(dry_run))
+}
+
+#[derive(Serialize)]
+struct Planned {
+    plan: dry_run::Summary,
+    /// Lines of text, each with its label.
+    facts: Vec<(&'static str, String)>,
 }
 
 /// Shows what a spec would do and cost. The text of the spec is the body of the request.
@@ -35,15 +42,12 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
     let found = match found.await {
         Ok(found) => found,
         // A spec that is being typed is invalid most of the time, so the request itself does not fail.
-        Err(error) => return Ok(problem(error, &text).into_json()),
+        Err(error) => return json(problem(error, &text)),
     };
-    let facts = found
-        .facts
-        .into_iter()
-        .map(|(name, words)| [name.to_string(), words]);
-    Ok(Json(
-        json!({ "plan": found.value, "facts": facts.collect::<Vec<_>>() }),
-    ))
+    json(Planned {
+        plan: found.value,
+        facts: found.facts,
+    })
 }
 
 /// Runs `work` on a thread of its own. Its argument returns true once nothing waits for the result: the server drops a

@@ -1,13 +1,11 @@
 //! The attempted tasks of a build, a page at a time. A long search has a hundred thousand of them.
 
 use super::gateway::{Found, ended_ms};
-use super::reply::Answer;
-use axum::Json;
+use super::reply::{Answer, json};
 use axum::extract::Query;
 use imgcalc_coordinator::ledger::Attempt;
 use imgcalc_coordinator::view::{BuildView, TaskAttempts, TaskStatus};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
 /// Maximum number of tasks in one response.
@@ -72,6 +70,21 @@ pub(super) fn keys(view: &BuildView) -> Vec<Keys> {
 
 type Row<'a> = (&'a TaskAttempts, &'a Keys);
 
+#[derive(Serialize)]
+struct TaskPage<'a> {
+    /// Number of selected tasks on all pages.
+    total: usize,
+    tasks: Vec<TaskRow<'a>>,
+}
+
+#[derive(Serialize)]
+struct TaskRow<'a> {
+    #[serde(flatten)]
+    task: &'a TaskAttempts,
+    /// Duration of the last attempt, once it has ended.
+    seconds: Option<f64>,
+}
+
 pub(super) async fn get(Found(seen): Found, Query(selection): Query<Selection>) -> Answer {
     let text = selection.text.to_lowercase();
     let suits = |(task, keys): &Row<'_>| {
@@ -85,14 +98,14 @@ pub(super) async fn get(Found(seen): Found, Query(selection): Query<Selection>) 
         false => compare(selection.sort, *b, *a),
     };
     let tasks = page(found, selection.offset, limit, order);
-    let tasks: Vec<Value> = tasks.into_iter().map(value).collect();
-    Ok(Json(json!({ "total": total, "tasks": tasks })))
-}
-
-fn value((task, keys): Row<'_>) -> Value {
-    let mut value = json!(task);
-    value["seconds"] = json!(keys.duration_ms.map(|ms| ms as f64 / 1e3));
-    value
+    let tasks = tasks.into_iter().map(|(task, keys)| TaskRow {
+        task,
+        seconds: keys.duration_ms.map(|ms| ms as f64 / 1e3),
+    });
+    json(TaskPage {
+        total,
+        tasks: tasks.collect(),
+    })
 }
 
 /// No two tasks are equal, so pages do not overlap.

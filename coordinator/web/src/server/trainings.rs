@@ -1,13 +1,39 @@
 //! The finished trainings of a build, from all stages, for data frames and experiment trackers.
 
 use super::gateway::{Found, Seen};
-use super::reply::Answer;
-use axum::Json;
+use super::reply::{Answer, json};
 use imgcalc_planning::explore::{SearchFacts, TrialFacts, TrialStatus};
 use imgcalc_planning::plan::{Planned, Results, Stage};
-use imgcalc_shared::task::{Input, Task, TaskId, TrainTask, Trained};
-use serde_json::{Value, json};
+use imgcalc_planning::search::TrialId;
+use imgcalc_shared::task::{EpochPoint, Input, Task, TaskId, TrainTask, Trained};
+use imgcalc_shared::training::{Hyper, Net};
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Serialize)]
+struct Trainings<'a> {
+    state: String,
+    trainings: Vec<TrainingRow<'a>>,
+}
+
+#[derive(Serialize)]
+struct TrainingRow<'a> {
+    task: TaskId,
+    stage: Stage,
+    trial: Option<TrialId>,
+    input: String,
+    net: &'a Net,
+    hyper: &'a Hyper,
+    parent: Option<TaskId>,
+    accuracy: f64,
+    top5_accuracy: Option<f64>,
+    test_accuracy: Option<f64>,
+    seconds: f64,
+    bytes_read: u64,
+    time_us: Option<f64>,
+    bytes: Option<f64>,
+    curve: Vec<&'a EpochPoint>,
+}
 
 /// The trainings in the order of the plan. A trial is one training, listed under the task of its last leg.
 pub(super) async fn get(Found(seen): Found) -> Answer {
@@ -31,11 +57,13 @@ pub(super) async fn get(Found(seen): Found) -> Answer {
             false => None,
         };
         let is_new = listed.insert(planned.id);
-        is_new.then(|| value(&seen, planned, task, trained, trial))
+        is_new.then(|| row(&seen, planned, task, trained, trial))
     });
-    let trainings: Vec<Value> = trainings.collect();
     let state = seen.view.phase.to_string();
-    Ok(Json(json!({ "state": state, "trainings": trainings })))
+    json(Trainings {
+        state,
+        trainings: trainings.collect(),
+    })
 }
 
 /// The trials that will get no more epochs, unless the search is extended.
@@ -47,33 +75,33 @@ fn ended_trials(search: &SearchFacts) -> impl Iterator<Item = &TrialFacts> {
     })
 }
 
-fn value(
-    seen: &Seen,
+fn row<'a>(
+    seen: &'a Seen,
     planned: &Planned,
-    task: &TrainTask,
+    task: &'a TrainTask,
     trained: &Trained,
     trial: Option<&TrialFacts>,
-) -> Value {
+) -> TrainingRow<'a> {
     let tasks = trial.map_or(std::slice::from_ref(&planned.id), |trial| &trial.tasks);
     let legs = || tasks.iter().filter_map(|leg| seen.view.results.trained(leg));
     let (time_us, bytes) = costs(seen, task).unzip();
-    json!({
-        "task": planned.id,
-        "stage": planned.stage,
-        "trial": trial.map(|trial| trial.trial),
-        "input": task.input.to_string(),
-        "net": task.net,
-        "hyper": task.hyper,
-        "parent": task.start.parent().filter(|_| trial.is_none()),
-        "accuracy": trained.accuracy,
-        "top5_accuracy": trained.top5_accuracy,
-        "test_accuracy": trained.test_accuracy,
-        "seconds": legs().map(|leg| leg.seconds).sum::<f64>(),
-        "bytes_read": legs().map(|leg| leg.bytes_read).sum::<u64>(),
-        "time_us": time_us.flatten(),
-        "bytes": bytes,
-        "curve": legs().flat_map(|leg| &leg.curve).collect::<Vec<_>>(),
-    })
+    TrainingRow {
+        task: planned.id,
+        stage: planned.stage,
+        trial: trial.map(|trial| trial.trial),
+        input: task.input.to_string(),
+        net: &task.net,
+        hyper: &task.hyper,
+        parent: task.start.parent().filter(|_| trial.is_none()),
+        accuracy: trained.accuracy,
+        top5_accuracy: trained.top5_accuracy,
+        test_accuracy: trained.test_accuracy,
+        seconds: legs().map(|leg| leg.seconds).sum::<f64>(),
+        bytes_read: legs().map(|leg| leg.bytes_read).sum::<u64>(),
+        time_us: time_us.flatten(),
+        bytes,
+        curve: legs().flat_map(|leg| &leg.curve).collect::<Vec<_>>(),
+    }
 }
 
 /// Inference time in µs, if it was measured with this net, and bytes per image. `None` for baselines.

@@ -1,14 +1,12 @@
 //! What each worker did for a build over time, so that idle workers can be seen at a glance.
 
 use super::gateway::{Found, Seen, ended_ms};
-use super::reply::Answer;
-use axum::Json;
+use super::reply::{Answer, json};
 use axum::extract::Query;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::TaskStatus;
 use imgcalc_program::now_ms;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Maximum number of workers in one response.
@@ -40,6 +38,33 @@ struct Span {
     from: u64,
     until: u64,
     failed: bool,
+}
+
+#[derive(Serialize)]
+struct Timeline<'a> {
+    from_ms: u64,
+    until_ms: u64,
+    workers: WorkerCounts,
+    rows: Vec<WorkerRow<'a>>,
+}
+
+#[derive(Serialize)]
+struct WorkerCounts {
+    idle: usize,
+    busy: usize,
+    all: usize,
+}
+
+#[derive(Serialize)]
+struct WorkerRow<'a> {
+    worker: &'a str,
+    /// `None` if the build is not running.
+    doing: Option<Doing>,
+    /// When its last task ended.
+    last_ms: Option<u64>,
+    busy: Option<f64>,
+    done: Vec<[u64; 2]>,
+    failed: Vec<[u64; 2]>,
 }
 
 pub(super) async fn get(Found(seen): Found, Query(period): Query<Period>) -> Answer {
@@ -76,24 +101,30 @@ pub(super) async fn get(Found(seen): Found, Query(period): Query<Period>) -> Ans
         .collect();
     rows.sort_by_key(|(doing, name, ..)| (*doing, *name));
     let count = |wanted| rows.iter().filter(|(doing, ..)| *doing == wanted).count();
-    let facts = json!({ "idle": count(Doing::Nothing), "busy": count(Doing::Work), "all": rows.len() });
-    let row = |(doing, name, last, spans): &(Doing, &str, Option<u64>, Vec<Span>)| {
+    let workers = WorkerCounts {
+        idle: count(Doing::Nothing),
+        busy: count(Doing::Work),
+        all: rows.len(),
+    };
+    let rows = rows.iter().take(ROWS_MAX).map(|(doing, name, last, spans)| {
         let bars = |failed| merged(spans.iter().filter(|span| span.failed == failed), from, until);
         // The time after a worker has left does not count as idle.
         let end = last.filter(|_| is_open && *doing == Doing::Gone).unwrap_or(until);
-        json!({
-            "worker": name,
-            "doing": is_open.then_some(doing),
-            "last_ms": last,
-            "busy": busy(spans, from, end),
-            "done": bars(false),
-            "failed": bars(true),
-        })
-    };
-    let rows: Vec<_> = rows.iter().take(ROWS_MAX).map(row).collect();
-    Ok(Json(
-        json!({ "from_ms": from, "until_ms": until, "workers": facts, "rows": rows }),
-    ))
+        WorkerRow {
+            worker: name,
+            doing: is_open.then_some(*doing),
+            last_ms: *last,
+            busy: busy(spans, from, end),
+            done: bars(false),
+            failed: bars(true),
+        }
+    });
+    json(Timeline {
+        from_ms: from,
+        until_ms: until,
+        workers,
+        rows: rows.collect(),
+    })
 }
 
 /// The attempts of each worker. Running ones last until `now`.
