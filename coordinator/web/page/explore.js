@@ -4,7 +4,7 @@ import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
 import { Action, bytes, Empty, energy, filesName, interval, percent, Table, time, Trouble } from './parts.js';
-import { BlankScatter, Scatter } from './plot.js';
+import { Scatter } from './plot.js';
 import { html, useCallback, useMemo, useState } from './vendor.js';
 
 /** Number of formats in the table; `imgcalc explore` lists them all. */
@@ -129,7 +129,7 @@ const Loading = ({ id }) => html`<p class="unseen" role="status">Loading formats
         <h2>Accuracy of all formats</h2>
         <div class="choice"><button type="button" disabled>Time</button><button type="button" disabled>Bytes</button></div>
       </div>
-      <${BlankScatter} />
+      <div class="plot formats"></div>
     </section>
   </div>`;
 
@@ -141,7 +141,8 @@ export function Explore({ id, build, reload, query }) {
   const { value: data, problem } = useLive(`${place}/ranked?results=${build.tasks_done}`, 0);
   const [limits, setLimits] = useState(() => Object.fromEntries(Object.keys(LIMITS).map(name => [name, number(query.get(name))])));
   const [ranges, setRanges] = useState(() => parseRanges(query.get('ranges')));
-  const [cost, setCost] = useState(query.get('over') === 'bytes' ? 'bytes' : 'time_us');
+  const [cost, setCost] = useState(query.get('over') === 'bytes' ? 'bytes' : 'time');
+  const chart = useLive(`${place}/charts/accuracy?over=${cost}&results=${build.tasks_done}`, 0);
   const [picked, setPicked] = useState(query.get('format'));
   useAddress({ ...limits, ranges: rangesText(ranges), over: cost === 'bytes' ? 'bytes' : '', format: picked });
   const formats = data?.formats.format.length > 0 ? data.formats : null;
@@ -191,12 +192,12 @@ export function Explore({ id, build, reload, query }) {
       <div class="heading">
         <h2>Accuracy of all formats</h2>
         <div class="choice" role="group" aria-label="Horizontal axis">
-          <button type="button" aria-pressed=${cost === 'time_us'} onClick=${() => setCost('time_us')}>Time</button>
+          <button type="button" aria-pressed=${cost === 'time'} onClick=${() => setCost('time')}>Time</button>
           <button type="button" aria-pressed=${cost === 'bytes'} onClick=${() => setCost('bytes')}>Bytes</button>
         </div>
       </div>
-      <${Scatter} formats=${formats} cost=${cost} label=${cost === 'bytes' ? 'bytes per image' : 'time per image'}
-        text=${cost === 'bytes' ? bytes : time} admitted=${found} chosen=${chosen} baselines=${data.baselines} name=${filesName} pick=${pick} />
+      <${Trouble} problem=${problem ? null : chart.problem} />
+      <${Scatter} chart=${chart.value} names=${formats.format} admitted=${found} chosen=${chosen} pick=${pick} />
     </section>`}
     ${chosen !== undefined && html`<${Images} id=${id} format=${formats.format[chosen]} />`}
     <section>

@@ -86,8 +86,8 @@ function Running({ running, live }) {
 
 function Trainings({ build: { chain, trainings, start }, live }) {
   const lines = [
-    ...chain.slice(0, DRAWN).map((link, at) => ({ at, points: link.curve.map(point => [point.epoch, point.accuracy]) })),
-    ...live.map((task, at) => ({ at, points: task.curve, isLive: true })),
+    ...chain.slice(0, DRAWN).map((link, at) => ({ at, title: link.format, points: link.curve.map(point => [point.epoch, point.accuracy]) })),
+    ...live.map((task, at) => ({ at, title: task.what, points: task.curve, isLive: true })),
   ];
   if (lines.length === 0) return html`<${Empty}>No training has completed an epoch.</${Empty}>`;
   const row = (link, at) => [

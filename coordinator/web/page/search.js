@@ -74,7 +74,7 @@ function Compared({ rows, count, name, more, picked, setPicked }) {
   const isSelected = selects(axes, ranges);
   const selected = rows.map((_, at) => at).filter(isSelected);
   const trained = selected.filter(at => rows[at].curve.length > 0).slice(0, DRAWN);
-  const lines = trained.map((row, at) => ({ at, points: rows[row].curve.map(point => [point.epoch, point.accuracy]) }));
+  const lines = trained.map((row, at) => ({ at, title: name(rows[row]), points: rows[row].curve.map(point => [point.epoch, point.accuracy]) }));
   const heads = ['name', ...names, ...more.map(([head]) => head), '>accuracy'];
   const cells = at => {
     const row = rows[at];

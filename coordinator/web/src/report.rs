@@ -1,8 +1,9 @@
-//! A build's answer as one self-contained HTML file with plots and tables, in light and dark colours.
+//! A build's answer as one self-contained HTML file with plots and tables, in light and dark colours. The page
+//! shows the same charts: they are described only here.
 //!
 //! - [`text`]: formats numbers and escapes text. All external text passes through it.
 //! - [`scale`], [`plot`]: axes, ticks, marks, and labels that do not overlap. They know nothing about formats.
-//! - [`scatter`], [`buckets`], [`chain`], [`curves`], [`strategies`], [`bars`], [`embedding`]: one figure each;
+//! - [`scatter`], [`buckets`], [`chain`], [`curves`], [`overlay`], [`strategies`], [`bars`], [`embedding`]: one figure each;
 //!   [`search`], [`nets`], [`sensitivity`]: the results of a search over hyper-parameters or nets, and of a
 //!   sensitivity analysis.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
@@ -20,15 +21,16 @@ mod embedding;
 mod examples;
 mod facts;
 mod nets;
-mod plot;
+pub(crate) mod overlay;
+pub(crate) mod plot;
 mod scale;
-mod scatter;
+pub(crate) mod scatter;
 mod search;
 mod sensitivity;
 mod strategies;
 mod style;
 mod tables;
-pub(crate) mod text;
+mod text;
 
 #[cfg(test)]
 mod sample;
@@ -40,7 +42,7 @@ pub use facts::report;
 use imgcalc_planning::explore::{Answer, BytesRead, Recommendation};
 use imgcalc_shared::task::{Codec, Encoding, Files};
 use scatter::CostAxis;
-pub(crate) use style::colours;
+pub(crate) use style::page_css;
 use text::{bytes, count, escape, number, percent, ratio};
 
 /// What a report shows in addition to the answer.

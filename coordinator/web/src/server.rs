@@ -5,6 +5,7 @@
 //!
 //! - [`page`]: the files of the page, from `coordinator/web/page`.
 //! - [`builds`]: reads builds; [`brief`], [`ranked`], [`tasks`] and [`work`] provide what only the page needs.
+//! - [`charts`]: the report's charts, for the page.
 //! - [`trainings`]: lists the finished trainings of a build, for the Python package.
 //! - [`changes`]: starts and changes builds; [`spec`]: checks specs.
 //! - [`gateway`]: shared access to the coordinators and to cached builds, which [`latest`] keeps up to date.
@@ -14,6 +15,7 @@ mod access;
 mod brief;
 mod builds;
 mod changes;
+mod charts;
 mod gateway;
 mod latest;
 mod page;
@@ -58,7 +60,10 @@ struct Allowed {
 fn router(gateway: Arc<Gateway>, access: Arc<Access>) -> Router {
     let may_change = from_fn_with_state(access.clone(), access::may_change);
     let changes = changes::router(gateway.clone()).layer(may_change);
-    let calls = builds::router().merge(spec::router()).merge(changes);
+    let calls = builds::router()
+        .merge(charts::router())
+        .merge(spec::router())
+        .merge(changes);
     let allowed = Json(Allowed {
         read_only: access.read_only,
     });
@@ -123,6 +128,7 @@ mod tests {
             ("GET", "/api/overview"),
             ("GET", "/api/access"),
             ("POST", "/api/plan"),
+            ("POST", "/api/charts/curves"),
             ("POST", "/api/builds"),
             ("POST", "/api/builds/x/cancel"),
             ("POST", "/api/builds/x/priority/3"),
@@ -158,7 +164,7 @@ mod tests {
                     "{method} {path} with {headers:?}: {found}"
                 );
                 let found = status(true, request(method, path, &headers)).await;
-                let reads = method == "GET" || path.ends_with("plan");
+                let reads = method == "GET" || path.ends_with("plan") || path.ends_with("curves");
                 assert_eq!(
                     found == StatusCode::FORBIDDEN,
                     !reads,
@@ -211,6 +217,6 @@ mod tests {
             let length = answer.headers()[header::CONTENT_LENGTH].to_str().unwrap();
             bytes += length.parse::<usize>().unwrap();
         }
-        assert!((50_000..100_000).contains(&bytes), "{bytes} bytes");
+        assert!((30_000..100_000).contains(&bytes), "{bytes} bytes");
     }
 }

@@ -178,7 +178,7 @@ async fn first(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
     let mut pages = vec![Opened {
         name: "imgcalc web",
         url: page.url("formats"),
-        shown: "document.querySelector('.u-over')".into(),
+        shown: "document.querySelector('.plot .drawing svg')".into(),
     }];
     for (name, peer) in [("Optuna Dashboard", "optuna"), ("MLflow", "mlflow")] {
         bench.progress(&format!("giving {name} {FORMATS} trials"));
@@ -264,10 +264,10 @@ const CHANGES: [(&str, &str, &str, f64); 7] = [
         "6,048 formats: the view opened, counted from the arrival of the data",
         "formats",
         "location.hash = `#/build/formats?turn=${Math.random()}`;
-         const plot = document.querySelector('.u-over');
+         const plot = document.querySelector('.plot .drawing svg');
          waits = () => {
            from = performance.getEntriesByType('resource').findLast(file => file.name.includes('/ranked')).responseEnd;
-           return plot.isConnected || !document.querySelector('.u-over');
+           return plot.isConnected || !document.querySelector('.plot .drawing svg');
          }",
         100.0,
     ),
@@ -275,6 +275,8 @@ const CHANGES: [(&str, &str, &str, f64); 7] = [
         "6,048 formats redrawn against bytes instead of time",
         "formats",
         "const buttons = [...document.querySelectorAll('[aria-label=\"Horizontal axis\"] button')];
+         const plot = document.querySelector('.plot .drawing svg');
+         waits = () => plot.isConnected;
          buttons.find(button => button.ariaPressed === 'false').click()",
         100.0,
     ),

@@ -62,6 +62,9 @@ impl<'a> Oracle<'a> {
             .until(&names)
             .await
             .with_context(|| format!("{question:?}"))?;
+        let marks = "document.querySelectorAll('.plot .drawing circle:has(title):not(.outside)')";
+        let admitted = expected.as_array().map_or(0, Vec::len);
+        browser.until(&format!("{marks}.length === {admitted}")).await?;
         let best = &expected[0];
         if best.is_null() {
             return browser.shows("No format meets these budgets").await;

@@ -41,6 +41,9 @@ pub async fn build(browser: &Browser, group: &mut Group<'_>) -> anyhow::Result<S
     browser
         .until(&format!("{points}?.some(words => words.split(' ')[3] >= 2)"))
         .await?;
+    browser
+        .until("document.querySelector('.plot path.live-0')")
+        .await?;
     browser.choose("Pause").await?;
     browser.shows("paused").await?;
     signal(&runners, Signal::CONT);

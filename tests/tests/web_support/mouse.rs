@@ -24,14 +24,14 @@ pub async fn views(browser: &Browser, oracle: &Oracle<'_>) -> anyhow::Result<()>
     browser.click(By::Css("tbody tr:last-child button")).await?;
     browser.until(&agrees).await?;
     let last = picked().await?;
-    let plot = browser.find(By::Css(".u-over")).await?;
-    plot.scroll_into_view().await?;
-    // A click picks the nearest point, so a coarse grid is enough.
-    let places = (-5..=5).flat_map(|x| (-5..=5).map(move |y| (90 * x, 25 * y)));
-    for (x, y) in places {
+    // Marks may cover each other.
+    for mark in browser
+        .find_all(By::Css(".plot .drawing circle:has(title)"))
+        .await?
+    {
+        mark.scroll_into_view().await?;
         let pointer = browser.action_chain_with_delay(None, Some(Duration::ZERO));
-        let pointer = pointer.move_to_element_with_offset(&plot, x, y);
-        pointer.click().perform().await?;
+        pointer.move_to_element_center(&mark).click().perform().await?;
         if picked().await? != last {
             break;
         }

@@ -262,8 +262,17 @@ fn overlap(a: &Area, b: &Area) -> bool {
     a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom
 }
 
-/// A section with a heading, a legend of (class, shape, text), a plot that scrolls if it is too wide, and a caption.
+/// A section with a heading and a [`chart`].
 pub(super) fn figure(heading: &str, legend: &[(&str, Mark, &str)], drawing: &str, caption: &str) -> String {
+    section(heading, &chart(legend, drawing, caption))
+}
+
+pub(super) fn section(heading: &str, content: &str) -> String {
+    format!("<section><h2>{heading}</h2>\n{content}</section>\n")
+}
+
+/// A legend of (class, shape, text), a plot that scrolls if it is too wide, and a caption.
+pub(crate) fn chart(legend: &[(&str, Mark, &str)], drawing: &str, caption: &str) -> String {
     let entry = |(class, mark, words): &(&str, Mark, &str)| {
         let shape = match mark {
             Mark::Dot => format!("<circle class=\"{class}\" cx=\"10\" cy=\"7\" r=\"4.5\"/>"),
@@ -284,18 +293,18 @@ pub(super) fn figure(heading: &str, legend: &[(&str, Mark, &str)], drawing: &str
         format!("<ul class=\"legend\">{entries}</ul>\n")
     };
     format!(
-        "<section><h2>{heading}</h2>\n{legend}<div class=\"drawing\">\n{drawing}</div>\n<p class=\"quiet\">{caption}</p></section>\n"
+        "{legend}<div class=\"drawing\" role=\"group\" aria-label=\"Plot\" tabindex=\"0\">\n{drawing}</div>\n<p class=\"quiet\">{caption}</p>"
     )
 }
 
 /// A section that says why it has no plot.
 pub(super) fn nothing(heading: &str, why: &str) -> String {
-    format!("<section><h2>{heading}</h2>\n<p class=\"quiet\">{why}</p></section>\n")
+    section(heading, &format!("<p class=\"quiet\">{why}</p>"))
 }
 
 /// Shape of a mark in a legend.
 #[derive(Clone, Copy)]
-pub(super) enum Mark {
+pub(crate) enum Mark {
     Dot,
     Diamond,
     Line,

@@ -1,17 +1,19 @@
 //! Accuracy versus the cost of a format: all formats, the front as a line, and JPEG for comparison.
 
 use super::files_name;
-use super::plot::{Area, Axis, Mark, Plot, Side, WIDTH, figure as section, nothing};
+use super::plot::{self, Area, Axis, Mark, Plot, Side, WIDTH, section};
 use super::scale::Scale;
 use super::tables::in_words;
 use super::text::{bytes, count, percent, time, trimmed};
 use imgcalc_planning::explore::{Answer, Baseline, Candidate, Recommendation};
 use imgcalc_shared::format::Format;
+use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// The quantity on the x axis.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum CostAxis {
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CostAxis {
     /// Inference time per image.
     Time,
     /// Bytes per image.
@@ -71,8 +73,19 @@ impl CostAxis {
     }
 }
 
-/// The figure, or a note if no format has an accuracy.
+/// The [`chart`] below its heading.
 pub(super) fn figure(
+    answer: &Answer,
+    front: &[&Candidate],
+    recommendations: &[Recommendation],
+    axis: CostAxis,
+) -> String {
+    section(axis.words().0, &chart(answer, front, recommendations, axis))
+}
+
+/// The chart, or a note if no format has an accuracy. Each format is a circle whose title starts with its name and a
+/// colon; the page relies on that.
+pub(crate) fn chart(
     answer: &Answer,
     front: &[&Candidate],
     recommendations: &[Recommendation],
@@ -85,7 +98,7 @@ pub(super) fn figure(
         .filter_map(|candidate| Some((candidate, candidate.accuracy.filter(|a| a.is_finite())?)))
         .collect();
     if known.is_empty() {
-        return nothing(heading, "No format has an accuracy yet.");
+        return "<p class=\"quiet\">No format has an accuracy yet.</p>".into();
     }
     let line = best_within(front, axis);
     let (x, y) = scales(answer, &known, &line, axis);
@@ -176,7 +189,7 @@ pub(super) fn figure(
         ("pick", Mark::Dot, "recommended"),
         ("jpeg", Mark::Diamond, "baselines"),
     ];
-    section(heading, &legend, &plot.finish(), &caption)
+    plot::chart(&legend, &plot.finish(), &caption)
 }
 
 /// The formats on the front that are more accurate than every cheaper one, cheapest first.

@@ -1,5 +1,6 @@
 //! A search over hyper-parameters: results versus cost, learning curves, and the parameters of the good trials.
 
+use super::overlay::{self, Curve};
 use super::plot::{Area, Axis, Mark, Plot, figure};
 use super::scale::Scale;
 use super::text::{escape, number, percent};
@@ -115,33 +116,18 @@ fn over_epochs(facts: &SearchFacts) -> String {
 
 /// The learning curves of the trials in one plot.
 fn curves(facts: &SearchFacts) -> String {
-    let y = accuracies(facts);
-    let epochs = [1.0, f64::from(facts.epochs.max)];
-    let x = Scale::linear(epochs, AREA.left, AREA.right);
-    let mut plot = Plot::new(HEIGHT, "learning curves of trials");
-    axes(&mut plot, &x, "epoch", &y);
     let levels = facts.levels().unwrap_or_default();
-    for &level in &levels {
-        if let Some(at) = x.at(f64::from(level)) {
-            plot.line("jpegline", (at, AREA.top), (at, AREA.bottom));
-        }
-    }
     let best = facts.best.as_ref().map(|best| best.trial);
     let mut trials: Vec<&TrialFacts> = facts.trials.iter().collect();
     // The best trial comes last, so that it is on top and never left out.
     trials.sort_by_key(|trial| Some(trial.trial) == best);
-    for trial in &trials[trials.len().saturating_sub(LINES_MAX)..] {
-        let is_best = Some(trial.trial) == best;
-        let places = trial.curve.iter();
-        let places: Vec<(f64, f64)> = places
-            .filter_map(|point| x.at(f64::from(point.epoch)).zip(y.at(point.accuracy)))
-            .collect();
-        plot.lines(if is_best { "best" } else { "o" }, &places);
-        if let Some(&end) = places.last() {
-            let title = format!("{} ({}): {}", trial.trial, trial.status, trial.point);
-            plot.dot(if is_best { "fm" } else { "m" }, end, 2.8, &title);
-        }
-    }
+    let curve = |trial: &&TrialFacts| {
+        let title = format!("{} ({}): {}", trial.trial, trial.status, trial.point);
+        Curve::new(Some(trial.trial) == best, title, &trial.curve)
+    };
+    let drawn = &trials[trials.len().saturating_sub(LINES_MAX)..];
+    let curves: Vec<Curve> = drawn.iter().map(curve).collect();
+    let drawing = overlay::drawing("learning curves of trials", &curves, facts.epochs.max, &levels);
     let mut legend = vec![
         ("best", Mark::Line, "the best trial"),
         ("o", Mark::Line, "other trials"),
@@ -151,7 +137,7 @@ fn curves(facts: &SearchFacts) -> String {
     }
     let caption = "Validation accuracy by epoch. A curve ends where its trial paused, finished or was stopped; \
                    hover over the end to see its hyper-parameters.";
-    figure("Trial learning curves", &legend, &plot.finish(), caption)
+    figure("Trial learning curves", &legend, &drawing, caption)
 }
 
 /// Parallel coordinates: one axis per parameter and one for the accuracy, one line per trial.

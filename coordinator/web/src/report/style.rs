@@ -27,11 +27,27 @@ const GROUND: [Colour; 10] = [
 ];
 
 pub(super) fn css() -> String {
-    colours() + RULES
+    colours() + CHART_RULES + RULES
+}
+
+/// The colours, the rules for charts within elements of class `plot`, and the lines of [`super::overlay::Look`].
+pub(crate) fn page_css() -> String {
+    const INKS: [&str; 4] = ["front", "decode", "transfer", "other"];
+    const DASHES: [&str; 6] = ["none", "7 3", "2 3", "9 3 2 3", "4 4", "14 4"];
+    let mut css = format!("{}.plot{{{CHART_RULES}}}\n", colours());
+    for (at, dashes) in DASHES.iter().enumerate() {
+        css += &format!(".live-{at}{{stroke:var(--ink);stroke-width:2.6;stroke-dasharray:{dashes}}}\n");
+        for (number, ink) in (at * INKS.len()..).zip(INKS) {
+            css += &format!(
+                ".series-{number}{{stroke:var(--{ink});stroke-width:1.6;stroke-dasharray:{dashes}}}\n"
+            );
+        }
+    }
+    css
 }
 
 /// The colours as variables, for light and dark mode.
-pub(crate) fn colours() -> String {
+fn colours() -> String {
     let variables = |pick: fn(&Colour) -> &str| -> String {
         let colours = INK.iter().chain(&GROUND);
         colours
@@ -73,10 +89,6 @@ section{background:var(--card);border:1px solid var(--rule);border-radius:10px;p
 .warn{border-color:var(--jpeg)}
 .warn ul{margin:0;padding-left:1.2em;overflow-wrap:anywhere}
 .scroll{overflow:auto;max-height:70vh}
-.drawing{overflow-x:auto}
-.drawing svg{display:block;width:100%;min-width:560px;height:auto}
-.legend{list-style:none;display:flex;flex-wrap:wrap;gap:2px 16px;margin:0 0 8px;padding:0;font-size:.85rem}
-.legend svg{width:20px;height:14px;margin-right:4px;vertical-align:-2px}
 .curves{display:grid;grid-template-columns:repeat(auto-fill,minmax(190px,1fr));gap:14px}
 .curves div{display:flex;flex-direction:column;font-size:.8rem}
 .curves span{color:var(--quiet)}
@@ -87,6 +99,21 @@ th{color:var(--quiet);font-weight:600;position:sticky;top:0;background:var(--car
 .l{text-align:left}
 code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospace}
 #tip{position:fixed;left:12px;right:12px;bottom:12px;max-width:640px;margin:0 auto;padding:10px 14px;border-radius:8px;background:var(--ink);color:var(--card);font-size:.9rem}
+.scenes{display:flex;flex-wrap:wrap;gap:8px}
+.scenes svg{width:220px}
+.scenes rect{fill:none;stroke-width:2}
+.scenes .truth{stroke:#fff;stroke-dasharray:4 3}
+.scenes .found{stroke:#ffd400}
+.scenes svg text{fill:#ffd400;stroke:#000;stroke-width:2;paint-order:stroke;font-size:11px}
+@media print{section{break-inside:avoid}.scroll{max-height:none}}
+";
+
+/// The rules for charts, which the page needs too.
+const CHART_RULES: &str = "
+.drawing{overflow-x:auto}
+.drawing svg{display:block;width:100%;min-width:560px;height:auto}
+.legend{list-style:none;display:flex;flex-wrap:wrap;gap:2px 16px;margin:0 0 8px;padding:0;font-size:.85rem}
+.legend svg{width:20px;height:14px;margin-right:4px;vertical-align:-2px}
 svg text{fill:var(--ink);font-size:12.5px}
 svg .tick{fill:var(--quiet);font-size:12px}
 svg .small{fill:var(--quiet);font-size:10px}
@@ -131,14 +158,7 @@ svg .tip{fill:var(--axis)}
 .decode{fill:var(--decode)}
 .transfer{fill:var(--transfer)}
 .execute{fill:var(--execute)}
-.scenes{display:flex;flex-wrap:wrap;gap:8px}
-.scenes svg{width:220px}
-.scenes rect{fill:none;stroke-width:2}
-.scenes .truth{stroke:#fff;stroke-dasharray:4 3}
-.scenes .found{stroke:#ffd400}
-.scenes svg text{fill:#ffd400;stroke:#000;stroke-width:2;paint-order:stroke;font-size:11px}
 circle:hover,rect:hover,.jpeg:hover{stroke:var(--ink);stroke-width:2;stroke-opacity:1}
-@media print{section{break-inside:avoid}.scroll{max-height:none}}
 ";
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The page's files. They are plain text and served as they are, so nothing has to be built before the program.
 
 use super::reply::Problem;
-use crate::report::colours;
+use crate::report::page_css;
 use axum::http::{HeaderName, StatusCode, Uri, header};
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ macro_rules! files {
 
 const FILES: [(&str, &[u8]); 16] = files! {
     "index.html" "style.css" "icon.svg" "main.js" "api.js" "parts.js" "builds.js" "explore.js" "limit.js" "parallel.js"
-    "plot.js" "progress.js" "search.js" "tasks.js" "vendor.js" "vendor.css"
+    "plot.js" "progress.js" "search.js" "tasks.js" "vendor.js" "marks.js"
 };
 
 /// The names of all files.
@@ -29,8 +29,8 @@ pub(super) async fn file(address: Uri) -> Result<Found, Problem> {
     let name = address.path().trim_start_matches('/');
     let name = if name.is_empty() { "index.html" } else { name };
     let bytes = match name {
-        // The page uses the same colours as the report.
-        "colours.css" => Cow::Owned(colours().into_bytes()),
+        // The page uses the same colours and charts as the report.
+        "colours.css" => Cow::Owned(page_css().into_bytes()),
         _ => match FILES.iter().find(|(known, _)| *known == name) {
             Some((_, bytes)) => Cow::Borrowed(*bytes),
             None => return Err(Problem::new(StatusCode::NOT_FOUND, format!("there is no {name}"))),

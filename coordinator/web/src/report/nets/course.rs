@@ -1,6 +1,7 @@
 //! The progress of a search over nets: accuracy in training order, expected and actual results, learning curves.
 
 use super::{accuracies, in_words};
+use crate::report::overlay::{self, Curve};
 use crate::report::plot::{Area, Axis, Mark, Plot, figure};
 use crate::report::scale::Scale;
 use crate::report::text::{number, percent};
@@ -133,41 +134,27 @@ fn signed(value: f64) -> String {
 pub(super) fn curves(facts: &NetSearchFacts) -> String {
     let mut ranked = facts.ranked();
     ranked.truncate(LINES_MAX);
-    let points = || ranked.iter().flat_map(|(_, candidate, _)| &candidate.curve);
-    if points().next().is_none() {
+    if ranked.iter().all(|(_, candidate, _)| candidate.curve.is_empty()) {
         return String::new();
     }
-    let y = Scale::share(points().map(|point| point.accuracy), AREA.bottom, AREA.top);
-    let x = Scale::linear([1.0, f64::from(facts.epochs)], AREA.left, AREA.right);
-    let mut plot = Plot::new(HEIGHT, "learning curves of nets");
-    let epochs = Axis {
-        scale: &x,
-        title: "epoch",
-        text: number,
-        ticks: (facts.epochs as usize).clamp(1, 8),
-    };
-    plot.axes(AREA, epochs, accuracies(&y));
     // The best net comes last, so that it appears on top.
-    for &(at, candidate, _) in ranked.iter().rev() {
-        let is_best = Some(at) == facts.best;
-        let places = candidate.curve.iter();
-        let places: Vec<(f64, f64)> = places
-            .filter_map(|point| x.at(f64::from(point.epoch)).zip(y.at(point.accuracy)))
-            .collect();
-        plot.lines(if is_best { "best" } else { "o" }, &places);
-        if let Some(&end) = places.last() {
-            plot.dot(
-                if is_best { "fm" } else { "m" },
-                end,
-                2.8,
-                &in_words(facts, at, candidate),
-            );
-        }
-    }
+    let curves = ranked.iter().rev().map(|&(at, candidate, _)| {
+        Curve::new(
+            Some(at) == facts.best,
+            in_words(facts, at, candidate),
+            &candidate.curve,
+        )
+    });
+    let drawing = overlay::drawing(
+        "learning curves of nets",
+        &Vec::from_iter(curves),
+        facts.epochs,
+        &[],
+    );
     let legend = [
         ("best", Mark::Line, "the best net"),
         ("o", Mark::Line, "other nets"),
     ];
     let caption = "Validation accuracy of each trained net after every epoch; hover over the end of a curve to see its net.";
-    figure("Net learning curves", &legend, &plot.finish(), caption)
+    figure("Net learning curves", &legend, &drawing, caption)
 }
