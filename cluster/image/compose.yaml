@@ -19,7 +19,7 @@ x-coordinator: &coordinator
   <<: *program
   entrypoint:
   - imgcalc
-  - serve
+  - coordinator
   - --peers=1=coordinator-1:4700,2=coordinator-2:4700,3=coordinator-3:4700
   - --rejoin
   - --listen=0.0.0.0:4700

@@ -48,7 +48,8 @@ pub enum TaskStatus {
     Leased,
     /// It can be leased again.
     Waiting,
-    /// It failed too often and gets no more attempts.
+    /// It failed too often and gets no more attempts. Users read "abandoned"; JSON keeps the released word.
+    #[serde(alias = "abandoned")]
     Quarantined,
 }
 
@@ -233,7 +234,7 @@ impl std::fmt::Display for TaskStatus {
             TaskStatus::Done => "done",
             TaskStatus::Leased => "leased",
             TaskStatus::Waiting => "waiting",
-            TaskStatus::Quarantined => "quarantined",
+            TaskStatus::Quarantined => "abandoned",
         })
     }
 }

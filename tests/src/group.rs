@@ -375,7 +375,7 @@ impl<'a> Group<'a> {
         let first = [
             "--data-dir",
             &data_dir,
-            "serve",
+            "coordinator",
             "--id",
             &id,
             "--listen",

@@ -56,7 +56,7 @@ spec:
         image: {{ .Values.image }}
         command: [imgcalc]
         args:
-        - serve
+        - coordinator
         - --id=$(ID)
         - --peers={{ join "," $peers }}
         # A pod whose volume was replaced or restored joins the group as a new member.

@@ -1,5 +1,5 @@
 //! `imgcalc pause | resume | cancel | priority | retry`: changes the state or priority of a build, or retries
-//! its failed tasks.
+//! its abandoned tasks.
 
 use imgcalc_client::control::{direct, retry_tasks};
 use imgcalc_client::target::Target;
@@ -26,7 +26,7 @@ pub(super) struct RetryArgs {
     /// The build: its id, a prefix of its id, or its name.
     build: String,
     /// Id (or id prefix) of the task to retry, as shown by `imgcalc status --tasks --json` [default:
-    /// all tasks that the build has given up on, except format measurements once trainings have begun].
+    /// all abandoned tasks, except format measurements once trainings have begun].
     #[arg(long)]
     task: Option<String>,
 }

@@ -5,6 +5,7 @@ mod build;
 mod certs;
 mod classify;
 mod control;
+mod coordinator;
 mod data;
 mod decode;
 mod deploy;
@@ -15,6 +16,7 @@ mod explain;
 mod explore;
 mod extend;
 mod gc;
+mod help;
 mod host;
 mod inspect;
 mod local;
@@ -38,7 +40,6 @@ mod report;
 mod rm;
 mod scale;
 mod sensitivity;
-mod serve;
 mod space;
 mod status;
 mod submit;
@@ -59,7 +60,7 @@ use tokio::task::block_in_place;
 
 /// Finds the storage format that gives an image-AI task the best accuracy for its inference time and size.
 #[derive(Debug, Parser)]
-#[command(name = "imgcalc", version, arg_required_else_help = true)]
+#[command(name = "imgcalc", version, arg_required_else_help = true, help_template = help::template())]
 pub struct Cli {
     #[command(flatten)]
     target: TargetArgs,
@@ -72,7 +73,8 @@ enum Verb {
     /// Run a whole build on this machine, or continue one.
     Build(build::Args),
     /// Run one coordinator of a group.
-    Serve(serve::Args),
+    #[command(visible_alias = "serve")]
+    Coordinator(coordinator::Args),
     /// Submit a build to a group of coordinators.
     Submit(submit::Args),
     /// Show what a build would do and cost, without running it.
@@ -108,7 +110,7 @@ enum Verb {
     Cancel(control::Args),
     /// Change the priority of a build.
     Priority(control::PriorityArgs),
-    /// Retry tasks that a build has given up on; links that had to start from other weights are retrained.
+    /// Retry the abandoned tasks of a build; links that had to start from other weights are retrained.
     Retry(control::RetryArgs),
     /// Check the weights of a build, and make those that are missing or damaged again.
     Repair(repair::Args),
@@ -184,7 +186,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         let target = || Target::of(cli.target);
         match cli.verb {
             Verb::Build(arguments) => build::run(arguments, &target()?).await,
-            Verb::Serve(arguments) => serve::run(arguments, &target()?).await,
+            Verb::Coordinator(arguments) => coordinator::run(arguments, &target()?).await,
             Verb::Submit(arguments) => submit::run(arguments, &target()?).await,
             Verb::Plan(arguments) => plan::run(arguments, target().ok().as_ref()).await,
             Verb::Explore(arguments) => explore::run(arguments, &target()?).await,

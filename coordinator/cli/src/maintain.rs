@@ -75,7 +75,7 @@ pub(super) async fn restore(arguments: FileArgs, target: &Target) -> anyhow::Res
         ensure!(
             bytes.len() <= backup::SENT_BYTES_MAX,
             "{file} has {} bytes, but at most {} can be sent to running coordinators; restore it to a --data-dir, start \
-             `imgcalc serve` there, and add peers with `imgcalc peers add`",
+             `imgcalc coordinator` there, and add peers with `imgcalc peers add`",
             bytes.len(),
             backup::SENT_BYTES_MAX
         );

@@ -25,10 +25,10 @@ enum Verb {
         #[command(flatten)]
         output: ListOutput,
     },
-    /// Add a coordinator that was started with `imgcalc serve --join`; waits until it has the whole ledger and votes.
+    /// Add a coordinator that was started with `imgcalc coordinator --join`; waits until it has the whole ledger and votes.
     Add {
         /// Id and address of the new coordinator.
-        #[arg(value_name = "ID=HOST:PORT", value_parser = super::serve::peer)]
+        #[arg(value_name = "ID=HOST:PORT", value_parser = super::coordinator::peer)]
         peer: (PeerId, String),
         /// Remove this coordinator in the same step, so that the group decides nothing between the two changes.
         #[arg(long, value_name = "ID")]

@@ -77,7 +77,7 @@ impl AnswerArgs {
         );
         ensure!(
             answer.missing.is_empty(),
-            "the answer is incomplete; `missing` above says what it lacks, and `imgcalc retry {}` tries failed tasks again",
+            "the answer is incomplete; `missing` above says what it lacks, and `imgcalc retry {}` tries abandoned tasks again",
             view.id
         );
         Ok(())
@@ -168,7 +168,7 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
         note!("{doubt}");
     }
     if view.quarantined().next().is_some() {
-        note!("tasks failed; `imgcalc logs {build}` shows why");
+        note!("tasks were abandoned; `imgcalc logs {build}` shows why");
     }
     note!(
         "for other budgets: imgcalc explore {build} {} --time \"2x fastest\"",

@@ -159,7 +159,7 @@ impl Target {
         let found = holder.and_then(|holder| Some((holder.address?, holder.is_secure)));
         let (address, is_secure) = found.with_context(|| {
             format!(
-                "no coordinator is using {}; start one with `imgcalc serve`, or name a running one with --to host:port",
+                "no coordinator is using {}; start one with `imgcalc coordinator`, or name a running one with --to host:port",
                 self.data_dir.0.display()
             )
         })?;

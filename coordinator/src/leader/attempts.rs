@@ -109,7 +109,7 @@ impl Core {
             self.start_backoff(task, failure.class, now_ms);
         }
         if let Some(held) = held {
-            let end = if given_up { "; given up" } else { "" };
+            let end = if given_up { "; abandoned" } else { "" };
             let line = format!("{}: {failure}{end}", held.what);
             self.logbook.write(&held.build, &held.worker.name, &line);
         }

@@ -42,13 +42,13 @@ impl Core {
         if tasks.is_empty() {
             return Err(LeaderError::Refused(match task {
                 None if !given_up.is_empty() => format!(
-                    "build {build} has given up only on measurements of formats ({}); with their times, other formats may be chosen \
+                    "build {build} has abandoned only measurements of formats ({}); with their times, other formats may be chosen \
                      and trained; retry one anyway with `imgcalc retry {build} --task ID`",
                     given_up.len()
                 ),
-                None => format!("build {build} has not given up on any task, so there is nothing to retry"),
+                None => format!("build {build} has no abandoned task, so there is nothing to retry"),
                 Some(task) => {
-                    format!("build {build} has not given up on any task whose id starts with {task:?}")
+                    format!("build {build} has no abandoned task whose id starts with {task:?}")
                 }
             }));
         }
@@ -66,7 +66,7 @@ impl Core {
         }
         let retried = |effect: &&Effect| matches!(effect, Effect::Retried { .. });
         let count = effects.iter().filter(retried).count();
-        let words = format!("quarantined tasks to be retried: {count}");
+        let words = format!("abandoned tasks to be retried: {count}");
         self.logbook.write(build, "coordinator", &words);
         Ok(count)
     }

@@ -259,7 +259,7 @@ impl State {
                 record.forgiven = record.attempts.len();
                 Effect::Retried { task: id }
             }
-            Some(record) => refused(format!("{} is not quarantined", record.task)),
+            Some(record) => refused(format!("{} is not abandoned", record.task)),
             None => refused(format!("task {id} was never leased")),
         }
     }
@@ -294,7 +294,7 @@ impl State {
             .or_insert_with(|| Arc::new(TaskRecord::new(task)));
         let record = Arc::make_mut(record);
         if record.state != TaskState::Open {
-            return refused(format!("{task} is leased or quarantined"));
+            return refused(format!("{task} is leased or abandoned"));
         }
         let token = attempt.token;
         self.token = token;

@@ -1,4 +1,4 @@
-//! Disks that are replaced by empty ones. The peer then asks the others whether it may keep its id, as `imgcalc serve
+//! Disks that are replaced by empty ones. The peer then asks the others whether it may keep its id, as `imgcalc coordinator
 //! --rejoin` does.
 
 use super::World;

@@ -29,7 +29,7 @@ function Build({ id, view, query }) {
   );
   const state = build.value && html`<span class=${`state ${build.value.state}`}>${build.value.state}</span>`;
   const failed = build.value?.quarantined > 0 &&
-    html`<a class="state quarantined" href=${`${link('tasks')}?state=quarantined`}>${build.value.quarantined.toLocaleString()} failed</a>`;
+    html`<a class="state quarantined" href=${`${link('tasks')}?state=quarantined`}>${build.value.quarantined.toLocaleString()} abandoned</a>`;
   // Each new address comes with a new `query` object. As the key, it resets the view to the state in the address.
   return html`<header class="build"><h1>${id} ${state} ${failed}</h1><nav aria-label="Build">${tabs}</nav></header>
     <${Trouble} problem=${build.problem} />

@@ -14,7 +14,7 @@ const STAGES = {
 export function Progress({ id, build, reload }) {
   const change = what => post(`builds/${encodeURIComponent(id)}/${what}`).then(reload);
   const isOpen = ['running', 'paused'].includes(build.state);
-  const failed = build.quarantined === 1 ? '1 failed task' : `${build.quarantined} failed tasks`;
+  const failed = build.quarantined === 1 ? '1 abandoned task' : `${build.quarantined} abandoned tasks`;
   const live = build.running.filter(task => task.curve.length > 0).slice(0, DRAWN_LIVE);
   return html`<section>
       <div class="actions">

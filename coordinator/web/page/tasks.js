@@ -6,6 +6,8 @@ import { html, useEffect, useMemo, useRef, useState } from './vendor.js';
 
 const PAGE = 100;
 
+const stateName = state => (state === 'quarantined' ? 'abandoned' : state);
+
 export function Tasks({ id, build, query }) {
   const [asked, setAsked] = useState({
     text: query.get('text') ?? '', state: query.get('state') ?? '', sort: query.get('sort') ?? 'started', ascending: query.has('ascending'), offset: 0,
@@ -23,7 +25,7 @@ export function Tasks({ id, build, query }) {
     const last = task.attempts.at(-1);
     return [
       task.what,
-      html`<span class=${`state ${task.status}`}>${task.status}</span>`,
+      html`<span class=${`state ${task.status}`}>${stateName(task.status)}</span>`,
       task.attempts.length,
       html`<${Name} of=${last?.worker ?? '–'} />`,
       last ? date(last.started_at_ms) : '–',
@@ -40,7 +42,7 @@ export function Tasks({ id, build, query }) {
     <div class="filters">
       <label>Filter <input type="search" value=${text} onInput=${event => ask({ text: event.target.value })} placeholder="task, worker or failure" /></label>
       <label>State <select value=${state} onChange=${event => ask({ state: event.target.value })}>
-        <option value="">all</option>${['done', 'leased', 'waiting', 'quarantined'].map(name => html`<option>${name}</option>`)}
+        <option value="">all</option>${['done', 'leased', 'waiting', 'quarantined'].map(name => html`<option value=${name}>${stateName(name)}</option>`)}
       </select></label>
     </div>
     <${Trouble} problem=${problem} />

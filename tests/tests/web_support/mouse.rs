@@ -107,7 +107,9 @@ pub async fn failing_build(browser: &Browser, group: &Group<'_>) -> anyhow::Resu
     browser.until("document.querySelector('h1 .done')").await?;
     browser.is_usable().await?;
     let failed = group.status()["quarantined"].as_array().context("a list")?.len();
-    browser.click(button(&format!("Retry {failed} failed"))).await?;
+    browser
+        .click(button(&format!("Retry {failed} abandoned")))
+        .await?;
     browser.click(By::LinkText("Tasks")).await?;
     let again = "[...document.querySelectorAll('tr:has(.quarantined)')].filter(row => row.cells[2].innerText === '2')";
     browser.until(&format!("{again}.length === {failed}")).await?;

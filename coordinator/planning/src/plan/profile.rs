@@ -104,7 +104,7 @@ pub(super) fn refuse(build: &Build, feasible: &[Format], findings: &Findings) ->
             more => format!(" and {more} more"),
         };
         return Some(format!(
-            "no format has an inference time, because these tasks failed: {}{more}; `imgcalc status --tasks` shows why, \
+            "no format has an inference time, because these tasks were abandoned: {}{more}; `imgcalc status --tasks` shows why, \
              and `imgcalc retry` runs them again",
             missing[..missing.len().min(MISSING_MAX)].join(", ")
         ));

@@ -1,4 +1,4 @@
-//! `imgcalc serve`: runs one coordinator of a group until it is stopped.
+//! `imgcalc coordinator`: runs one coordinator of a group until it is stopped.
 
 mod candidate;
 
@@ -77,7 +77,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     );
     let (mut identity, listen) = identity(&arguments, target).await?;
     let data_dir = &target.data_dir;
-    let what = format!("imgcalc serve --id {}", identity.id);
+    let what = format!("imgcalc coordinator --id {}", identity.id);
     let lock = data_dir.lock(&what)?;
     imgcalc_client::old_ledger::refuse_old(data_dir)?;
     // Listen before the peer starts, because starting a peer binds the data directory to its id for good.

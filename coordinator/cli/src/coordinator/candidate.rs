@@ -194,7 +194,7 @@ impl Candidate<'_> {
                 (Err(CallError::Refused(status)), _) if status.code() == tonic::Code::PermissionDenied => {
                     bail!(
                         "the leader runs an earlier release, which lets no peer rejoin by itself; upgrade it, or replace this \
-                     coordinator with `imgcalc serve --join` and `imgcalc peers add --replace`"
+                     coordinator with `imgcalc coordinator --join` and `imgcalc peers add --replace`"
                     )
                 }
                 (Err(error), _) => survey.wait(&error.to_string()).await,
