@@ -34,5 +34,5 @@ pub mod attempt;
 pub mod cascade;
 pub mod package;
 
-#[cfg(feature = "made-up")]
+#[doc(hidden)]
 pub mod made_up;

@@ -1,4 +1,4 @@
-//! Made-up outcomes for tests and benchmarks that do no real work (feature `made-up`). Each outcome depends
+//! Made-up outcomes for tests and benchmarks that do no real work. Each outcome depends
 //! only on its task.
 
 use crate::dataset::ObjectRef;

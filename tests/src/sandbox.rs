@@ -1,5 +1,4 @@
-//! The folder of one test, with bases, specs and data directories. With `cargo test`, builds run one after
-//! the other, so that they do not compete for the cores.
+//! The folder of one test, with bases, specs and data directories.
 
 use crate::dice::Dice;
 use crate::processes::{self, MARK_VARIABLE, Process, Role, within};
@@ -8,11 +7,8 @@ use crate::spec::Spec;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tempfile::TempDir;
-
-static TURN: Mutex<()> = Mutex::new(());
 
 /// Real images, installed by `make setup-test`.
 const FASHION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/fashion-mnist");
@@ -25,17 +21,14 @@ pub const ORPHAN_LIMIT: Duration = Duration::from_secs(30);
 pub struct Sandbox {
     mark: String,
     folder: TempDir,
-    _turn: MutexGuard<'static, ()>,
 }
 
 impl Sandbox {
-    /// Waits for its turn and creates the folder.
+    /// Creates the folder.
     ///
     /// # Panics
     /// If the folder cannot be created.
     pub fn new() -> Sandbox {
-        // A test that failed during its turn does not affect the next one.
-        let turn = TURN.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let folder = tempfile::Builder::new()
             .prefix("imgcalc-test-")
             .tempdir()
@@ -43,7 +36,6 @@ impl Sandbox {
         Sandbox {
             mark: folder.path().display().to_string(),
             folder,
-            _turn: turn,
         }
     }
 

@@ -4,11 +4,11 @@
 //! Programs find it through their environment: [`S3Server::env`], or [`env`] with the address of a
 //! [`FaultProxy`] in front of it.
 
-#[path = "../../shared/data/tests/base_support/faults.rs"]
+#[path = "../../shared/data/tests/integration/base_support/faults.rs"]
 mod faults;
-#[path = "../../shared/data/tests/base_support/http.rs"]
+#[path = "../../shared/data/tests/integration/base_support/http.rs"]
 mod http;
-#[path = "../../shared/data/tests/base_support/server.rs"]
+#[path = "../../shared/data/tests/integration/base_support/server.rs"]
 mod server;
 
 pub use faults::{Answered, Fault, FaultProxy, Plan};

@@ -19,7 +19,7 @@ mod profile;
 mod rehearsal;
 mod results;
 mod stage;
-#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
 mod tests;

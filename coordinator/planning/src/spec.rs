@@ -8,7 +8,7 @@ mod search;
 mod sensitivity;
 mod space;
 mod syntax;
-#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
 pub(crate) mod testing;
 mod training;
 

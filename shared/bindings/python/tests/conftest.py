@@ -1,4 +1,4 @@
-"""`tests/tests/python.rs` prepares the data for these tests with the real programs and sets these variables:
+"""`tests/system/python.rs` prepares the data for these tests with the real programs and sets these variables:
 
 IMGCALC_TEST_IMAGES  a folder that contains one folder per class, with PNG files of one size
 IMGCALC_TEST_BASE    the folder of a base with two datasets: `small`, which consists of these images, and `other`, which

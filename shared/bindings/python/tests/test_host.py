@@ -1,4 +1,4 @@
-"""Tests the host's client against a server that follows a script. `tests/tests/serve.rs` tests it against real hosts."""
+"""Tests the host's client against a server that follows a script. `tests/system/serve.rs` tests it against real hosts."""
 
 import http.server
 import io

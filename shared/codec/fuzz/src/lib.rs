@@ -6,7 +6,7 @@
 //! object with correct checksums from it. The `memory` module defines the memory limits.
 //!
 //! The functions are used in two ways. `make fuzz` searches with libFuzzer, guided by code coverage; this needs a C++
-//! compiler, but not nightly Rust. `shared/codec/tests/fuzz.rs` replays `corpus` and a fixed number of
+//! compiler, but not nightly Rust. `shared/codec/tests/integration/corpus.rs` replays `corpus` and a fixed number of
 //! mutations of it in every test run.
 //!
 //! **A finding** is a file in `target/fuzz/findings/TARGET`. To reproduce the bug, run the target's program, which is

@@ -1,9 +1,0 @@
-//! The certificates that `imgcalc certs` creates, and the connections that they allow and refuse.
-
-mod cli_support;
-
-mod security {
-    mod certs;
-    mod lines;
-    mod support;
-}

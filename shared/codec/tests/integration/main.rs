@@ -1,0 +1,13 @@
+//! The integration tests of this crate. They are one program, because each program is linked separately.
+
+mod batch;
+mod coding;
+mod column;
+mod common;
+mod corpus;
+mod encoded;
+mod golden;
+mod oracle;
+mod place;
+mod reader;
+mod transform;

@@ -1,0 +1,14 @@
+//! The integration tests of this crate. They are one program, because each program is linked separately.
+
+mod base_cache;
+mod base_conformance;
+mod base_faults;
+mod base_refusals;
+mod base_support;
+mod columns_damage;
+mod data_bad_images;
+mod data_columns;
+mod data_folders;
+mod data_idx;
+mod data_import;
+mod data_support;

@@ -1,0 +1,327 @@
+//! Checks the structure of the project: which crates may depend on each other, and what each must not use.
+
+use imgcalc_tests::root;
+use imgcalc_tests::sandbox::files;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use toml::Table;
+
+/// Folders and what each may use. Nothing may use `tests`.
+const ARROWS: [(&str, &[&str]); 12] = [
+    ("shared", &[]),
+    ("shared/codec", &["imgcalc-shared"]),
+    ("proto", &["imgcalc-shared"]),
+    ("cluster", &["imgcalc-shared"]),
+    ("coordinator/planning", &["imgcalc-shared"]),
+    (
+        "coordinator",
+        &[
+            "imgcalc-shared",
+            "imgcalc-proto",
+            "imgcalc-planning",
+            "imgcalc-data",
+            "imgcalc-cluster",
+        ],
+    ),
+    ("shared/data", &["imgcalc-shared", "imgcalc-codec"]),
+    ("worker/engine", &["imgcalc-shared", "imgcalc-codec"]),
+    (
+        "worker",
+        &[
+            "imgcalc-shared",
+            "imgcalc-codec",
+            "imgcalc-proto",
+            "imgcalc-data",
+            "imgcalc-engine",
+        ],
+    ),
+    // The host prepares images for a net with the same code that imports them.
+    (
+        "worker/host",
+        &["imgcalc-shared", "imgcalc-codec", "imgcalc-proto", "imgcalc-data"],
+    ),
+    (
+        "tests",
+        &[
+            "imgcalc-shared",
+            "imgcalc-codec",
+            "imgcalc-proto",
+            "imgcalc-planning",
+            "imgcalc-cluster",
+            "imgcalc-coordinator",
+        ],
+    ),
+    ("tests/bench", &[]),
+];
+
+/// Additional dependencies that only the tests and benchmarks of a crate may use.
+const TEST_ARROWS: [(&str, &str); 8] = [
+    ("coordinator", "imgcalc-bench"),
+    ("coordinator", "imgcalc-codec"),
+    ("coordinator/planning", "imgcalc-bench"),
+    ("shared/codec", "imgcalc-bench"),
+    ("tests", "imgcalc-bench"),
+    ("tests", "imgcalc-data"),
+    ("worker", "imgcalc-bench"),
+    ("worker/engine", "imgcalc-planning"),
+];
+
+/// Crates with their own workspace, and what each may use.
+const APART: [(&str, &[&str]); 5] = [
+    ("shared/bindings/c", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/codec/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/bindings/python", &["imgcalc-shared", "imgcalc-codec"]),
+    ("shared/bindings/wasm", &["imgcalc-shared", "imgcalc-codec"]),
+    ("worker/host/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
+];
+
+const FOLDERS: [&str; 7] = [
+    "cluster",
+    "coordinator",
+    "docs",
+    "proto",
+    "shared",
+    "tests",
+    "worker",
+];
+
+const LINES_MAX: usize = 450;
+
+/// Words that must not occur in the code of pure crates.
+const IMPURE: [&str; 14] = [
+    "async ",
+    "await",
+    "tokio",
+    "std::fs",
+    "std::net",
+    "std::env",
+    "std::process",
+    "std::thread",
+    "SystemTime",
+    "Instant",
+    "rand::",
+    "println!",
+    "static mut",
+    "unsafe",
+];
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()))
+}
+
+fn manifest(folder: &str) -> Table {
+    read(&root().join(folder).join("Cargo.toml"))
+        .parse()
+        .expect("a manifest is TOML")
+}
+
+/// Names of all dependencies of a crate, including dev and build dependencies.
+fn dependencies(manifest: &Table) -> BTreeSet<String> {
+    of_kinds(
+        manifest,
+        &["dependencies", "dev-dependencies", "build-dependencies"],
+    )
+}
+
+fn of_kinds(manifest: &Table, kinds: &[&str]) -> BTreeSet<String> {
+    let tables = kinds.iter().filter_map(|kind| manifest.get(*kind)?.as_table());
+    tables.flat_map(|table| table.keys().cloned()).collect()
+}
+
+/// All files under a folder that have one of these extensions.
+fn sources(folder: &Path, extensions: &[&str]) -> Vec<PathBuf> {
+    let wanted = |file: &PathBuf| {
+        file.extension()
+            .is_some_and(|end| extensions.iter().any(|known| end == *known))
+    };
+    files(folder).into_iter().filter(wanted).collect()
+}
+
+/// The code of a Rust file without comments, which may mention anything.
+fn code(path: &Path) -> String {
+    let text = read(path);
+    let line = |line: &str| line.split("//").next().unwrap_or_default().to_string();
+    text.lines().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Whether `text` contains `word` as a whole identifier.
+fn names(text: &str, word: &str) -> bool {
+    let inner = |c: Option<char>| c.is_some_and(|c| c.is_alphanumeric() || c == '_');
+    text.match_indices(word).any(|(at, _)| {
+        !inner(text[..at].chars().next_back()) && !inner(text[at + word.len()..].chars().next())
+    })
+}
+
+fn shown(path: &Path) -> String {
+    path.strip_prefix(root()).unwrap_or(path).display().to_string()
+}
+
+#[test]
+fn crates_use_only_what_the_design_allows() {
+    let members = manifest("")["workspace"]["members"]
+        .as_array()
+        .expect("members")
+        .clone();
+    let members: BTreeSet<&str> = members.iter().filter_map(|member| member.as_str()).collect();
+    assert_eq!(
+        members,
+        ARROWS.iter().map(|(folder, _)| *folder).collect(),
+        "ARROWS must list every crate"
+    );
+    for (folder, allowed) in ARROWS.into_iter().chain(APART) {
+        let used = dependencies(&manifest(folder));
+        let own: Vec<&String> = used.iter().filter(|name| name.starts_with("imgcalc-")).collect();
+        let linked = of_kinds(&manifest(folder), &["dependencies", "build-dependencies"]);
+        for name in own {
+            let for_tests = !linked.contains(name) && TEST_ARROWS.contains(&(folder, name));
+            assert!(
+                for_tests || allowed.contains(&name.as_str()),
+                "{folder} must not use {name}; it may use {allowed:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn only_the_engine_names_the_tensor_library() {
+    for (folder, _) in ARROWS {
+        let has = dependencies(&manifest(folder)).contains("tch");
+        assert_eq!(has, folder == "worker/engine", "{folder}/Cargo.toml");
+    }
+    for folder in FOLDERS {
+        for file in sources(&root().join(folder), &["rs"]) {
+            // This file mentions the library only to forbid it.
+            let exempt =
+                file.starts_with(root().join("worker/engine")) || file.ends_with("tests/system/shape.rs");
+            let uses = names(&code(&file), "tch");
+            assert!(exempt || !uses, "{} uses tch", shown(&file));
+        }
+    }
+}
+
+#[test]
+fn the_agent_never_names_the_engine() {
+    let source = root().join("worker/src");
+    let mut agent = sources(&source.join("agent"), &["rs"]);
+    agent.push(source.join("agent.rs"));
+    assert!(agent.len() > 3, "the agent has moved: {agent:?}");
+    for file in agent {
+        assert!(
+            !names(&code(&file), "imgcalc_engine"),
+            "{} uses the engine",
+            shown(&file)
+        );
+    }
+}
+
+#[test]
+fn modules_of_pure_crates_use_only_modules_above_them() {
+    for folder in ["shared/src", "coordinator/planning/src"] {
+        check_order_of_modules(&root().join(folder));
+    }
+}
+
+fn check_order_of_modules(source: &Path) {
+    let text = code(&source.join("lib.rs"));
+    let declared = text
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("pub mod ")?.strip_suffix(';'));
+    let order: BTreeMap<&str, usize> = declared.enumerate().map(|(place, name)| (name, place)).collect();
+    assert!(order.len() > 5, "{order:?}");
+    for file in sources(source, &["rs"]) {
+        let relative = file
+            .strip_prefix(source)
+            .expect("the file is under this folder")
+            .with_extension("");
+        let module = relative
+            .iter()
+            .next()
+            .and_then(|name| name.to_str())
+            .expect("a module has a name");
+        if module == "lib" {
+            continue;
+        }
+        let place = *order
+            .get(module)
+            .unwrap_or_else(|| panic!("lib.rs does not declare {module}"));
+        // Unit tests may also use modules that are declared later.
+        let text = code(&file);
+        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        for (at, _) in text.match_indices("crate::") {
+            let rest = &text[at + "crate::".len()..];
+            assert!(
+                !rest.starts_with('{'),
+                "{}: write one `use` for each module of the crate",
+                shown(&file)
+            );
+            let used: String = rest
+                .chars()
+                .take_while(|c| c.is_alphanumeric() || *c == '_')
+                .collect();
+            let above = order
+                .get(used.as_str())
+                .unwrap_or_else(|| panic!("{}: lib.rs does not declare {used}", shown(&file)));
+            assert!(
+                *above <= place,
+                "{} uses {used}, which is below {module} in lib.rs",
+                shown(&file)
+            );
+        }
+    }
+}
+
+#[test]
+fn the_domain_is_pure() {
+    let folders = ["shared/src", "shared/codec/src", "coordinator/planning/src"];
+    let pure = folders
+        .iter()
+        .flat_map(|folder| sources(&root().join(folder), &["rs"]));
+    for file in pure {
+        let text = code(&file);
+        for word in IMPURE {
+            let last = word.trim_end();
+            let found = if last.ends_with(|c: char| c.is_alphanumeric()) {
+                names(&text, last)
+            } else {
+                text.contains(last)
+            };
+            assert!(!found, "{} uses {last}", shown(&file));
+        }
+    }
+    for folder in ["shared", "shared/codec", "coordinator/planning"] {
+        let used = dependencies(&manifest(folder));
+        for name in ["rand", "tokio", "object_store", "tracing", "anyhow", "futures"] {
+            assert!(!used.contains(name), "{folder}/Cargo.toml lists {name}");
+        }
+    }
+}
+
+#[test]
+fn the_top_level_contains_only_the_known_folders() {
+    let entries = std::fs::read_dir(root())
+        .expect("the root can be read")
+        .filter_map(Result::ok);
+    let folders = entries.filter(|entry| entry.path().is_dir());
+    let names: BTreeSet<String> = folders
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .collect();
+    let names: Vec<&String> = names
+        .iter()
+        .filter(|name| !name.starts_with('.') && *name != "target")
+        .collect();
+    assert_eq!(names, FOLDERS);
+}
+
+#[test]
+fn source_files_are_short() {
+    let mut long = Vec::new();
+    for folder in FOLDERS {
+        for file in sources(&root().join(folder), &["rs", "py", "sh", "proto", "cpp"]) {
+            let lines = read(&file).lines().count();
+            if lines > LINES_MAX {
+                long.push(format!("{} has {lines} lines", shown(&file)));
+            }
+        }
+    }
+    assert!(long.is_empty(), "over {LINES_MAX} lines: {long:#?}");
+}

@@ -1,0 +1,10 @@
+//! The integration tests of this crate. They are one program, because each program is linked separately.
+
+mod clients;
+mod corpus;
+mod incremental;
+mod load;
+mod pages;
+mod pictures;
+mod refusals;
+mod support;

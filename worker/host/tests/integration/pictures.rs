@@ -1,0 +1,37 @@
+//! The host encodes pictures itself, exactly as clients do.
+
+use crate::support::{Host, SIZE, infer, output, package, post};
+#[allow(dead_code, reason = "other tests use the rest")]
+use image::{ImageFormat, Rgb, RgbImage};
+use imgcalc_codec::{encoded, image_file};
+use imgcalc_shared::format::Size;
+use std::io::Cursor;
+
+#[test]
+fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
+    let tiny = package("tiny", "1x1-b8-k2-q50", None);
+    // This net is so slow that it runs outside the threads that serve connections.
+    let mut slow = package("slow", "1x1-b8-k8-q50", None);
+    slow.size = Size {
+        height: 1024,
+        width: 1024,
+    };
+    let format = tiny.format;
+    let host = Host::start(&[tiny, slow], &[]);
+
+    let mut jpeg = Cursor::new(Vec::new());
+    let photo = RgbImage::from_fn(75, 50, |x, y| Rgb([100 + x as u8, 100 + y as u8, 128]));
+    photo.write_to(&mut jpeg, ImageFormat::Jpeg).unwrap();
+    let jpeg = jpeg.into_inner();
+    let picture = image_file::decode(&jpeg, Some(SIZE), Some(1)).unwrap().picture;
+    let file = encoded::encode(&picture, format).unwrap();
+
+    let (_, both) = host.ask(&infer("tiny", &[&jpeg, &file], "", ""));
+    let (of_jpeg, of_file) = output(&both, "probabilities").split_at(3);
+    assert_eq!(of_jpeg, of_file);
+    assert!(output(&both, "confidence")[0].as_f64() < Some(1.0), "{both}");
+    let (_, alone) = host.ask(&post("/v2/models/tiny/classify", "", &jpeg));
+    assert_eq!(alone["class"], output(&both, "class")[0]);
+    let (status, answer) = host.ask(&post("/v2/models/slow/classify", "", &jpeg));
+    assert_eq!(status, 200, "{answer}");
+}
