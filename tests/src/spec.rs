@@ -59,13 +59,14 @@ impl Spec {
         Spec(TINY.parse().expect("the tiny spec is TOML"))
     }
 
-    /// The tiny spec with about fifteen seconds of training, long enough to be killed in the middle of a
-    /// training.
+    /// The tiny spec with trainings that are long enough to be killed in the middle. An epoch has 22 steps, the last
+    /// with an incomplete batch. Batches are small, because only the number of steps matters for that.
     pub fn long() -> Spec {
         Spec::tiny()
             .with("training.epochs", LONG_EPOCHS)
             .with("training.epochs_transfer", LONG_EPOCHS_TRANSFER)
-            .with("training.train_images", 700)
+            .with("training.batch_size", 8)
+            .with("training.train_images", 175)
             .with("training.validation_images", 200)
             .with("workers.count", 2)
     }

@@ -27,7 +27,11 @@ fn images_lead_to_a_format_and_further_questions_are_answered() {
         (&json!(1), &json!(0))
     );
 
-    let learning = Spec::long().with("net.width", 4).with("training.epochs", 20);
+    let learning = Spec::long()
+        .with("training.batch_size", 32)
+        .with("training.train_images", 700)
+        .with("net.width", 4)
+        .with("training.epochs", 20);
     let spec = sandbox.spec("spec.toml", &learning.with("training.epochs_transfer", 10));
     let plan = sandbox.imgcalc(&["plan", &spec, "--json"]).json();
     for (field, expected) in [("formats", FORMATS), ("feasible", FORMATS), ("infeasible", 0)] {

@@ -1,78 +1,59 @@
 //! Checks the structure of the project: which crates may depend on each other, and what each must not use.
 
-use imgcalc_tests::root;
 use imgcalc_tests::sandbox::files;
+use imgcalc_tests::{programs, root};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use toml::Table;
 
-/// Folders and what each may use. Nothing may use `tests`.
-const ARROWS: [(&str, &[&str]); 12] = [
-    ("shared", &[]),
-    ("shared/codec", &["imgcalc-shared"]),
-    ("proto", &["imgcalc-shared"]),
-    ("cluster", &["imgcalc-shared"]),
-    ("coordinator/planning", &["imgcalc-shared"]),
+/// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
+const ARROWS: [(&str, &str); 19] = [
+    ("shared", ""),
+    ("shared/codec", "shared"),
+    ("shared/program", "shared"),
+    ("shared/data", "shared codec program"),
+    ("shared/bindings/c", "shared codec"),
+    ("shared/bindings/python", "shared codec"),
+    ("shared/bindings/wasm", "shared codec"),
+    ("proto", "shared"),
+    ("cluster", "shared program"),
+    ("coordinator/planning", "shared"),
+    ("coordinator", "shared program data proto cluster planning"),
     (
-        "coordinator",
-        &[
-            "imgcalc-shared",
-            "imgcalc-proto",
-            "imgcalc-planning",
-            "imgcalc-data",
-            "imgcalc-cluster",
-        ],
-    ),
-    ("shared/data", &["imgcalc-shared", "imgcalc-codec"]),
-    ("worker/engine", &["imgcalc-shared", "imgcalc-codec"]),
-    (
-        "worker",
-        &[
-            "imgcalc-shared",
-            "imgcalc-codec",
-            "imgcalc-proto",
-            "imgcalc-data",
-            "imgcalc-engine",
-        ],
-    ),
-    // The host prepares images for a net with the same code that imports them.
-    (
-        "worker/host",
-        &["imgcalc-shared", "imgcalc-codec", "imgcalc-proto", "imgcalc-data"],
+        "coordinator/client",
+        "shared program data proto cluster planning coordinator",
     ),
     (
-        "tests",
-        &[
-            "imgcalc-shared",
-            "imgcalc-codec",
-            "imgcalc-proto",
-            "imgcalc-planning",
-            "imgcalc-cluster",
-            "imgcalc-coordinator",
-        ],
+        "coordinator/web",
+        "shared program data proto planning coordinator client",
     ),
-    ("tests/bench", &[]),
+    (
+        "coordinator/cli",
+        "shared codec program data proto cluster planning coordinator client web",
+    ),
+    ("worker/engine", "shared codec"),
+    ("worker", "shared codec program data proto engine"),
+    ("worker/host", "shared codec program proto"),
+    ("tests", "shared codec proto planning cluster"),
+    ("tests/bench", ""),
 ];
 
 /// Additional dependencies that only the tests and benchmarks of a crate may use.
-const TEST_ARROWS: [(&str, &str); 8] = [
-    ("coordinator", "imgcalc-bench"),
-    ("coordinator", "imgcalc-codec"),
-    ("coordinator/planning", "imgcalc-bench"),
-    ("shared/codec", "imgcalc-bench"),
-    ("tests", "imgcalc-bench"),
-    ("tests", "imgcalc-data"),
-    ("worker", "imgcalc-bench"),
-    ("worker/engine", "imgcalc-planning"),
+const TEST_ARROWS: [(&str, &str); 7] = [
+    ("coordinator", "bench"),
+    ("coordinator/planning", "bench"),
+    ("shared/codec", "bench"),
+    ("tests", "bench"),
+    ("tests", "data"),
+    ("worker", "bench"),
+    ("worker/engine", "planning"),
 ];
 
 /// Crates with their own workspace, and what each may use.
-const APART: [(&str, &[&str]); 5] = [
-    ("shared/bindings/c", &["imgcalc-shared", "imgcalc-codec"]),
-    ("shared/codec/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
-    ("shared/bindings/python", &["imgcalc-shared", "imgcalc-codec"]),
-    ("shared/bindings/wasm", &["imgcalc-shared", "imgcalc-codec"]),
-    ("worker/host/fuzz", &["imgcalc-shared", "imgcalc-codec"]),
+const APART: [(&str, &str); 2] = [
+    ("shared/codec/fuzz", "shared codec"),
+    ("worker/host/fuzz", "shared codec"),
 ];
 
 const FOLDERS: [&str; 7] = [
@@ -170,15 +151,60 @@ fn crates_use_only_what_the_design_allows() {
     );
     for (folder, allowed) in ARROWS.into_iter().chain(APART) {
         let used = dependencies(&manifest(folder));
-        let own: Vec<&String> = used.iter().filter(|name| name.starts_with("imgcalc-")).collect();
         let linked = of_kinds(&manifest(folder), &["dependencies", "build-dependencies"]);
-        for name in own {
-            let for_tests = !linked.contains(name) && TEST_ARROWS.contains(&(folder, name));
+        for name in used.iter().filter(|name| name.starts_with("imgcalc")) {
+            let short = name.trim_start_matches("imgcalc-");
+            let for_tests = !linked.contains(name) && TEST_ARROWS.contains(&(folder, short));
             assert!(
-                for_tests || allowed.contains(&name.as_str()),
+                for_tests || allowed.split(' ').any(|one| one == short),
                 "{folder} must not use {name}; it may use {allowed:?}"
             );
         }
+    }
+}
+
+/// Each package that cargo compiles for a selection, as its name, version and features.
+fn compiled(selection: &str) -> BTreeSet<String> {
+    let mut tree = Command::new("cargo");
+    tree.args(["tree", "--locked", "--prefix=none", "--format={p} with {f}"]);
+    let listed = programs::run(tree.args(selection.split(' ')).current_dir(root())).ok();
+    let lines = listed.stdout.lines();
+    lines.map(|line| line.trim_end_matches(" (*)").into()).collect()
+}
+
+#[test]
+fn the_programs_are_compiled_with_the_same_features_as_their_tests() {
+    let tested = compiled("--workspace");
+    let shipped = compiled("--edges=no-dev -p imgcalc -p imgcalc-worker -p imgcalc-host");
+    let other: Vec<&String> = shipped.difference(&tested).collect();
+    assert!(shipped.len() > 100 && other.is_empty(), "{other:#?}");
+}
+
+#[test]
+fn the_host_and_the_coordinator_link_nothing_of_the_others() {
+    for (package, names) in [
+        ("imgcalc-host", ["object_store", "tch"]),
+        ("imgcalc-coordinator", ["comfy-table", "tch"]),
+    ] {
+        for line in compiled(&format!("--edges=normal -p {package}")) {
+            let name = line.split(' ').next().unwrap_or_default();
+            assert!(!names.contains(&name), "{package} links {name}");
+        }
+    }
+}
+
+#[test]
+fn each_crate_has_at_most_one_integration_test_program() {
+    for (folder, _) in ARROWS {
+        let entries = std::fs::read_dir(root().join(folder).join("tests"));
+        let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
+        let is_program =
+            |path: &PathBuf| path.extension() == Some("rs".as_ref()) || path.join("main.rs").exists();
+        let programs: Vec<PathBuf> = paths.filter(is_program).collect();
+        let named = manifest(folder)
+            .get("test")
+            .and_then(|all| Some(all.as_array()?.len()));
+        assert!(programs.len() + named.unwrap_or(0) <= 1, "{folder}: {programs:?}");
     }
 }
 

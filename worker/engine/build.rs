@@ -27,6 +27,7 @@ fn main() {
     cc::Build::new()
         .cpp(true)
         .std("c++17")
+        .include(".")
         // Marks these headers as system headers, so that the compiler does not warn about code that is not ours.
         .flag("-isystem")
         .flag(libtorch.join("include"))
@@ -34,13 +35,25 @@ fn main() {
         .flag(libtorch.join("include/torch/csrc/api/include"))
         .flag("-isystem")
         .flag(empty_gloo_headers())
-        .files(sources)
+        .file(joined(&sources))
         .compile("imgcalc_native");
+}
+
+/// One file that includes all sources, so that libtorch's headers are parsed only once.
+fn joined(sources: &[&str]) -> PathBuf {
+    let path = out().join("native.cpp");
+    let lines = sources.iter().map(|source| format!("#include \"{source}\"\n"));
+    std::fs::write(&path, lines.collect::<String>()).expect("the output folder can be written");
+    path
+}
+
+fn out() -> PathBuf {
+    PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"))
 }
 
 /// Creates empty files for the headers that `team.cpp` replaces, and returns their folder.
 fn empty_gloo_headers() -> PathBuf {
-    let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
+    let out = out();
     let headers = [
         "algorithm.h",
         "common/error.h",
