@@ -11,14 +11,5 @@ dest=$root/.deps/chromium
 debian_done "$dest" "$programs" && exit 0
 debian_begin "the browser tests cannot run"
 echo "chromium.sh: fetching Chromium into .deps/chromium (about 130 MB to download)" >&2
-for package in $programs; do
-    debian_unpack "$package"
-done
-# The other packages that an installation would pull in.
-for package in $(apt-get -s --no-install-recommends install $programs | awk '/^Inst/ { print $2 }'); do
-    case " $programs " in
-    *" $package "*) ;;
-    *) debian_unpack "$package" ;;
-    esac
-done
+debian_unpack_all $programs
 debian_finish "$dest" "$programs"

@@ -13,9 +13,10 @@ want=$(cat "$here/$name.txt")
 
 [ -f "$dest/stamp" ] && [ "$(cat "$dest/stamp")" = "$want" ] && exit 0
 
+"$here/python.sh" zstandard
 echo "conda.sh: fetching $name into .deps/$name" >&2
 rm -rf "$dest" "$dest.part"
 mkdir -p "$dest.part"
-grep -v '^#' "$here/$name.txt" | PYTHONPATH=$root/.deps/python python3 "$here/conda.py" "$dest.part"
+grep -v '^#' "$here/$name.txt" | PYTHONPATH=$root/.deps/zstandard python3 "$here/conda.py" "$dest.part"
 printf '%s\n' "$want" >"$dest.part/stamp"
 mv "$dest.part" "$dest"
