@@ -6,13 +6,18 @@
 #   pip_install FOLDER ARG...  runs `pip install ARG...` into FOLDER.part; can be called several times
 #   pip_finish FOLDER WANT     renames FOLDER.part to FOLDER and gives it the stamp WANT
 
+# The build of the Python package names its own interpreter.
+python3() {
+    command "${IMGCALC_PYTHON:-python3}" "$@"
+}
+
 fail() {
     echo "$(basename "$0"): $*" >&2
     exit 1
 }
 
 pip_python() {
-    command -v python3 >/dev/null || fail "needs python3; install it (Debian: apt-get install python3 python3-pip)"
+    python3 --version >/dev/null 2>&1 || fail "needs python3; install it (Debian: apt-get install python3 python3-pip)"
     python3 --version 2>&1
 }
 

@@ -19,11 +19,19 @@ use std::process::Command;
 /// # Panics
 /// If it does not start.
 pub fn host(sandbox: &Sandbox, arguments: &[&str]) -> (Running, String) {
-    let host = programs::start(
+    started(
         sandbox
             .command(&["host", "--listen", "127.0.0.1:0"])
             .args(arguments),
-    );
+    )
+}
+
+/// Like [`host`], with any command.
+///
+/// # Panics
+/// If it does not start.
+pub fn started(command: &mut Command) -> (Running, String) {
+    let host = programs::start(command);
     within(PATIENCE, || host.stderr().ends_with('\n'));
     let log = host.stderr();
     let (_, address) = log.split_once("://").unwrap_or_else(|| panic!("{log}"));

@@ -1,9 +1,9 @@
 //! The Python package that contains the programs, installed as users install it.
 
 use image::ImageFormat;
-use imgcalc_tests::programs::{self, PATIENCE};
-use imgcalc_tests::sandbox::Sandbox;
-use imgcalc_tests::{images, root};
+use imgcalc_tests::programs;
+use imgcalc_tests::sandbox::{Sandbox, files};
+use imgcalc_tests::{images, root, serving};
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
@@ -26,23 +26,21 @@ with imgcalc.Client(workers=1, threads=1) as client:
 "#;
 
 #[test]
-fn one_installation_runs_a_build() {
+fn one_installation_imports_builds_deploys_hosts_and_classifies() {
     let sandbox = Sandbox::new();
-    let run = |program: &Path, arguments: &[&str]| {
+    let alone = |program: &Path, arguments: &[&str]| {
         let mut command = sandbox.marked(Command::new(program), arguments);
         // Nothing from outside the new environment may be used.
         command.env_remove("PYTHONPATH").env("PATH", "/usr/bin:/bin");
-        programs::start(&mut command).finish(PATIENCE).ok().stdout
+        command
     };
+    let run = |program: &Path, arguments: &[&str]| programs::run(&mut alone(program, arguments)).ok().stdout;
     images::class_folders(&sandbox.path("pictures"), 60, ImageFormat::Png);
     let programs = programs::program("imgcalc");
-    let programs = programs.parent().expect("the programs are in a folder");
-    let wheel = programs::run(
-        Command::new(root().join("shared/bindings/python/wheel/wheel.sh"))
-            .arg(programs)
-            .arg(sandbox.path("wheel")),
-    );
-    let wheel = wheel.ok().stdout.trim().to_string();
+    let built = programs.parent().expect("the programs are in a folder");
+    let mut wheel = Command::new(root().join("shared/bindings/python/wheel/wheel.sh"));
+    let wheel = programs::run(wheel.arg(sandbox.path("wheel")).env("IMGCALC_BUILT", built));
+    let wheel = format!("{}[host]", wheel.ok().stdout.trim());
 
     // Debian's Python does not add pip to new environments, but the system pip can install into them.
     let python3 = |arguments: &[&str]| {
@@ -83,4 +81,33 @@ fn one_installation_runs_a_build() {
     std::fs::write(sandbox.path("first.py"), PROGRAM).expect("a program can be written");
     let best = run(&sandbox.path("env/bin/python"), &["first.py"]);
     assert!(best.starts_with("1x1-b8-k"), "{best}");
+
+    // The extra `worker` asks for the version that the worker accepts.
+    let wanted = refused
+        .stderr
+        .split("pip install ")
+        .nth(1)
+        .and_then(|rest| rest.split('`').next());
+    let listed = "import importlib.metadata; print(importlib.metadata.requires('imgcalc'))";
+    let required = run(&sandbox.path("env/bin/python"), &["-c", listed]);
+    assert!(
+        required.contains(&format!("{}; extra == 'worker'", wanted.unwrap())),
+        "{required}"
+    );
+    // No program looks for a library in the checkout.
+    for name in ["imgcalc", "imgcalc-worker", "imgcalc-host"] {
+        let program = Path::new(packages.trim()).join("imgcalc/bin").join(name);
+        let dynamic = programs::run(Command::new("readelf").arg("--dynamic").arg(program)).ok();
+        assert!(!dynamic.stdout.contains(".deps"), "{}", dynamic.stdout);
+    }
+
+    run(
+        &imgcalc,
+        &["deploy", "first", "--format", best.trim(), "--out", "first.onnx"],
+    );
+    let mut host = alone(&imgcalc, &["host", "first.onnx", "--listen", "127.0.0.1:0"]);
+    let (_host, address) = serving::started(&mut host);
+    let picture = files(&sandbox.path("pictures")).remove(0).display().to_string();
+    let class = run(&imgcalc, &["classify", &picture, "--host", &address]);
+    assert!(class.contains("checks") || class.contains("stripes"), "{class}");
 }

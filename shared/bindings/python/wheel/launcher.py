@@ -1,5 +1,5 @@
 #!python
-"""Starts the program in `imgcalc/bin` with the same name as this command. `make wheel` adds one copy per program."""
+"""Starts the program in `imgcalc/bin` with the same name as this command. The wheel has one copy per program."""
 
 import importlib.metadata
 import importlib.util

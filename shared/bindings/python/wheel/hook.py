@@ -1,0 +1,75 @@
+"""Adds the native module and the programs to the wheel that `pyproject.toml` in the root describes.
+
+With IMGCALC_BUILT=FOLDER, they are taken from that folder, such as target/debug, instead of being compiled.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tempfile
+from pathlib import Path
+from typing import Any
+
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+ROOT = Path(__file__).resolve().parents[4]
+PROGRAMS = ("imgcalc", "imgcalc-worker", "imgcalc-host")
+LIBTORCH_SCRIPT = ROOT / "cluster/setup/libtorch.sh"
+
+
+def run(*command: str | Path) -> str:
+    """Returns the output of a command. Its errors and progress go to the installer's log."""
+    variables = {**os.environ, "IMGCALC_PYTHON": sys.executable}
+    done = subprocess.run(command, cwd=ROOT, env=variables, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode != 0:
+        sys.exit(f"error: {Path(command[0]).name} failed; see above")
+    return done.stdout
+
+
+def compiled() -> Path:
+    """Compiles everything, and returns the folder with the results."""
+    for tool, package in (("cargo", "Rust 1.95 or later (https://rustup.rs)"), ("c++", "a C++ compiler")):
+        if not shutil.which(tool):
+            sys.exit(f"error: building imgcalc needs {package}; a wheel from `make wheel` installs without it")
+    if "LIBTORCH" not in os.environ:
+        run(LIBTORCH_SCRIPT)
+    run("cargo", "build", "--release", "--locked", *(f"--package={name}" for name in (*PROGRAMS, "imgcalc-python")))
+    workspace = json.loads(run("cargo", "metadata", "--format-version=1", "--no-deps"))
+    return Path(workspace["target_directory"], "release")
+
+
+class Hook(BuildHookInterface[Any]):
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        if sys.platform != "linux":
+            sys.exit("error: the programs run only on Linux; `pip install ./shared/bindings/python` gives the package alone")
+        if version == "editable":
+            sys.exit("error: the package contains compiled programs, so it cannot be installed with -e")
+        built = ROOT / folder if (folder := os.environ.get("IMGCALC_BUILT")) else compiled()
+        self.staging = tempfile.TemporaryDirectory()
+
+        def add(source: str, place: str) -> Path:
+            copy = Path(self.staging.name, source)
+            run("strip", "-o", copy, built / source)
+            build_data["force_include"][str(copy)] = f"imgcalc/{place}"
+            return copy
+
+        add("lib_imgcalc.so", "_imgcalc.abi3.so")
+        (torch,) = re.findall(r"(?m)^torch_version=([\d.]+)", LIBTORCH_SCRIPT.read_text())
+        launcher = Path(__file__).with_name("launcher.py").read_text().replace("@TORCH@", torch)
+        for name in PROGRAMS:
+            # The search paths of the build lead into the checkout. The torch package is installed next to this one.
+            search = ["--set-rpath", "$ORIGIN/../../torch/lib"] if name == "imgcalc-worker" else ["--remove-rpath"]
+            run("patchelf", *search, add(name, f"bin/{name}"))
+            script = Path(self.staging.name, f"{name}.py")
+            script.write_text(launcher)
+            script.chmod(0o755)
+            build_data["shared_scripts"][str(script)] = name
+        build_data["pure_python"] = False
+        build_data["tag"] = "cp310-abi3-" + re.sub(r"\W", "_", sysconfig.get_platform())
+
+    def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
+        self.staging.cleanup()
