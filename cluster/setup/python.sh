@@ -3,10 +3,10 @@
 #
 #   python.sh python      for tests
 #   python.sh trackers    for the tests of the Python package (about 120 MB)
-#   python.sh lint        for `make lint` (about 25 MB)
+#   python.sh lint        for `make lint` (about 130 MB)
 #   python.sh peers       for `make bench-storage` (about 750 MB)
-#   python.sh pytorch     for `make bench-engine` and `make bench-pretrained` (4.7 GB)
-#   python.sh pretrained  for `make bench-pretrained` (about 40 MB)
+#   python.sh pytorch     for `make bench-engine` (4.7 GB)
+#   python.sh pretrained  for the tests in worker/export that use timm
 #   python.sh dashboards  for `make bench-web` (about 370 MB)
 #   python.sh servers     for `make bench-serve` (about 330 MB)
 #   python.sh optuna      for `make bench-search` (about 85 MB)

@@ -7,7 +7,7 @@
 //! workspace.
 //!
 //! A benchmark is a `[[bench]]` target, so neither `cargo build` nor `cargo test` compiles it. Its `main` is
-//! a single call to [`run`]; `make bench-NAME` sets up what it needs and starts it. `QUICK=1` and
+//! a single call to [`run()`]; `make bench-NAME` sets up what it needs and starts it. `QUICK=1` and
 //! `SECTIONS` work with every benchmark.
 
 mod clock;

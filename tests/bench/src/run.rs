@@ -1,8 +1,8 @@
 //! One run of a benchmark: the chosen sections, and the file that collects their tables.
 //!
-//! The file is `docs/benchmarks/NAME.md`, with a chapter for each section. A run replaces the
-//! chapters of its sections and keeps the others. Figures from a quick run or a busy machine go to
-//! `target/bench/NAME.md` instead. The latest run of each section is also kept in `target/bench/NAME.json`.
+//! The file is `docs/benchmarks/NAME.md`. Its conclusion and its headings are written by hand. A run replaces what is
+//! below the headings of its sections. If there is no such file, or the run is quick, or the machine is busy, the tables go
+//! to `target/bench/NAME.md` instead. The latest run of each section is also kept in `target/bench/NAME.json`.
 
 use crate::{SETTINGS, Table, machine, root, setting};
 use anyhow::Context;
@@ -84,9 +84,12 @@ impl Bench {
         let folder = folder.canonicalize()?;
         let quick = setting("QUICK").is_some_and(|value| value == "1");
         let busy = machine::busy();
-        let results = match quick || busy > BUSY_MAX {
-            true => folder.with_extension("md"),
-            false => root().canonicalize()?.join(format!("docs/benchmarks/{name}.md")),
+        let page = root().canonicalize()?.join(format!("docs/benchmarks/{name}.md"));
+        let is_published = !quick && busy <= BUSY_MAX && page.exists();
+        let results = if is_published {
+            page
+        } else {
+            folder.with_extension("md")
         };
         if busy > BUSY_MAX {
             eprintln!(
@@ -141,11 +144,11 @@ impl Bench {
         if is_one_of_many {
             command += &format!(" SECTIONS={section}");
         }
-        let mut chapter = format!("{section}\n\n`{command}`: {}.{}\n", self.made, self.notes);
+        let mut chapter = format!("\n`{command}`: {}.{}\n", self.made, self.notes);
         for table in tables {
             chapter += &format!("\n{table}");
         }
-        println!("\n## {chapter}");
+        println!("\n## {section}\n{chapter}");
         let value = json!({
             "command": command,
             "machine": self.made,
@@ -153,14 +156,12 @@ impl Bench {
             "tables": Vec::from_iter(tables.iter().map(Table::value)),
         });
         write_section(&self.folder.with_extension("json"), section, value)?;
-        let old = std::fs::read_to_string(&self.results).unwrap_or_else(|_| {
-            format!(
-                "# {}\n\nWritten by `make bench-{}`, not by hand.\n",
-                self.name, self.name
-            )
-        });
-        std::fs::write(&self.results, with_chapter(&old, section, &chapter))
-            .with_context(|| format!("cannot write {}", self.results.display()))
+        let old = std::fs::read_to_string(&self.results).unwrap_or_else(|_| format!("# {}\n", self.name));
+        std::fs::write(
+            &self.results,
+            with_chapter(&old, is_one_of_many.then_some(section), &chapter),
+        )
+        .with_context(|| format!("cannot write {}", self.results.display()))
     }
 }
 
@@ -173,13 +174,15 @@ fn write_section(path: &Path, name: &str, section: Value) -> anyhow::Result<()> 
         .with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Replaces the chapter with this name, or appends it to the file.
-fn with_chapter(file: &str, name: &str, chapter: &str) -> String {
+/// Replaces the text of the chapter whose command names this section, or appends a chapter. A benchmark with a single
+/// section has a single chapter.
+fn with_chapter(file: &str, section: Option<&str>, text: &str) -> String {
     const HEAD: &str = "\n## ";
-    let mut chapters: Vec<&str> = file.split(HEAD).collect();
-    match chapters.iter().position(|old| old.lines().next() == Some(name)) {
-        Some(at) => chapters[at] = chapter,
-        None => chapters.push(chapter),
+    let mut chapters: Vec<String> = file.split(HEAD).map(String::from).collect();
+    let is_it = |old: &&mut String| section.is_none_or(|name| old.contains(&format!("SECTIONS={name}`:")));
+    match chapters.iter_mut().skip(1).find(is_it) {
+        Some(old) => *old = format!("{}\n{text}", old.lines().next().unwrap_or_default()),
+        None => chapters.push(format!("{}\n{text}", section.unwrap_or("Results"))),
     }
     chapters.join(HEAD)
 }
@@ -189,12 +192,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chapter_replaces_only_the_one_with_its_name() {
-        let file = with_chapter("# speed\n", "read", "read\n\none\n");
-        let file = with_chapter(&file, "write", "write\n\ntwo\n");
-        assert_eq!(file, "# speed\n\n## read\n\none\n\n## write\n\ntwo\n");
-        let file = with_chapter(&file, "read", "read\n\nthree\n");
-        assert_eq!(file, "# speed\n\n## read\n\nthree\n\n## write\n\ntwo\n");
+    fn a_chapter_replaces_only_the_text_of_its_section() {
+        let text = |section: &str, figure: u8| format!("\n`make SECTIONS={section}`: {figure}\n");
+        let page = |read: u8| {
+            format!(
+                "# Speed\n\n## Reading\n{}\n## write\n{}",
+                text("read", read),
+                text("write", 2)
+            )
+        };
+        let file = format!("# Speed\n\n## Reading\n{}", text("read", 1));
+        let file = with_chapter(&file, Some("write"), &text("write", 2));
+        assert_eq!(file, page(1));
+        assert_eq!(with_chapter(&file, Some("read"), &text("read", 3)), page(3));
+        assert_eq!(
+            with_chapter("# A\n\n## B\n\none\n", None, "\ntwo\n"),
+            "# A\n\n## B\n\ntwo\n"
+        );
     }
 
     #[test]

@@ -51,10 +51,9 @@ fn comparison(title: &str) -> Table {
 
 /// Adds a figure for which lower is better.
 fn add(table: &mut Table, what: impl Into<String>, ours: f64, other: f64, whose: &str) {
-    table.row(
-        what,
-        [short(ours), short(other), whose.into(), short(other / ours)],
-    );
+    // A budget is our own choice, so beating it is no achievement.
+    let better = if whose == "budget" { f64::NAN } else { other / ours };
+    table.row(what, [short(ours), short(other), whose.into(), short(better)]);
 }
 
 async fn commits(bench: &Bench) -> anyhow::Result<Vec<Table>> {

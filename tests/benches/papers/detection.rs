@@ -14,9 +14,6 @@ use serde::Deserialize;
 const SIDE: u32 = 128;
 /// Keeps in blocks of 8. The first one gives an input of full size, and is used only to start a chain.
 const KEEPS: [u16; 3] = [8, 4, 3];
-/// The goal: a loss of at most this many points of mAP@50, in at most this share of the time for JPEG.
-const POINTS_MAX: f64 = 2.0;
-const TIME_SHARE_MAX: f64 = 1.0 / 3.0;
 
 #[derive(Deserialize)]
 struct Answer {
@@ -90,33 +87,7 @@ fn table(builds: &Builds, net: &str, epochs: u32, epochs_link: Option<u32>) -> a
         .baselines
         .first()
         .context("JPEG files could not be measured")?;
-    let points = |one: &Stored| one.map.map(|map| 100.0 * map.accuracy());
-    let reference =
-        points(jpeg).context("the training on JPEG files failed; see the build log for the reason")?;
-    let fast = formats
-        .iter()
-        .filter(|one| one.time_us <= TIME_SHARE_MAX * jpeg.time_us);
-    let fast = fast.filter_map(|one| Some((one, points(one)?)));
-    let verdict = match fast.max_by(|a, b| a.1.total_cmp(&b.1)) {
-        None => "Here no trained format is that fast.".to_string(),
-        Some((best, points)) => format!(
-            "Here the goal is {}: the best format that is fast enough, {}, reaches {} %, and JPEG {} %.",
-            if points >= reference - POINTS_MAX {
-                "met"
-            } else {
-                "missed"
-            },
-            best.format,
-            short(points),
-            short(reference)
-        ),
-    };
-    let title = format!(
-        "`{net}`, {how}. The images have {SIDE}×{SIDE} pixels, and precisions are in percent. The goal is a format whose \
-         mAP@50 is within {POINTS_MAX} points of JPEG's, in at most a third of the time. {verdict} Unlike the papers, we use \
-         a net that two cores can train in minutes. The time of its heads does not depend on the format, which limits the \
-         saving."
-    );
+    let title = format!("`{net}`, {how}; {SIDE}×{SIDE} pixels, precisions in percent");
     let costs = ["time, µs", "bytes", "JPEG's time ÷ this"];
     let mut table = Table::new(title, MeanPrecision::NAMES.into_iter().chain(costs));
     for one in std::iter::once(jpeg).chain(&formats) {

@@ -53,16 +53,8 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
         std::fs::remove_dir_all(&folder)?;
         rows.push(row?);
     }
-    let growth = |column: usize| MIB * (rows[2][column] - rows[0][column]) / f64::from(counts[2] - counts[0]);
     let title = format!(
-        "Synthetic images of {SIDE}×{SIDE} pixels in 1,000 classes, and one epoch of a small net with a window of 1 MiB. The papers use \
-         ImageNet's photographs, which would take weeks on these cores. From the first row to the last, peak resident memory \
-         grows per image by {:.0} bytes in the import, {:.0} in the coordinator and {:.0} in the process that makes columns \
-         and trains. The import keeps the name and a digest of every image, and a training keeps its label and its place in the \
-         order; neither keeps all pixels. Guessing would be right for 0.1 % of the images (top-5: 0.5 %).",
-        growth(0),
-        growth(1),
-        growth(2),
+        "Synthetic images of {SIDE}×{SIDE} pixels in 1,000 classes; one epoch with a window of 1 MiB; peak resident memory"
     );
     let head = [
         "import, MiB",

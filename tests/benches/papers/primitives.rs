@@ -3,7 +3,7 @@
 use crate::training;
 use anyhow::Context;
 use imgcalc_bench::{Bench, Table, setting, short};
-use imgcalc_planning::sensitivity::{Estimate, PrimitiveFacts, SensitivityFacts};
+use imgcalc_planning::sensitivity::{Estimate, SensitivityFacts};
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 
@@ -13,17 +13,13 @@ struct Answer {
 }
 
 pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
-    let (space, channels) = match setting("PHOTOS") {
+    let space = match setting("PHOTOS") {
         // Photographs are larger and have channels to compare, so they get fewer levels of everything else.
-        Some(_) => (
+        Some(_) => {
             "blocks = [8, 16]\nkeeps = { list = [2, 4, 8] }\nquants = [2, 20, 100]\n\
-             channel_keeps = [[100, 100, 100], [100, 0, 0], [0, 100, 0], [0, 0, 100]]",
-            "The channels are all three, or each one alone.",
-        ),
-        None => (
-            "blocks = [8, 16, 32]\nkeeps = { list = [2, 4, 8, 16, 32] }\nquants = [2, 20, 50, 100]",
-            "These images are grey, so single channels are compared only with PHOTOS.",
-        ),
+             channel_keeps = [[100, 100, 100], [100, 0, 0], [0, 100, 0], [0, 0, 100]]"
+        }
+        None => "blocks = [8, 16, 32]\nkeeps = { list = [2, 4, 8, 16, 32] }\nquants = [2, 20, 50, 100]",
     };
     let text = format!(
         "method = \"sensitivity\"\n[space]\npreset = \"sigmod24\"\n{space}\n[sensitivity]\ntrainings = {}\n{}\n\
@@ -36,23 +32,9 @@ pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
         .sensitivity
         .filter(|facts| !facts.primitives.is_empty())
         .context("too few trainings succeeded; see the build log for the reason")?;
-    let strongest = |effect: fn(&PrimitiveFacts) -> f64| {
-        let strongest = facts
-            .primitives
-            .iter()
-            .max_by(|a, b| effect(a).total_cmp(&effect(b)));
-        strongest.map(|facts| facts.primitive.words()).unwrap_or_default()
-    };
     let title = format!(
-        "Differences between the best and the worst level of each primitive, averaged over the others, from {} trainings. The \
-         papers change one primitive at a time, starting from one format. Here all of them change, so that interactions show \
-         too. Factors range from 2 to 100. Blocks above 32 do not suit images this small. {channels} In the papers, \
-         pruning saves most of the time, and quantisation saves only space. Here the largest effect on accuracy is that of the \
-         {}; on time, that of the {}; and on bytes, that of the {}.",
-        facts.trainings,
-        strongest(|facts| facts.accuracy.size.value),
-        strongest(|facts| facts.time.size.value),
-        strongest(|facts| facts.bytes.size.value),
+        "Differences between the best and the worst level of each primitive, averaged over the others, from {} trainings",
+        facts.trainings
     );
     let head = [
         "accuracy, points",

@@ -2,16 +2,12 @@
 
 use crate::training;
 use anyhow::Context;
-use imgcalc_bench::{Bench, Table, short};
+use imgcalc_bench::{Bench, Table};
 use imgcalc_planning::explore::Baseline;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 
-/// The largest loss of accuracy, in points, that counts as small.
-const LITTLE: f64 = 1.0;
-/// The largest savings in time and in bytes that the papers report, as factors.
-const PUBLISHED: [f64; 2] = [14.2, 8.2];
 /// Formats are compared with these files.
 const JPEG: &str = "jpeg-75";
 const GUEGUEN: &str = "jpeg-dct-75";
@@ -127,38 +123,9 @@ impl Measured {
         let found = self.baselines.iter().find(|one| one.name == name);
         found.with_context(|| format!("{name} could not be measured; see the build log for the reason"))
     }
-
-    /// By what factors the fastest and the smallest format beat a baseline, among those that lose little accuracy. `None`
-    /// if all lose more.
-    fn savings(&self, baseline: &Stored) -> Option<[f64; 2]> {
-        let as_good = self
-            .formats
-            .iter()
-            .filter(|one| one.points() >= baseline.points() - LITTLE);
-        let factors = as_good.map(|one| [baseline.time_us / one.time_us, baseline.bytes / one.bytes]);
-        factors.reduce(|a, b| [a[0].max(b[0]), a[1].max(b[1])])
-    }
-
-    /// How the formats compare with a baseline, as a sentence.
-    fn compared_with(&self, baseline: &Stored) -> String {
-        let name = &baseline.name;
-        let best = self.formats.iter().map(Stored::points).fold(f64::NAN, f64::max);
-        match self.savings(baseline) {
-            Some([time, bytes]) => format!(
-                "Among the formats within {LITTLE} point of {name}, the fastest is {}× as fast, and the smallest takes 1/{} \
-                 of the space.",
-                short(time),
-                short(bytes)
-            ),
-            None => format!(
-                "No format is within {LITTLE} point of {name}: the best is {} points below it.",
-                short(baseline.points() - best)
-            ),
-        }
-    }
 }
 
-fn table<'a>(title: String, jpeg: &Stored, rows: impl IntoIterator<Item = &'a Stored>) -> Table {
+fn table<'a>(title: &str, jpeg: &Stored, rows: impl IntoIterator<Item = &'a Stored>) -> Table {
     let head = [
         "accuracy, %",
         "time, µs",
@@ -179,88 +146,36 @@ fn table<'a>(title: String, jpeg: &Stored, rows: impl IntoIterator<Item = &'a St
 
 pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     let all = Measured::published(bench, builds)?;
-    let (jpeg, worst) = (all.baseline(JPEG)?, all.baseline("jpeg-0")?);
+    let jpeg = all.baseline(JPEG)?;
     let pictures = Measured::of(bench, builds, "picture", &format!("files = [{JPEG:?}]"))?;
-    let [time, bytes] = all.savings(jpeg).unwrap_or_default();
-    let verdict = |ours: f64, theirs: f64| {
-        if ours < theirs {
-            "smaller"
-        } else {
-            "at least as large"
-        }
-    };
-    let formats = format!(
-        "The formats that were trained, each on its coefficients and for as long as the baselines. With little or no loss of accuracy, the papers report up to {} times less time and {} \
-         times fewer bytes than with JPEG. {} Compared with theirs, our saving in time is {}, and our saving in space is {}. Here the net takes {:.0} % of \
-         JPEG's time, and only a smaller input shortens that part. The papers' images have 256×256 pixels, so a net can do \
-         without far more of their detail. On the other hand, headers count for more in small files: even at quality 0, a \
-         file has {:.0} % of the bytes of {JPEG}.",
-        PUBLISHED[0],
-        PUBLISHED[1],
-        all.compared_with(jpeg),
-        verdict(time, PUBLISHED[0]),
-        verdict(bytes, PUBLISHED[1]),
-        100.0 - jpeg.before_net(),
-        100.0 * worst.bytes / jpeg.bytes,
-    );
     let own_jpeg = pictures.baseline(JPEG)?;
-    let of_pictures = format!(
-        "The same build with `input = \"picture\"`, which the papers do not have. With few images and no augmentation, \
-         nets overfit more on the coefficients of dense formats than on their pictures. {}",
-        pictures.compared_with(own_jpeg)
-    );
-    let sweep = format!(
-        "JPEG from quality 0 to 100, at full and at half size, each with its own training. From quality 75 to 0, the accuracy \
-         changes by {:+.1} points, the bytes by {:+.0} % and the time by {:+.0} %: the quality does not change the size of \
-         the net's input. {}",
-        worst.points() - jpeg.points(),
-        100.0 * (worst.bytes / jpeg.bytes - 1.0),
-        100.0 * (worst.time_us / jpeg.time_us - 1.0),
-        all.compared_with(all.baseline("jpeg-75/2")?),
-    );
-    let (gueguen, xu) = (all.baseline(GUEGUEN)?, all.baseline(XU)?);
-    let others = format!(
-        "The other baselines. Gueguen et al. ({GUEGUEN}) and Xu et al. ({XU}) report about the accuracy of a net on pixels; here \
-         they differ from {JPEG} by {:+.1} and {:+.1} points. Their nets overfit like ours on dense coefficients, and have one \
-         position for each block of 8×8 pixels, which leaves few positions in small images. {} {}",
-        gueguen.points() - jpeg.points(),
-        xu.points() - jpeg.points(),
-        all.compared_with(gueguen),
-        all.compared_with(xu),
-    );
     let (listed, swept): (Vec<&Stored>, Vec<&Stored>) = all
         .baselines
         .iter()
         .partition(|one| FILES.contains(&one.name.as_str()));
     Ok(vec![
-        table(formats, jpeg, &all.formats),
         table(
-            of_pictures,
+            "Formats whose nets read coefficients, each trained for as long as the baselines",
+            jpeg,
+            &all.formats,
+        ),
+        table(
+            "The same with `input = \"picture\"`",
             own_jpeg,
             std::iter::once(own_jpeg).chain(&pictures.formats),
         ),
-        table(sweep, jpeg, swept),
-        table(others, jpeg, listed),
+        table(
+            "JPEG from quality 0 to 100, at full and at half size",
+            jpeg,
+            swept,
+        ),
+        table("Other baselines", jpeg, listed),
     ])
 }
 
 pub fn components(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     let all = Measured::published(bench, builds)?;
-    let jpeg = all.baseline(JPEG)?;
-    let title = format!(
-        "Microseconds per image in batches, and for a single image. In the papers, reading, decoding and moving JPEG files take \
-         most of the time. Here they take {:.0} %, {}. {}",
-        jpeg.before_net(),
-        match jpeg.before_net() < 50.0 {
-            true =>
-                "because the net runs on a CPU instead of a GPU, and the files come from the system's cache",
-            false => "which agrees with them",
-        },
-        match jpeg.energy_uj {
-            Some(_) => "Energy is per image, from the machine's own counters.",
-            None => "Energy was not measured, because this machine's energy counters cannot be read.",
-        },
-    );
+    let title = "Microseconds per image in batches, and for a single image";
     let head = [
         "read",
         "decode",

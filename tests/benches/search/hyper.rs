@@ -117,7 +117,7 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     ];
     let mut tables = Vec::new();
     for (name, problem, slots, ours) in comparisons {
-        let title = format!("{name}, {slots} trial(s) at a time");
+        let title = format!("{name}, {slots} at a time");
         bench.progress(&title);
         tables.push(compare(&title, problem, slots, ours, seeds)?);
     }

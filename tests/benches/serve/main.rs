@@ -195,16 +195,12 @@ fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
         times.push(HEALTH, shared.runtime.block_on(health.alone(span))?);
         times.push(NET, net_us(&shared.runtime.block_on(metrics.response())?)?);
     }
-    let mut table = Table::new(
-        "One client: median response time",
-        ["µs", "÷ best peer", "budget"],
-    );
+    let mut table = Table::new("One client: median response time", ["µs", "÷ best peer"]);
     for server in &servers {
-        let mut cells = vec![
+        let cells = [
             short(times.median(&server.name)),
             short(times.ratio(&server.name, BEST)),
         ];
-        cells.extend(server.is_ours.then(|| "≤ 0.25".to_string()));
         table.row(&server.name, cells);
     }
     for limit in [HEALTH, NET] {
@@ -282,7 +278,7 @@ fn rates(
     let title = format!("Highest rate at which 99 % of the answers arrive within 10 ms: {title}");
     let head = [
         "requests per second",
-        "÷ best peer",
+        "÷ best peer, median of the rounds",
         "budget",
         "at twice the rate: timely answers ÷ highest rate",
         "budget",

@@ -384,14 +384,11 @@ async fn leader(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
     let with = share(period, &page.url("search/progress")).await?;
     browser.until("document.querySelector('tbody')").await?;
     anyhow::ensure!(runs(&page.group), "the search ended before the measurement did");
-    let mut table = Table::new(
-        "CPU time of the leader, % of one core",
-        ["all", "for the page", "budget"],
-    );
+    let mut table = Table::new("CPU time of the leader, as a share of one core", ["%"]);
     table.row("no page is open", [short(without)]);
     table.row(
         "a page shows the progress of a search with 100,000 tasks",
-        [with, with - without, 1.0].map(short),
+        [short(with)],
     );
     Ok(vec![table])
 }

@@ -1,15 +1,17 @@
-//! A build of the example spec for photographs, through the command line.
+//! `make bench-pretrained PHOTOS=folder`: what a build of `docs/examples/photos.toml` finds.
+//!
+//! The folder holds colour photographs in one folder per class. They are imported at 128×128 pixels.
 
-use crate::study::{RESNET, SIDE, Study};
 use anyhow::Context;
-use imgcalc_bench::{Bench, Table, root, short};
+use imgcalc_bench::{Bench, Table, root, setting, short};
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 use serde_json::Value;
 
 const EXAMPLE: &str = "docs/examples/photos.toml";
-/// The largest loss of accuracy that counts as none.
-const LITTLE: f64 = 0.01;
+/// Pixels along one side of a photograph.
+const SIDE: u32 = 128;
+const RESNET: &str = "resnet18.a1_in1k";
 
 #[derive(Deserialize)]
 struct Answer {
@@ -48,9 +50,15 @@ struct Figures {
     bytes: f64,
 }
 
-pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
+fn main() -> anyhow::Result<()> {
+    imgcalc_bench::run(file!(), &[("build", run)], |_| Ok(()))
+}
+
+fn run(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
+    let photos = setting("PHOTOS")
+        .context("specify a folder with one subfolder of photographs per class: PHOTOS=folder")?;
     let folder = bench.folder.join("build");
-    let builds = Builds::prepare(&folder, &study.photos, SIDE)?;
+    let builds = Builds::prepare(&folder, &root().canonicalize()?.join(photos), SIDE)?;
     let (model, base) = (
         format!("timm/{RESNET}"),
         format!("--base={}/base", folder.display()),
@@ -78,28 +86,8 @@ pub fn run(bench: &Bench, study: &mut Study) -> anyhow::Result<Vec<Table>> {
     formats.sort_by(|a, b| b.figures.time_us.total_cmp(&a.figures.time_us));
 
     let jpeg = baselines.first().context("the build has no baselines")?;
-    let best = |admits: &dyn Fn(Figures) -> bool, score: &dyn Fn(Figures) -> f64| {
-        let admitted = formats.iter().filter(|one| admits(one.figures));
-        let best = admitted.max_by(|a, b| score(a.figures).total_cmp(&score(b.figures)));
-        best.map_or("none", |best| best.format.as_str())
-    };
-    let Figures {
-        accuracy,
-        time_us,
-        bytes,
-    } = jpeg.figures;
-    let title = format!(
-        "`{EXAMPLE}` on the first {images} training photographs at {SIDE}×{SIDE}: its baselines, then the formats that it \
-         trained. Links continue from a denser format, so their nets have had more epochs in all. \
-         The fastest format within one point of {} is {}. The most accurate one at a fifth of its time and bytes \
-         is {}.",
-        jpeg.files,
-        best(&|one| one.accuracy >= accuracy - LITTLE, &|one| -one.time_us),
-        best(
-            &|one| 5.0 * one.time_us <= time_us && 5.0 * one.bytes <= bytes,
-            &|one| one.accuracy
-        ),
-    );
+    let Figures { time_us, bytes, .. } = jpeg.figures;
+    let title = format!("Baselines and trained formats; {images} training photographs at {SIDE}×{SIDE}");
     let head = [
         "accuracy, %",
         "time, µs",
