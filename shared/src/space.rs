@@ -128,7 +128,7 @@ pub const PRESETS: [(&str, &str); 3] = [
 impl Space {
     /// Returns a preset. `sigmod24` is the published design space (Sirin and Idreos, "The Image Calculator",
     /// SIGMOD 2024, the table of design primitives); `sigmod24-whole` has all 2B − 1 anti-diagonals. `pictures` is
-    /// for nets that get small pictures: `docs/benchmarks/pretrained.md` shows that they need no factor below 50.
+    /// for nets that get small pictures: `coordinator/planning/DECISIONS.md` says why they need no factor below 50.
     pub fn preset(name: &str) -> Option<Space> {
         if name == "pictures" {
             return Some(Space {

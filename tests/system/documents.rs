@@ -137,7 +137,7 @@ fn every_path_that_a_page_names_exists() {
             found += 1;
         }
     }
-    assert!(found > 30, "only {found} paths; the README alone has more");
+    assert!(found > 30, "only {found} paths; the code map alone has more");
 }
 
 #[test]
@@ -193,8 +193,14 @@ fn every_make_target_that_a_page_names_exists() {
         let (_, code) = page.parts();
         for call in code.iter().flat_map(|code| calls(code, "make")) {
             for target in call.into_iter().take_while(|word| !word.contains('=')) {
+                // Benchmarks and set-up steps are listed without their prefix.
+                let lists = makefile
+                    .lines()
+                    .filter(|line| line.starts_with("BENCHES") || line.starts_with("$(addprefix"));
+                let mut listed = lists.flat_map(|line| line.split([' ', ',', ')']));
+                let short = target.strip_prefix("bench-").or(target.strip_prefix("set-up-"));
                 assert!(
-                    makefile.contains(&format!("\n{target}:")),
+                    makefile.contains(&format!("\n{target}:")) || listed.any(|name| Some(name) == short),
                     "{} mentions `make {target}`, which the Makefile does not have",
                     page.name()
                 );
