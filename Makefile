@@ -2,85 +2,88 @@
 
 DEMO := target/demo
 
-.PHONY: help setup setup-test build wheel wasm demo test release-fixture faults fuzz lint bench-accuracy bench-segments clean-demo simulate simulate-days
+.PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
+	lint bench-accuracy bench-segments clean-demo simulate simulate-days
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
+	@echo "make build           set up and build the three programs, in target/release"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
-	@echo "make test            set up and run every test; JOBS=n runs n in parallel"
+	@echo "make test            set up and run the tests that need no root, cluster or browser; ONLY='words' runs those whose names"
+	@echo "                     contain one of them, JOBS=n runs n in parallel"
+	@echo "make test-all        also run the other tests"
 	@echo "make release-fixture record what this commit stores and offers, in tests/releases; make test then checks it for good"
-	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (about a minute each), IMGCALC_TEST_SEED=s replays a run"
+	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (a few minutes each), IMGCALC_TEST_SEED=s replays a run"
 	@echo "make fuzz            search for bytes that break the readers; MINUTES=n for each target, TARGET=name JOBS=n MERGE=1"
-	@echo "make lint            check formatting and run clippy, ruff and hadolint"
+	@echo "make lint            check formatting, lints, types, links in doc comments, and the licences of dependencies"
 	@echo "make simulate        run a group on simulated disks, networks and clocks; FROM=seed SEEDS=n"
 	@echo "make simulate-days   simulate days of network stalls; FROM=seed DAYS=n"
 	@echo "make clean-demo      delete $(DEMO)"
-	@echo "make bench-NAME      run a benchmark: cluster, codec, engine, ledger, log, papers, plan, pretrained, search, serve, storage or web; SECTIONS='…' runs only these"
-	@echo "                     sections, QUICK=1 gives rough figures sooner. The top of its main file lists further settings"
+	@echo "make bench-NAME      run a benchmark: $(BENCHES);"
+	@echo "                     SECTIONS='…' runs only these sections, QUICK=1 gives rough figures sooner. The top of its main file"
+	@echo "                     lists further settings"
 
-setup:
-	@cluster/setup/libtorch.sh
-	@cluster/setup/onnxruntime.sh
-
-setup-test: setup
-	@cluster/setup/python.sh python
-	@cluster/setup/python.sh trackers
-	@cluster/setup/python-package.sh
-	@cluster/setup/fashion-mnist.sh
-	@cluster/setup/slurm.sh
-	@cluster/setup/etcd.sh
-	@cluster/setup/conda.sh kubernetes
-	@cluster/setup/conda.sh nextest
-	@cluster/setup/conda.sh pytorch-cpu
-	@cluster/setup/chromium.sh
-	@cluster/setup/axe.sh
-	@cluster/setup/wasm.sh
+setup: set-up-libtorch set-up-onnxruntime
+setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu
+setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm
+setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
 
 build: setup
 	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host --bins
 
-wheel: build
-	@shared/bindings/python/wheel/wheel.sh target/release target/wheel
+wheel:
+	@shared/bindings/python/wheel/wheel.sh target/wheel
 
 wasm:
 	@shared/bindings/wasm/build.sh target/wasm
 
-demo: build
-	@cluster/setup/fashion-mnist.sh
+demo: build set-up-fashion-mnist
 	target/release/imgcalc data import .deps/fashion-mnist --base file://$(CURDIR)/$(DEMO)/base --name fashion-mnist --size 32 \
 		--classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
 	target/release/imgcalc --data-dir $(DEMO) build docs/examples/fashion-mnist.toml --report $(DEMO)/report.html
 
+# Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
+build-tests: setup-test
+	@echo "On two cores, the first compilation takes about 12 minutes, and make test then runs for about 11."
+	cargo build --workspace --lib --bins --tests
+	@cluster/setup/python-package.sh
+
 # The seed is fixed, so that a test that passed once also passes the next time. CI, `make faults` and `make simulate` try others.
-test: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
-test: export PROPTEST_RNG_SEED := $(IMGCALC_TEST_SEED)
+test test-all: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
+test test-all: export PROPTEST_RNG_SEED := $(or $(IMGCALC_TEST_SEED),2)
 # Lets Python cache its bytecode. Otherwise, servers and scripts take twice as long to start.
-test: export PYTHONDONTWRITEBYTECODE :=
-test: setup-test
+test test-all: export PYTHONDONTWRITEBYTECODE :=
+NEXTEST := .deps/nextest/cargo-nextest nextest run --workspace
 # Many tests spend most of their time waiting, so run more of them in parallel than there are cores.
-	.deps/nextest/cargo-nextest nextest run --workspace --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc))))
+TESTS = $(NEXTEST) --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc)))) $(if $(ONLY),--no-tests=warn $(ONLY))
+test: build-tests
+	$(TESTS)
+
+test-all: test setup-test-all
+	$(TESTS) --profile extended
 
 release-fixture: build
 	python3 -B tests/releases/scripts/record.py target/release
 
-faults: setup-test
-	cargo build --bins
-	IMGCALC_FAULT_ROUNDS=$(or $(ROUNDS),10) cargo test -p imgcalc-tests --test faults -- --nocapture
+faults: build-tests
+	IMGCALC_FAULT_ROUNDS=$(or $(ROUNDS),10) $(NEXTEST) --profile long --no-capture extended::faults::
 
 fuzz:
 	@MINUTES="$(or $(MINUTES),10)" TARGET="$(TARGET)" JOBS="$(or $(JOBS),1)" MERGE="$(MERGE)" shared/codec/fuzz/fuzz.sh
 
-lint: setup
-	@cluster/setup/python.sh lint
+lint: setup-lint
+	python3 -B .ci/lint.py
 	.deps/lint/bin/hadolint cluster/image/Dockerfile
-	.deps/lint/bin/ruff check --no-cache tests/releases
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets -- -D warnings
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check
+# The check of advisories needs their database from GitHub: .deps/lint-programs/cargo-deny check advisories
+	.deps/lint-programs/cargo-deny --locked check --hide-inclusion-graph bans licenses sources
+	cargo clippy --workspace --all-targets -- -D warnings
+	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
-# Each benchmark writes its tables to docs/benchmarks/NAME.md.
+# A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
 BENCHES := cluster codec engine ledger log papers plan pretrained search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
@@ -98,7 +101,6 @@ bench-serve: set-up-servers
 bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
-bench-pretrained: set-up-pytorch set-up-pretrained set-up-python-package
 bench-engine bench-storage: $(if $(PHOTOS),,set-up-photos)
 # Makes the allocator reuse freed memory, in our programs and the baselines, so that page faults do not dominate the times.
 bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476736
@@ -109,19 +111,25 @@ bench-accuracy:
 bench-segments:
 	@$(MAKE) bench-search SECTIONS=segments
 
-set-up-chromium set-up-etcd set-up-fashion-mnist set-up-photos set-up-python-package: set-up-%:
+$(addprefix set-up-,axe chromium etcd fashion-mnist libtorch lint-js onnxruntime photos slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
-set-up-dashboards set-up-optuna set-up-peers set-up-pretrained set-up-python set-up-pytorch set-up-servers: set-up-%:
+$(addprefix set-up-,dashboards lint optuna peers pretrained python pytorch servers trackers zstandard): set-up-%:
 	@cluster/setup/python.sh $*
+
+$(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu): set-up-%:
+	@cluster/setup/conda.sh $*
+
+# conda.sh would install it too, but not safely in parallel.
+$(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu wasm): set-up-zstandard
 
 clean-demo:
 	rm -rf $(DEMO)
 
-simulate: setup
+simulate: setup set-up-nextest
 	IMGCALC_SIMULATE_FROM=$(or $(FROM),1) IMGCALC_SIMULATE_SEEDS=$(or $(SEEDS),500) \
-		cargo test -p imgcalc-coordinator --lib simulation::tests::whatever_goes_wrong -- --nocapture
+		$(NEXTEST) --profile long --no-capture simulation::tests::whatever_goes_wrong
 
-simulate-days: setup
+simulate-days: setup set-up-nextest
 	IMGCALC_SIMULATE_FROM=$(or $(FROM),1) IMGCALC_SIMULATE_DAYS=$(or $(DAYS),10) \
-		cargo test -p imgcalc-coordinator --lib simulation::tests::day -- --nocapture
+		$(NEXTEST) --profile long --no-capture simulation::tests::day

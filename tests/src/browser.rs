@@ -49,7 +49,10 @@ impl Browser {
     pub async fn start(sandbox: &Sandbox) -> anyhow::Result<Browser> {
         let tree = root().join(".deps/chromium");
         let program = tree.join("usr/bin/chromedriver");
-        ensure!(program.is_file(), "Chromium is not set up: run `make setup-test`");
+        ensure!(
+            program.is_file(),
+            "Chromium is not set up: run `make setup-test-all`"
+        );
         let libraries = tree.join("usr/lib/x86_64-linux-gnu");
         let libraries = format!("{0}:{0}/pulseaudio", libraries.display());
         let mut command = sandbox.marked(Command::new(program), &["--port=0"]);
@@ -209,7 +212,8 @@ impl Browser {
     /// Fails if axe-core finds an accessibility violation, or if the page is too wide.
     pub async fn is_usable(&self) -> anyhow::Result<()> {
         if self.run("return 'axe' in window").await? == false {
-            let mut scripts = std::fs::read_dir(root().join(".deps/axe")).context("run `make setup-test`")?;
+            let mut scripts =
+                std::fs::read_dir(root().join(".deps/axe")).context("run `make setup-test-all`")?;
             let script = scripts.next().context("axe-core is not set up")??;
             self.run(&std::fs::read_to_string(script.path())?).await?;
         }

@@ -93,7 +93,7 @@ impl Kubernetes {
             .join(".deps");
         assert!(
             deps.join("kubernetes/stamp").is_file(),
-            "Kubernetes is missing: run `make setup-test`"
+            "Kubernetes is missing: run `make setup-test-all`"
         );
         let folder = sandbox.path("kubernetes");
         std::fs::create_dir(&folder).expect("an empty folder");

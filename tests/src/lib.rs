@@ -13,7 +13,7 @@
 //! - [`answers`]: what must be equal between two builds.
 //! - [`twice`]: runs one build undisturbed, and again with processes killed in the middle of it.
 //! - [`processes`]: finds and kills the processes of a test.
-//! - [`line`]: connections between processes that can be cut, stalled and restored.
+//! - [`line`](mod@line): connections between processes that can be cut, stalled and restored.
 //! - [`group`]: coordinators and workers that are started, killed and restarted.
 //! - [`slurm`]: a real Slurm cluster.
 //! - [`kubernetes`]: a real Kubernetes control plane, with a node that runs containers as processes.

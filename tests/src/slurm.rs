@@ -37,7 +37,7 @@ impl Slurm {
             .join(".deps/slurm");
         assert!(
             packages.join("stamp").is_file(),
-            "Slurm is missing: run cluster/setup/slurm.sh, as `make test` does"
+            "Slurm is missing: run cluster/setup/slurm.sh, as `make test-all` does"
         );
         let folder = tempfile::Builder::new()
             .prefix("slurm-")

@@ -1,7 +1,7 @@
 //! An object store for whole-system tests: a real S3 server, and a proxy that injects faults
 //! into requests to it.
 //!
-//! Programs find it through their environment: [`S3Server::env`], or [`env`] with the address of a
+//! Programs find it through their environment: [`S3Server::env`], or [`env()`] with the address of a
 //! [`FaultProxy`] in front of it.
 
 #[path = "../../shared/data/tests/integration/base_support/faults.rs"]

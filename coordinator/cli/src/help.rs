@@ -45,7 +45,7 @@ pub(super) fn template() -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+
     use crate::Cli;
     use clap::CommandFactory;
 

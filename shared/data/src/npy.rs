@@ -34,7 +34,7 @@ pub fn write(kind: &str, shape: &[usize], numbers: &[u8]) -> Vec<u8> {
     file
 }
 
-/// The numbers in a file produced by [`write`].
+/// The numbers in a file produced by [`write()`].
 pub(crate) fn numbers(file: &[u8]) -> Option<&[u8]> {
     let (head, rest) = file.split_first_chunk::<FIXED_BYTES>()?;
     rest.get(usize::from(u16::from_le_bytes([head[8], head[9]]))..)

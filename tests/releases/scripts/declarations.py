@@ -19,7 +19,7 @@ def without_comments(file: Path) -> str:
 
 def rust(source: Path) -> str:
     """The Rust code of the programs, without its tests."""
-    folders = ("cluster/src", "coordinator/src", "proto/src", "worker/src", "worker/*/src")
+    folders = ("cluster/src", "coordinator/src", "coordinator/*/src", "proto/src", "shared/*/src", "worker/src", "worker/*/src")
     files = sorted(file for folder in folders for file in source.glob(f"{folder}/**/*.rs"))
     files = [file for file in files if not re.search(r"tests(/|\.rs)", str(file.relative_to(source)))]
     return "\n".join(re.split(r"#\[cfg\(test\)\]\nmod \w+ \{", file.read_text())[0] for file in files)

@@ -166,7 +166,7 @@ pub(crate) fn read<B: DeserializeOwned>(magic: &str, bytes: &[u8]) -> Result<(B,
     Ok((body, views.into_iter().map(array).collect()))
 }
 
-/// Whether the bytes have the header of any kind of file produced by [`write`].
+/// Whether the bytes have the header of any kind of file produced by [`write()`].
 pub(crate) fn is_sealed(bytes: &[u8]) -> bool {
     SafeTensors::read_metadata(bytes).is_ok_and(|(_, header)| {
         header

@@ -32,7 +32,7 @@ pub fn write(images: &[Picture]) -> io::Result<Vec<u8>> {
     Ok([file, directory, end].concat())
 }
 
-/// The samples of all images in a file produced by [`write`]; `None` if it is damaged.
+/// The samples of all images in a file produced by [`write()`]; `None` if it is damaged.
 pub fn read(file: &[u8]) -> Option<Vec<u8>> {
     let number = |at: usize| Some(u32::from_le_bytes(*file.get(at..)?.first_chunk()?));
     // The end of the file points to the directory, which holds the checksum and lengths.

@@ -1,5 +1,7 @@
 //! Columns give the same values as images encoded one by one, take few requests to read, and reveal damage.
 
+mod damage;
+
 use crate::data_support::*;
 use imgcalc_codec::column::{self, Choice, Header};
 use imgcalc_codec::encoded;

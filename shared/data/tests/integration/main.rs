@@ -5,7 +5,6 @@ mod base_conformance;
 mod base_faults;
 mod base_refusals;
 mod base_support;
-mod columns_damage;
 mod data_bad_images;
 mod data_columns;
 mod data_folders;
