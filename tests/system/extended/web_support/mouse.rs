@@ -17,18 +17,19 @@ fn button(start: &str) -> By {
 pub async fn views(browser: &Browser, oracle: &Oracle<'_>) -> anyhow::Result<()> {
     browser.click(By::LinkText(oracle.id)).await?;
     browser.shows("formats within the budgets").await?;
-    // The URL and the answer are both updated to match the selection, but not at the same time.
-    const PICKED: &str = "new URLSearchParams(location.hash.split('?')[1]).get('format')";
-    let agrees = format!("{PICKED} === document.querySelector('.answer .format').textContent");
+    // The answer follows each click. The URL follows only once the clicks have paused.
+    const PICKED: &str = "document.querySelector('.answer .format').textContent";
+    const MARKS: &str = ".plot .drawing circle:has(title)";
+    let agrees = format!("{PICKED} === new URLSearchParams(location.hash.split('?')[1]).get('format')");
     let picked = async || browser.run(&format!("return {PICKED}")).await;
     browser.click(By::Css("tbody tr:last-child button")).await?;
     browser.until(&agrees).await?;
     let last = picked().await?;
+    // The chart comes with a request of its own.
+    let is_drawn = format!("document.querySelector('{MARKS}')");
+    browser.until(&is_drawn).await?;
     // Marks may cover each other.
-    for mark in browser
-        .find_all(By::Css(".plot .drawing circle:has(title)"))
-        .await?
-    {
+    for mark in browser.find_all(By::Css(MARKS)).await? {
         mark.scroll_into_view().await?;
         let pointer = browser.action_chain_with_delay(None, Some(Duration::ZERO));
         pointer.move_to_element_center(&mark).click().perform().await?;
