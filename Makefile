@@ -84,20 +84,21 @@ lint: setup-lint
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
-BENCHES := cluster codec engine ledger log papers plan pretrained search serve storage web
+BENCHES := cluster codec engine jpeg ledger log papers plan search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
 	$(KEEP_MEMORY) cargo bench --workspace --bench $* -- $(SECTIONS)
 
 bench-cluster: setup
 bench-codec bench-engine bench-log bench-plan: setup
-bench-ledger bench-papers bench-pretrained bench-serve bench-storage bench-web: build
+bench-ledger bench-papers bench-serve bench-storage bench-web: build
 bench-ledger bench-serve: set-up-fashion-mnist
 bench-papers: set-up-fashion-mnist
 bench-ledger: set-up-etcd
 # The section `hyper` trains nothing, unless it records its grid.
 bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
 bench-serve: set-up-servers
+bench-jpeg: set-up-turbo
 bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
@@ -114,7 +115,7 @@ bench-segments:
 $(addprefix set-up-,axe chromium etcd fashion-mnist libtorch lint-js onnxruntime photos slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
-$(addprefix set-up-,dashboards lint optuna peers pretrained python pytorch servers trackers zstandard): set-up-%:
+$(addprefix set-up-,dashboards lint optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
 	@cluster/setup/python.sh $*
 
 $(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu): set-up-%:

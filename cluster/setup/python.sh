@@ -9,6 +9,7 @@
 #   python.sh pretrained  for the tests in worker/export that use timm
 #   python.sh dashboards  for `make bench-web` (about 370 MB)
 #   python.sh servers     for `make bench-serve` (about 330 MB)
+#   python.sh turbo       for `make bench-jpeg` (about 80 MB)
 #   python.sh optuna      for `make bench-search` (about 85 MB)
 set -eu
 

@@ -1,12 +1,14 @@
 //! A dataset: images of one size with labels and splits, identified by one content digest.
 //!
 //! Images are numbered from 0: first all training images, then the validation images, then the test images. A
-//! seeded permutation assigns the numbers during the import, so any prefix of a split is a representative
-//! sample of it. Row group g contains the images `g·row_group .. (g+1)·row_group`.
+//! seeded permutation assigns the numbers during the import, so a run of images is a sample of its split: see
+//! [`sample_start`]. Row group g contains the images `g·row_group .. (g+1)·row_group`.
 
 mod annotations;
+mod subset;
 
 pub use annotations::{Annotations, INSTANCES_MAX, Truth, open_instances, seal_instances};
+pub use subset::{Subset, are_unequal, class_sizes, sample_start};
 
 use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
@@ -247,19 +249,23 @@ impl Manifest {
         })
     }
 
-    /// Indices of the first images in each split. If a split has fewer images than requested, the range
-    /// covers all of them.
-    pub fn subset(&self, images: Splits) -> [Range<u32>; 3] {
-        let Splits {
-            train,
-            validation,
-            test,
-        } = self.splits;
-        let run = |first: u32, requested: u32, available: u32| first..first + requested.min(available);
+    /// Indices of the images of a subset, for each split. If a split has fewer images than requested, the range ends
+    /// with the split.
+    pub fn subset(&self, images: impl Into<Subset>) -> [Range<u32>; 3] {
+        let (images, splits) = (images.into(), self.splits);
+        let run = |first: u32, available: u32, from: u32, requested: u32| {
+            first + from.min(available)..first + from.saturating_add(requested).min(available)
+        };
+        let tests_start = splits.train + splits.validation;
         [
-            run(0, images.train, train),
-            run(train, images.validation, validation),
-            run(train + validation, images.test, test),
+            run(0, splits.train, 0, images.train),
+            run(
+                splits.train,
+                splits.validation,
+                images.validation_from,
+                images.validation,
+            ),
+            run(tests_start, splits.test, images.test_from, images.test),
         ]
     }
 }
@@ -398,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn subsets_are_prefixes_of_the_splits() {
+    fn subsets_stay_within_their_splits() {
         let manifest = manifest();
         assert_eq!(
             manifest.subset(Splits {
@@ -408,6 +414,12 @@ mod tests {
             }),
             [0..5, 8..10, 10..10]
         );
+        let later = Subset {
+            validation_from: 1,
+            test_from: 7,
+            ..Subset::first(0, 9, 1)
+        };
+        assert_eq!(manifest.subset(later), [0..0, 9..10, 11..11]);
         assert_eq!(manifest.row_group_images(2), 8..11);
         assert_eq!(manifest.cut(&(0..11)).collect::<Vec<_>>(), [0..4, 4..8, 8..11]);
         assert_eq!(manifest.cut(&(3..5)).collect::<Vec<_>>(), [3..4, 4..5]);

@@ -7,7 +7,7 @@ mod mask;
 mod precision;
 
 pub use mask::{MASK_SIDE, Mask};
-pub use precision::{DETECTIONS_MAX, MeanPrecision, mean_precision};
+pub use precision::{Bootstrap, DETECTIONS_MAX, MeanPrecision, RESAMPLES, bootstrap, mean_precision};
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 pub const EXAMPLES: usize = 4;
 /// Maximum number of detections that are kept for each of these images.
 pub const EXAMPLE_DETECTIONS_MAX: usize = 10;
+/// A detector has learned nothing unless its mAP is above this, because random boxes hit an object now and then.
+pub const GUESSED_MAP: f64 = 0.01;
 
 /// A box: its left, top, right and bottom edge, each from 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]

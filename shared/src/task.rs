@@ -7,9 +7,11 @@
 //! contains everything that the rest of the system needs to know about the task. To add a kind, add a variant to [`Task`] and
 //! to [`Outcome`], and its name to `task/versions.rs`; the compiler then reports the other places to change.
 
+mod alternating;
 mod columns;
 mod display;
 mod embed;
+mod evaluate;
 mod failure;
 mod files;
 mod guess;
@@ -17,24 +19,30 @@ mod input;
 mod kind;
 mod nets;
 mod profile;
+mod storage;
+#[cfg(test)]
+mod tests;
 mod train;
 mod versions;
 
+pub use alternating::AlternatingTask;
 pub use columns::{ColumnsMade, ColumnsTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
+pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
 pub use failure::{Failure, FailureClass};
 pub use files::{BadFiles, Codec, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
+pub use storage::{ImageBytes, SizesTask, Storage};
 pub use train::{EpochPoint, EpochRange, TrainTask, Trained};
 pub use versions::Versions;
 
-use crate::dataset::ObjectRef;
+use crate::dataset::{ObjectRef, Subset};
 use crate::digest::Digest;
 use crate::format::{Family, Size};
-use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess};
+use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess, InferenceTime};
 use kind::Kind;
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +73,12 @@ pub enum Task {
     Train(TrainTask),
     /// Compute a vector for each format, so that similar formats have similar vectors.
     Embed(EmbedTask),
+    /// Find out which images a trained net gets right.
+    Evaluate(EvaluateTask),
+    /// Count the bytes that images take in formats and as files.
+    Sizes(SizesTask),
+    /// Measure the inference times of formats and files in turn.
+    ProfileAlternating(AlternatingTask),
 }
 
 /// The outcome of a task. It holds only facts and object keys: the data itself stays in the base.
@@ -98,6 +112,18 @@ pub enum Outcome {
     Train(Trained),
     /// Outcome of [`Task::Embed`].
     Embed(Embedded),
+    /// Outcome of [`Task::Evaluate`].
+    Evaluate(Evaluated),
+    /// Outcome of [`Task::Sizes`].
+    Sizes {
+        /// One row per storage, in the order given in the task.
+        rows: Vec<ImageBytes>,
+    },
+    /// Outcome of [`Task::ProfileAlternating`].
+    ProfileAlternating {
+        /// One row per storage, in the order given in the task, with its time per image in each round.
+        rows: Vec<Vec<InferenceTime>>,
+    },
 }
 
 impl Task {
@@ -112,6 +138,9 @@ impl Task {
             Task::Supernet(task) => task,
             Task::Train(task) => task,
             Task::Embed(task) => task,
+            Task::Evaluate(task) => task,
+            Task::Sizes(task) => task,
+            Task::ProfileAlternating(task) => task,
         }
     }
 
@@ -127,6 +156,30 @@ impl Task {
             Task::Supernet(_) => "supernet",
             Task::Train(_) => "train",
             Task::Embed(_) => "embed",
+            Task::Evaluate(_) => "evaluate",
+            Task::Sizes(_) => "sizes",
+            Task::ProfileAlternating(_) => "profile_alternating",
+        }
+    }
+
+    /// Whether it has inputs that a worker of release af1066c7 cannot read, although that worker runs its kind.
+    pub fn has_later_inputs(&self) -> bool {
+        let is_moved = |images: Subset| images != images.at_start();
+        match self {
+            Task::Columns(task) => is_moved(task.images),
+            Task::Proxies(task) => is_moved(task.images),
+            Task::Embed(task) => is_moved(task.images),
+            Task::Supernet(task) => is_moved(task.images) || !task.hyper.measure.is_plain(),
+            Task::Train(task) => {
+                is_moved(task.images) || !task.hyper.measure.is_plain() || task.input.is_multiplied()
+            }
+            Task::ProfileFiles(task) => task.files.input().is_multiplied(),
+            Task::ProfileAccess(_)
+            | Task::ProfileExecute(_)
+            | Task::ProfileTraining(_)
+            | Task::Evaluate(_)
+            | Task::Sizes(_)
+            | Task::ProfileAlternating(_) => false,
         }
     }
 
@@ -218,7 +271,10 @@ impl Outcome {
             | Outcome::ProfileTraining { .. }
             | Outcome::Proxies(_)
             | Outcome::Supernet(_)
-            | Outcome::Embed(_) => Vec::new(),
+            | Outcome::Embed(_)
+            | Outcome::Evaluate(_)
+            | Outcome::Sizes { .. }
+            | Outcome::ProfileAlternating { .. } => Vec::new(),
         }
     }
 
@@ -233,210 +289,10 @@ impl Outcome {
             | Outcome::ProfileExecute(_)
             | Outcome::ProfileFiles { .. }
             | Outcome::ProfileTraining { .. }
-            | Outcome::Proxies(_) => 0,
+            | Outcome::Proxies(_)
+            | Outcome::Evaluate(_)
+            | Outcome::Sizes { .. }
+            | Outcome::ProfileAlternating { .. } => 0,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::dataset::Splits;
-    use crate::format::{Format, Sampling};
-    use crate::profile::AccessProfile;
-    use crate::training::{Hyper, Net, Representation};
-
-    fn columns(keep: u16) -> Task {
-        let images = Splits {
-            train: 10,
-            validation: 5,
-            test: 0,
-        };
-        Task::Columns(ColumnsTask {
-            dataset: Digest::of(b"d"),
-            formats: vec![Format::new(Sampling::Full, 8, keep, 50).unwrap()],
-            images,
-        })
-    }
-
-    #[test]
-    fn equal_inputs_have_equal_ids_and_different_inputs_do_not() {
-        assert_eq!(columns(8).id(), columns(8).id());
-        assert_ne!(columns(8).id(), columns(7).id());
-    }
-
-    #[test]
-    fn ids_are_stable_across_releases() {
-        // Builds find their results by these ids. A new field of a task must be left out while it has its default.
-        assert_eq!(columns(8).id_at(1).to_string()[..16], *"c92dbba63eaacdf0");
-    }
-
-    #[test]
-    fn proxies_must_be_finite() {
-        let task = Task::Proxies(ProxiesTask {
-            dataset: Digest::of(b"d"),
-            images: Splits {
-                train: 10,
-                validation: 5,
-                test: 0,
-            },
-            input: Input::Pixels,
-            representation: Representation::Coefficients,
-            net: Net::Resnet18 {},
-            batch: 8,
-            seed: 0,
-            threads: 1,
-        });
-        let outcome = |naswot: f64| {
-            Outcome::Proxies(Proxies {
-                synflow: -3.0,
-                grad_norm: 1.0,
-                jacobian_covariance: -9.0,
-                naswot,
-            })
-        };
-        assert!(task.accepts(&outcome(5.0)));
-        assert!(!task.accepts(&outcome(f64::NAN)) && !task.accepts(&outcome(f64::INFINITY)));
-        assert!(!columns(8).accepts(&outcome(5.0)));
-    }
-
-    #[test]
-    fn the_outcome_of_a_training_needs_a_valid_curve_up_to_its_last_epoch() {
-        let training = |range: Option<EpochRange>| TrainTask {
-            dataset: Digest::of(b"d"),
-            images: Splits {
-                train: 10,
-                validation: 5,
-                test: 0,
-            },
-            input: Input::Pixels,
-            net: Net::Resnet18 {},
-            hyper: Hyper {
-                epochs: 4,
-                ..Hyper::default()
-            },
-            start: Start::Scratch,
-            threads: 1,
-            range,
-        };
-        let object = ObjectRef {
-            key: "w".into(),
-            bytes: 1,
-            digest: Digest::of(b"w"),
-        };
-        let guess = Guess {
-            accuracy: 0.5,
-            time_us: &|_| 1.0,
-            bytes: &|_| 1.0,
-            object,
-        };
-        let point = |epoch: u32| EpochPoint {
-            epoch,
-            loss: 1.0,
-            accuracy: 0.5,
-        };
-        for (range, epochs) in [
-            (None, 1..=4),
-            (Some(EpochRange { after: 2, until: 4 }), 3..=4),
-            (Some(EpochRange { after: 0, until: 2 }), 1..=2),
-        ] {
-            let task = Task::Train(training(range));
-            let Outcome::Train(mut trained) = task.guess(&guess) else {
-                panic!("{task}");
-            };
-            trained.curve = epochs.map(point).collect();
-            assert!(task.accepts(&Outcome::Train(trained.clone())));
-            let refused = |change: &dyn Fn(&mut Trained)| {
-                let mut trained = trained.clone();
-                change(&mut trained);
-                !task.accepts(&Outcome::Train(trained))
-            };
-            for accuracy in [7.0, -0.1, f64::NAN, f64::INFINITY] {
-                assert!(refused(&|trained| trained.accuracy = accuracy));
-                assert!(refused(&|trained| trained.guessing = accuracy));
-                assert!(refused(&|trained| trained.curve[0].accuracy = accuracy));
-            }
-            assert!(refused(&|trained| trained.curve[0].loss = f64::NAN));
-            assert!(refused(&|trained| trained.curve.clear()));
-            assert!(refused(&|trained| trained.curve.reverse()));
-            assert!(refused(&|trained| trained.curve.push(point(5))));
-            assert!(refused(
-                &|trained| trained.curve[0].epoch = range.map_or(0, |range| range.after)
-            ));
-            assert!(refused(&|trained| trained.curve.truncate(1)));
-        }
-    }
-
-    #[test]
-    fn a_supernet_outcome_needs_a_valid_accuracy_for_each_net() {
-        let task = Task::Supernet(SupernetTask {
-            dataset: Digest::of(b"d"),
-            images: Splits {
-                train: 10,
-                validation: 5,
-                test: 0,
-            },
-            input: Input::Pixels,
-            nets: vec![Net::Resnet18 {}; 2],
-            hyper: Hyper {
-                epochs: 1,
-                ..Hyper::default()
-            },
-            threads: 1,
-        });
-        let found = Supernet {
-            accuracies: vec![0.5, 1.0],
-            curve: vec![EpochPoint {
-                epoch: 1,
-                loss: 2.0,
-                accuracy: 0.5,
-            }],
-            bytes_read: 1,
-            seconds: 1.0,
-            batch_halved_to: None,
-        };
-        assert!(task.accepts(&Outcome::Supernet(found.clone())));
-        let refused = |change: fn(&mut Supernet)| {
-            let mut found = found.clone();
-            change(&mut found);
-            !task.accepts(&Outcome::Supernet(found))
-        };
-        assert!(refused(|found| found.accuracies.truncate(1)));
-        assert!(refused(|found| found.accuracies.push(0.5)));
-        assert!(refused(|found| found.accuracies[0] = 1.5));
-        assert!(refused(|found| found.accuracies[1] = f64::NAN));
-        assert!(refused(|found| found.curve.clear()));
-        assert!(refused(|found| found.curve[0].epoch = 2));
-        assert!(refused(|found| found.curve[0].loss = f64::NAN));
-        assert!(refused(|found| found.curve[0].accuracy = -0.5));
-        assert!(refused(|found| found.seconds = f64::INFINITY));
-        assert!(!columns(8).accepts(&Outcome::Supernet(found)));
-        assert_eq!(task.to_string(), "supernet of 2 nets on pixels");
-        assert!(!task.is_profile() && task.hardware().is_none() && task.dataset().is_some());
-    }
-
-    #[test]
-    fn an_outcome_of_another_kind_is_not_accepted() {
-        let timing = crate::profile::Timing {
-            median_us: 1.0,
-            p95_us: 1.0,
-            repeats: 1,
-            disturbance: 0.0,
-            watts: None,
-        };
-        let access = crate::profile::Access {
-            read: timing,
-            decode: timing,
-            transfer: timing,
-            bytes: 1.0,
-        };
-        let outcome = Outcome::ProfileFiles {
-            access: AccessProfile {
-                batch: access,
-                single: access,
-            },
-        };
-        assert!(!columns(8).accepts(&outcome));
-        assert!(columns(8).accepts(&Outcome::Columns(ColumnsMade { objects: 1, bytes: 1 })));
     }
 }

@@ -4,6 +4,7 @@ mod augment;
 mod detector;
 mod embedding;
 mod hyper;
+mod measure;
 mod representation;
 mod stages;
 
@@ -11,6 +12,7 @@ pub use augment::{Augment, CROP_SIZES_MAX, Grid};
 pub use detector::{Backbone, Detector};
 pub use embedding::Embedding;
 pub use hyper::{Hyper, Optimizer, Precision, Schedule};
+pub use measure::Measure;
 pub use representation::{Normalisation, Representation};
 pub use stages::{MobileStage, ResnetStage};
 

@@ -4,6 +4,7 @@
 mod bad_input;
 mod budget;
 mod c;
+mod confirm;
 mod documents;
 mod engine;
 mod examples;

@@ -147,7 +147,7 @@ fn explores(sandbox: &Sandbox, jpeg: f64) {
     );
     let near = explore(&["--min-accuracy", "jpeg - 25%"]);
     let same = explore(&["--min-accuracy", &format!("{}", (jpeg - 0.25).max(0.0))]);
-    assert!(near.stderr.contains("the fastest is"), "{}", near.stderr);
+    assert!(near.stderr.contains("the fastest "), "{}", near.stderr);
     assert_eq!(near.json(), same.json());
 
     for (budget, nearest) in [
@@ -164,14 +164,26 @@ fn explores(sandbox: &Sandbox, jpeg: f64) {
             "{refusal}"
         );
     }
-    let table = sandbox.ask("data", &["explore"]).ok();
-    let heading = table.stdout.lines().next().unwrap_or_default();
+    let printed = sandbox.ask("data", &["explore"]).ok().stdout;
+    let (answer, table) = printed
+        .split_once(
+            "
+
+",
+        )
+        .unwrap();
     assert!(
-        heading.starts_with("format") && heading.contains("accuracy"),
-        "{}",
-        table.stdout
+        answer.starts_with("Estimate: ") && table.starts_with("format"),
+        "{printed}"
     );
-    assert_eq!(table.stdout.lines().count(), front.len() + 1, "{}", table.stdout);
+    assert_eq!(table.lines().count(), front.len().min(8) + 1, "{printed}");
+    let printed = sandbox.ask("data", &["explore", "--min-accuracy", "0%"]).ok();
+    assert_eq!(printed.stdout.lines().count(), 2 + 1 + 8, "{}", printed.stdout);
+    assert!(
+        printed.stderr.contains("`--limit 16` also lists the other 8"),
+        "{}",
+        printed.stderr
+    );
 }
 
 fn reports(sandbox: &Sandbox) {

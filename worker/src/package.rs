@@ -4,7 +4,7 @@
 use anyhow::Context;
 use imgcalc_data::{Base, columns, dataset, local_files};
 use imgcalc_engine::{Blocks, Planes};
-use imgcalc_shared::dataset::{ObjectRef, Splits};
+use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::package::Package;
 use imgcalc_shared::training::Net;
 use serde::Serialize;
@@ -58,11 +58,7 @@ fn answers(
     weights: &[u8],
     test: u32,
 ) -> anyhow::Result<Vec<(bool, f32)>> {
-    let images = Splits {
-        train: 0,
-        validation: 0,
-        test,
-    };
+    let images = Subset::first(0, 0, test);
     let manifest = dataset::load_manifest(base, &package.dataset)?;
     let [_, _, range] = manifest.subset(images);
     if range.is_empty() {

@@ -4,12 +4,15 @@
 //! coordinators. It reports its progress to an [`Observer`].
 
 mod access;
+mod alternating;
 mod columns;
 mod definition;
 mod embed;
+mod evaluate;
 mod execute;
 mod files;
 mod proxies;
+mod sizes;
 mod steady;
 mod steps;
 mod supernet;
@@ -17,7 +20,7 @@ mod train;
 
 use imgcalc_data::{Base, dataset};
 use imgcalc_engine::Feeds;
-use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits};
+use imgcalc_shared::dataset::{Manifest, ObjectRef, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Task};
 use std::sync::Arc;
@@ -84,7 +87,7 @@ impl Context {
     fn feeds(
         &mut self,
         dataset: &Digest,
-        images: Splits,
+        images: Subset,
         input: Input,
         window_mib: Option<u32>,
     ) -> Result<(Feeds, Arc<train::Shared>), Failure> {
@@ -175,5 +178,14 @@ pub fn run(
         Task::Supernet(task) => supernet::run(task, id, attempt, context, observer),
         Task::Train(task) => train::run(task, id, attempt, context, observer),
         Task::Embed(task) => embed::run(task, id, attempt, context, observer),
+        Task::Evaluate(task) => evaluate::run(&context.base, task, attempt, observer),
+        Task::Sizes(task) => sizes::run(&context.base, task, observer),
+        Task::ProfileAlternating(task) => alternating::run(
+            &context.base,
+            task,
+            context.threads,
+            &mut context.steady,
+            observer,
+        ),
     }
 }

@@ -58,8 +58,12 @@ pub(super) async fn amend(
         BuildPhase::Running => false,
         BuildPhase::Ended { .. } => true,
     };
+    let is_known = match amendment {
+        Amendment::Confirm(_) => before.build.covers(amendment),
+        _ => before.build.amendments.contains(amendment),
+    };
     match source {
-        _ if over && before.build.amendments.contains(amendment) => Ok(Some(Box::new(before.clone()))),
+        _ if over && is_known => Ok(Some(Box::new(before.clone()))),
         Source::Running(group) => {
             if !how.wait {
                 how.answer.refuse_report_without_wait()?;

@@ -5,8 +5,9 @@ use super::local::LocalCoordinator;
 use super::recommendation::AnswerArgs;
 use super::repair;
 use anyhow::bail;
+use imgcalc_client::confirm::Forecast;
 use imgcalc_client::target::Target;
-use imgcalc_client::{first_weights, notes, recorded, spec_file};
+use imgcalc_client::{classes, first_weights, notes, recorded, spec_file};
 use imgcalc_cluster::hardware_class;
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_planning::plan::{Ended, Stage, plan};
@@ -47,7 +48,10 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
     }
     let surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
-    let build = file.spec.resolve(&surroundings)?;
+    let mut build = file.spec.resolve(&surroundings)?;
+    if let Some(confirm) = &mut build.confirm {
+        confirm.hardware.clone_from(&hardware);
+    }
     let id = build.id();
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = &records
@@ -93,6 +97,16 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         if known { "continuing" } else { "started" },
         data_dir.0.display()
     );
+    let dataset = &surroundings.dataset;
+    let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
+    let forecast = build
+        .confirm
+        .iter()
+        .flat_map(|request| Forecast::of(&build, request).lines().split_off(1));
+    advice
+        .into_iter()
+        .chain(forecast)
+        .for_each(|line| note!("{line}"));
 
     let view = here.run(&id, workers, file.spec.workers.threads).await?;
     repair::warn_of_missing(&view);

@@ -1,21 +1,22 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
-use super::amendment::{HowArgs, amend};
+mod net;
+
 use super::output::{self, Output};
 use super::worker_program;
 use anyhow::{Context, ensure};
-use imgcalc_client::limits::{LimitArgs, why_none_fits};
+use imgcalc_client::limits::LimitArgs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset};
-use imgcalc_planning::build::Amendment;
-use imgcalc_planning::explore::{Answer, Candidate, Deployed};
+use imgcalc_planning::explore::{Answer, Candidate};
 use imgcalc_program::note;
 use imgcalc_shared::cascade::{self, Effect, Judged};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::{First, Package};
+use net::TrainedNet;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use tokio::task::block_in_place;
@@ -27,12 +28,15 @@ pub(super) struct Args {
     /// The package to write, an ONNX file [default: BUILD.onnx in the current folder].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Deploy this format [default: the most accurate one within the limits below; with
-    /// --min-accuracy, the fastest one].
+    /// Deploy this format [default: the confirmed one; with limits or without a confirmation, the most accurate
+    /// one within the limits; with --min-accuracy, the fastest one].
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy"])]
     format: Option<Format>,
     #[command(flatten)]
     limits: LimitArgs,
+    /// Train on all training images of the dataset, even if the build used only some.
+    #[arg(long)]
+    all_images: bool,
     /// Also deploy a net for a smaller format, which answers first. Clients send the remaining values of the larger
     /// format only for images that the first net is unsure about.
     #[arg(long)]
@@ -88,6 +92,12 @@ struct Incremental {
 struct Shown {
     #[serde(flatten)]
     last: File,
+    /// What the package's accuracy measures, and what guessing would score.
+    measure: String,
+    guessing: f64,
+    beats_guessing: bool,
+    train_images: u32,
+    train_images_available: u32,
     incremental: Option<Incremental>,
 }
 
@@ -95,12 +105,15 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let mut source = target.source().await?;
     let id = source.find(Some(&arguments.build)).await?;
     let before = source.view(&id).await?;
-    let format = arguments.choose(&before)?;
+    let (format, confirmation) = arguments.choose(&before)?;
     let base = &before.build.base;
     let manifest =
         block_in_place(|| dataset::load_manifest(&Base::open_existing(base)?, &before.build.dataset))?;
     let test = manifest.splits.test;
-    if let Some(why) = before.build.unfit(&Amendment::Deploy { format, test }) {
+    if let Some(why) = before
+        .build
+        .unfit(&arguments.amendment(&before, format, &manifest))
+    {
         anyhow::bail!("{why}");
     }
     ensure!(
@@ -120,13 +133,17 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if arguments.incremental && !before.plan().feasible.iter().any(is_prefix) {
         note!("--incremental has no effect: no smaller format in the design space is a prefix of {format}");
     }
-    if test == 0 {
+    let confirmed = confirmation.and_then(|found| arguments.confirmed(&before, &found, &manifest));
+    if test == 0 && confirmed.is_none() {
         note!(
             "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
             manifest.name
         );
     }
-    let (after, deployed) = arguments.train(&before, format, &manifest, target).await?;
+    let (after, deployed) = match confirmed {
+        Some(net) => (before.clone(), net),
+        None => arguments.train(&before, format, &manifest, target).await?,
+    };
     let out = arguments.out.clone();
     let out = out.unwrap_or_else(|| format!("{}.onnx", before.build.name).into());
     let packing = Packing {
@@ -159,8 +176,22 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .flatten()
         .map(|one| one.file.display().to_string())
         .collect();
-    let shown = Shown { last, incremental };
+    let shown = Shown {
+        last,
+        measure: deployed.measure.clone(),
+        guessing: deployed.guessing,
+        beats_guessing: deployed.beats_guessing,
+        train_images: deployed.train_images,
+        train_images_available: manifest.splits.train,
+        incremental,
+    };
     arguments.output.print(&shown, Shown::facts)?;
+    if !deployed.beats_guessing {
+        note!(
+            "warning: this net is no better than guessing, which scores {}; train for longer, or choose a denser format",
+            percent(Some(deployed.guessing))
+        );
+    }
     note!("serve it: imgcalc host {}", files.join(" "));
     Ok(())
 }
@@ -196,63 +227,6 @@ fn candidate(answer: &Answer, format: Format) -> Option<&Candidate> {
 }
 
 impl Args {
-    /// The format to deploy.
-    fn choose(&self, view: &BuildView) -> anyhow::Result<Format> {
-        let plan = view.plan();
-        if let Some(format) = self.format {
-            ensure!(
-                plan.feasible.contains(&format),
-                "{format} is not a feasible format of build {}; `imgcalc explore {} --all` lists them",
-                view.id,
-                view.id
-            );
-            return Ok(format);
-        }
-        let answer = plan.answer(&view.build);
-        let query = self.limits.query(&answer)?;
-        let mut found = answer.within(query);
-        // Without accuracies, the first candidate would simply be the fastest.
-        found.retain(|candidate| candidate.accuracy.is_some());
-        let chosen = match query.min_accuracy {
-            Some(_) => found.iter().min_by(|a, b| a.time_us.total_cmp(&b.time_us)),
-            None => found.first(),
-        };
-        let chosen = chosen.with_context(|| why_none_fits(&answer, query))?;
-        let known = if chosen.measured { "measured" } else { "predicted" };
-        note!(
-            "{} has an accuracy of {} ({known})",
-            chosen.format,
-            percent(chosen.accuracy)
-        );
-        Ok(chosen.format)
-    }
-
-    /// Requests the final training on a format, and waits for it.
-    async fn train(
-        &self,
-        before: &BuildView,
-        format: Format,
-        manifest: &Manifest,
-        target: &Target,
-    ) -> anyhow::Result<(BuildView, Deployed)> {
-        let test = manifest.splits.test;
-        let amendment = Amendment::Deploy { format, test };
-        let how = HowArgs::waiting(self.workers);
-        let after = amend(target.source().await?, before, &amendment, "deploy", &how, target).await?;
-        let after = *after.context("stopped waiting before the build ended")?;
-        let deployed = after.plan().findings.deployed;
-        let deployed = deployed.into_iter().find(|deployed| deployed.format == format);
-        let id = &before.id;
-        let deployed = deployed.with_context(|| {
-            format!("the final training of {format} failed; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again")
-        })?;
-        let weights = &deployed.trained.weights;
-        block_in_place(|| Base::open_existing(&after.build.base)?.get_verified(weights)).with_context(
-            || format!("the weights cannot be read; if they are lost, run `imgcalc repair {id}`"),
-        )?;
-        Ok((after, deployed))
-    }
-
     /// Deploys a net on a smaller format, which answers before the other one, if that pays off.
     async fn add_first(
         &self,
@@ -322,7 +296,7 @@ impl Args {
 struct Packing<'a> {
     view: &'a BuildView,
     manifest: &'a Manifest,
-    deployed: &'a Deployed,
+    deployed: &'a TrainedNet,
     name: String,
     /// Number of test images for which the net's answers are wanted.
     test: u32,
@@ -330,19 +304,16 @@ struct Packing<'a> {
 
 impl Packing<'_> {
     fn write(&self, first: Option<First>, out: &Path) -> anyhow::Result<File> {
-        let (build, trained) = (&self.view.build, &self.deployed.trained);
-        let (accuracy, images) = match trained.test_accuracy {
-            Some(accuracy) => (accuracy, self.manifest.splits.test),
-            None => (trained.accuracy, build.images.validation),
-        };
+        let (build, trained) = (&self.view.build, self.deployed);
+        trained.check_weights(self.view)?;
         let package = Package {
             name: self.name.clone(),
             format: self.deployed.format,
             size: build.size,
             channels: build.channels,
             classes: self.manifest.classes.clone(),
-            accuracy,
-            images,
+            accuracy: trained.accuracy,
+            images: trained.images,
             dataset: build.dataset,
             task: self.deployed.task,
             first,
@@ -370,10 +341,18 @@ impl Shown {
             file, bytes, package, ..
         } = &self.last;
         let images = format!("{} of {} images", percent(Some(package.accuracy)), package.images);
+        let (used, all) = (self.train_images, self.train_images_available);
+        let trained = if used < all {
+            format!("{used} of {all} training images; --all-images uses them all")
+        } else {
+            format!("all {all} training images")
+        };
         let mut facts = vec![
             ("package", file.display().to_string()),
             ("format", package.format.to_string()),
-            ("accuracy", images),
+            (&self.measure, images),
+            ("guessing", percent(Some(self.guessing))),
+            ("trained on", trained),
             ("size", units::bytes(*bytes as f64)),
         ];
         if let Some(both) = &self.incremental {

@@ -1,14 +1,18 @@
 //! `imgcalc explore`: lists the formats that meet the given budgets.
 
+use super::lead;
 use super::output::{self, ListOutput};
 use anyhow::bail;
 use comfy_table::Table;
+use imgcalc_client::candidate;
 use imgcalc_client::limits::{LimitArgs, why_none_fits};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
-use imgcalc_client::{candidate, min_accuracy};
 use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
 use imgcalc_program::{note, printable};
+
+/// Number of formats in a table, unless the user asks for another.
+const ROWS: usize = 8;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -25,7 +29,7 @@ pub(super) struct Args {
     /// List the baselines instead of formats, with the parts of their inference time.
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy", "all", "limit", "buckets"])]
     baselines: bool,
-    /// Print at most this many formats.
+    /// Print at most this many formats [default: 8 in a table, otherwise all].
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
     #[command(flatten)]
@@ -64,14 +68,30 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if found.is_empty() {
         bail!("{}", why_none_fits(&answer, query));
     }
-    let cheapest = query
-        .min_accuracy
-        .and_then(|least| min_accuracy::cheapest(&found, least));
+    let is_open = query == Query::default();
+    let sentence = if is_open {
+        Some(lead::of(&answer))
+    } else {
+        imgcalc_client::lead::within(&answer, query)
+    };
+    let sentence = sentence.filter(|sentence| !sentence.is_empty() && !arguments.all);
+    let all = found.len();
+    if arguments.output.is_text() && !arguments.all {
+        shorten(&mut found, query, arguments.limit);
+        sentence
+            .iter()
+            .try_for_each(|sentence| output::line(format!("{sentence}\n")))?;
+    } else if !is_open {
+        sentence.iter().for_each(|sentence| note!("{sentence}"));
+    }
     found.truncate(arguments.limit.unwrap_or(usize::MAX));
     let values: Vec<_> = found.iter().map(|found| candidate::value(found)).collect();
     arguments
         .output
         .print(&values, |_| table(&found, answer.measure(), has_top5))?;
+    if found.len() < all && arguments.limit.is_none() {
+        note!("`--limit {all}` also lists the other {}", all - found.len());
+    }
     note!(
         "{} of {} formats of build {id}; time per image in batches of {} on {}",
         found.len(),
@@ -84,9 +104,6 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         query.time_us,
     ) {
         note!("{time} is {} here", units::time(us));
-    }
-    if let Some(cheapest) = cheapest {
-        note!("{cheapest}");
     }
     if let Some(doubt) = doubt(&answer) {
         note!("{doubt}");
@@ -105,6 +122,23 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
     }
     Ok(())
+}
+
+/// Leaves the rows that a person needs. With a minimum accuracy those are the fastest, and without any limit they are spread
+/// over the whole front.
+fn shorten(found: &mut Vec<&Candidate>, query: Query, limit: Option<usize>) {
+    if query.min_accuracy.is_some() {
+        found.sort_by(|a, b| a.time_us.total_cmp(&b.time_us));
+    }
+    if limit.is_some() || found.len() <= ROWS {
+        return;
+    }
+    if query == Query::default() {
+        *found = (0..ROWS)
+            .map(|nth| found[nth * (found.len() - 1) / (ROWS - 1)])
+            .collect();
+    }
+    found.truncate(ROWS);
 }
 
 /// Says how many inference times were probably affected by other work; `None` if there are none.
@@ -184,7 +218,7 @@ fn table(found: &[&Candidate], measure: &str, has_top5: bool) -> Table {
         cells.into_iter().chain(has_energy.then_some(energy)).chain(top5)
     };
     let headings = format!(
-        "format | >{measure} | >95 % | basis | >bucket | >time | >p95 | >one image | >bytes | >own file"
+        "format | >{measure} | >95 % | basis | >bucket | >time | >p95 | >one image | >bytes | >as a file"
     );
     let energy = if has_energy { " | >energy" } else { "" };
     let top5 = if has_top5 { " | >top-5" } else { "" };

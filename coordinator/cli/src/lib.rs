@@ -4,6 +4,7 @@ mod amendment;
 mod build;
 mod certs;
 mod classify;
+mod confirm;
 mod control;
 mod coordinator;
 mod data;
@@ -19,6 +20,7 @@ mod gc;
 mod help;
 mod host;
 mod inspect;
+mod lead;
 mod local;
 mod logs;
 mod ls;
@@ -83,9 +85,14 @@ enum Verb {
     Explore(explore::Args),
     /// Train formats in one bucket of a build, to replace predicted accuracies with measured ones.
     Refine(refine::Args),
+    /// Find the cheapest format, and the cheapest JPEG or WebP files, that provably lose little accuracy.
+    ///
+    /// All nets get equal training, and are compared in pairs on unseen images. Options that are left out keep their values
+    /// from the build's last confirmation.
+    Confirm(confirm::Args),
     /// Continue a build's search with a larger budget.
     Extend(extend::Args),
-    /// Fully train the net for a format, and write it to a package that `imgcalc host` can serve.
+    /// Write the confirmed net, or one that is fully trained for a format, to a package that `imgcalc host` can serve.
     Deploy(deploy::Args),
     /// Serve packages over HTTP and gRPC.
     Host(host::Args),
@@ -191,6 +198,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Plan(arguments) => plan::run(arguments, target().ok().as_ref()).await,
             Verb::Explore(arguments) => explore::run(arguments, &target()?).await,
             Verb::Refine(arguments) => refine::run(arguments, &target()?).await,
+            Verb::Confirm(arguments) => confirm::run(arguments, &target()?).await,
             Verb::Extend(arguments) => extend::run(arguments, &target()?).await,
             Verb::Deploy(arguments) => deploy::run(arguments, &target()?).await,
             Verb::Host(arguments) => host::run(arguments),

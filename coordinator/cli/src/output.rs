@@ -55,6 +55,11 @@ impl Output {
 }
 
 impl ListOutput {
+    /// Whether a person reads the output, not a program.
+    pub(super) fn is_text(self) -> bool {
+        !self.quiet && !self.whole.json
+    }
+
     /// Prints a list as JSON, as a table, or as the first column of that table.
     pub(super) fn print<T: Serialize>(self, list: &T, rows: impl FnOnce(&T) -> Table) -> anyhow::Result<()> {
         if !self.quiet {

@@ -37,8 +37,12 @@ pub(super) fn stage_words(plan: &Plan) -> String {
         }
     };
     let nets = net_search::stage_words(plan).map_or(String::new(), |words| format!("{words}, "));
+    let confirmation = match (plan.progress(Stage::Confirm), plan.confirm.trainings_unknown) {
+        ((_, 0), 0) => String::new(),
+        ((done, known), more) => format!(", confirmation {done}/{}", known + more),
+    };
     format!(
-        "chain {trained}/{}, {compared}{nets}{trials}baseline {baseline}/{baselines}",
+        "chain {trained}/{}, {compared}{nets}{trials}baseline {baseline}/{baselines}{confirmation}",
         plan.chain_expected
     )
 }

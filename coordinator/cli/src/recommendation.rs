@@ -1,9 +1,10 @@
 //! The answer of a build: the recommended format for each of several budgets, compared with JPEG.
 
 use super::output::{self, Output};
-use super::{explore, net_search, report, sensitivity};
+use super::{explore, lead, net_search, report, sensitivity};
 use anyhow::{bail, ensure};
 use imgcalc_client::candidate;
+use imgcalc_client::lead::Lead;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
@@ -64,8 +65,9 @@ impl AnswerArgs {
         let amended = changed.is_some();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
         let value = super::migrate::aliases::added(value);
-        self.output
-            .print(&value, |_| output::sections([above, text(view, &answer)]))?;
+        self.output.print(&value, |_| {
+            output::sections([above, lead::of(&answer), text(view, &answer)])
+        })?;
         hint(view, &plan, &answer, target);
         note!("report: {}", report.display());
         if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
@@ -109,6 +111,9 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
     let recommendations: Vec<Value> = recommendations.iter().map(recommendation).collect();
     json!({
         "build": answer.build,
+        "lead": Lead::of(answer),
+        "confirmation": answer.confirmation,
+        "guessing": answer.guessing,
         "recommendations": recommendations,
         "baselines": answer.baselines,
         "strategies": answer.strategies,
@@ -127,9 +132,12 @@ fn text(view: &BuildView, answer: &Answer) -> String {
     let baselines = answer.baselines.iter();
     let baselines = baselines.map(|baseline| baseline_row(baseline, reference));
     let measure = answer.measure();
-    let headings =
-        format!("within | format | >{measure} | >95 % | basis | >time | >bytes | >vs JPEG time | >space");
+    let headings = format!(
+        "within | format | >{measure} | >95 % | basis | >time | >bytes | >as a file | >faster | >smaller | >as a file"
+    );
     let table = output::table(&headings, recommendations.chain(baselines));
+    let caption =
+        "Estimates for other budgets. Bytes are per image in a dataset, and ratios are against JPEG.";
     let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
     let nets = answer.nets.as_ref();
     let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));
@@ -145,9 +153,14 @@ fn text(view: &BuildView, answer: &Answer) -> String {
         )
     });
     output::sections(
-        [Some(table.to_string()), analysis, best_net, best_trial]
-            .into_iter()
-            .flatten(),
+        [
+            Some(format!("{caption}\n{table}")),
+            analysis,
+            best_net,
+            best_trial,
+        ]
+        .into_iter()
+        .flatten(),
     )
 }
 
@@ -185,7 +198,7 @@ fn row(recommendation: &Recommendation, reference: Option<&Baseline>) -> Vec<Str
     let Some(best) = recommendation.best else {
         return vec![within, "nothing fits".into()];
     };
-    let [time, space] = ratios(reference, best.time_us, best.bytes);
+    let [time, space, file] = ratios(reference, best.time_us, [best.bytes, best.image_bytes]);
     let [accuracy, interval, known_by] = candidate::accuracy(best);
     vec![
         within,
@@ -195,21 +208,29 @@ fn row(recommendation: &Recommendation, reference: Option<&Baseline>) -> Vec<Str
         known_by,
         units::measured(best.time_us, best.doubtful),
         units::bytes(best.bytes),
+        units::bytes(best.image_bytes),
         time,
         space,
+        file,
     ]
 }
 
-/// How many times faster and smaller something is than the reference.
-fn ratios(reference: Option<&Baseline>, time_us: f64, bytes: f64) -> [String; 2] {
-    let ratio = |baseline: f64, own: f64| format!("{:.1}×", baseline / own);
-    reference.map_or(["-".into(), "-".into()], |reference| {
-        [ratio(reference.time_us, time_us), ratio(reference.bytes, bytes)]
+/// How many times faster something is than the reference, and how many times smaller in a dataset and as a file.
+fn ratios(reference: Option<&Baseline>, time_us: f64, [bytes, file_bytes]: [f64; 2]) -> [String; 3] {
+    let ratios = reference.map(|jpeg| {
+        [
+            jpeg.time_us / time_us,
+            jpeg.bytes / bytes,
+            jpeg.bytes / file_bytes,
+        ]
+    });
+    ratios.map_or(["-"; 3].map(String::from), |ratios| {
+        ratios.map(|ratio| format!("{ratio:.1}×"))
     })
 }
 
 fn baseline_row(baseline: &Baseline, reference: Option<&Baseline>) -> Vec<String> {
-    let [time, space] = ratios(reference, baseline.time_us, baseline.bytes);
+    let [time, space, _] = ratios(reference, baseline.time_us, [baseline.bytes; 2]);
     vec![
         "baseline".into(),
         baseline.files.to_string(),
@@ -218,6 +239,7 @@ fn baseline_row(baseline: &Baseline, reference: Option<&Baseline>) -> Vec<String
         baseline.accuracy.map_or("-", |_| "measured").into(),
         units::measured(baseline.time_us, baseline.doubtful),
         units::bytes(baseline.bytes),
+        String::new(),
         time,
         space,
     ]

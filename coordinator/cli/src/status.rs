@@ -2,7 +2,7 @@
 
 use super::output::{self, Output};
 use super::recommendation::LEARNED_NOTHING;
-use super::{embedding, explore, net_search, pools, progress, trials};
+use super::{embedding, explore, lead, net_search, pools, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
 use imgcalc_client::missing_worker::waits_for;
 use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, time_left};
@@ -94,6 +94,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             .iter()
             .map(|missing| ("missing", missing.to_string()));
         output::sections([
+            lead::of(&answer),
             output::facts(facts),
             chain(&view, &plan, answer.measure()),
             precisions(&answer),

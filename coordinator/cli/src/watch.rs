@@ -119,6 +119,7 @@ impl Watch {
                 let chain = plan.progress(Stage::Chain).0;
                 let count = match planned.stage {
                     Stage::Trials => trial_count(plan),
+                    Stage::Confirm => "for the confirmation".into(),
                     Stage::Nets => net_search::stage_words(plan).unwrap_or_default(),
                     Stage::Profile
                     | Stage::Embedding
@@ -178,6 +179,7 @@ fn reported_as(stage: Stage) -> Option<&'static str> {
         | Stage::Trials
         | Stage::Compared
         | Stage::Baseline
+        | Stage::Confirm
         | Stage::Final => None,
     }
 }

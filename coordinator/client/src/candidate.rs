@@ -35,6 +35,7 @@ pub struct CandidateRow {
     accuracy_predicted: Option<f64>,
     top5_accuracy: Option<f64>,
     measured: bool,
+    beats_guessing: Option<bool>,
     bucket: usize,
 }
 
@@ -60,6 +61,7 @@ pub fn value(candidate: &Candidate) -> CandidateRow {
         accuracy_predicted: candidate.accuracy_predicted,
         top5_accuracy: candidate.top5_accuracy,
         measured: candidate.measured,
+        beats_guessing: candidate.beats_guessing,
         bucket: candidate.bucket,
     }
 }
@@ -70,10 +72,15 @@ pub fn accuracy(candidate: &Candidate) -> [String; 3] {
         (Some(low), Some(high)) => format!("{:.1}–{:.1}", 100.0 * low, 100.0 * high),
         _ => "-".into(),
     };
-    let known_by = if candidate.measured {
-        "measured"
-    } else {
-        "predicted"
-    };
-    [percent(candidate.accuracy), interval, known_by.into()]
+    [percent(candidate.accuracy), interval, basis(candidate).into()]
+}
+
+/// Whether an accuracy was measured or predicted, and whether it is not clearly better than guessing.
+pub fn basis(candidate: &Candidate) -> &'static str {
+    match (candidate.measured, candidate.beats_guessing) {
+        (true, Some(false)) => "measured, like guessing",
+        (true, _) => "measured",
+        (false, Some(false)) => "predicted, maybe guessing",
+        (false, _) => "predicted",
+    }
 }

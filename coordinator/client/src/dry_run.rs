@@ -5,13 +5,16 @@ mod words;
 
 pub use summary::Summary;
 
-use crate::progress;
+use crate::confirm::Forecast;
 use crate::spec_file::{self, SpecFile};
 use crate::units::duration;
+use crate::{classes, progress};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Build;
-use imgcalc_planning::plan::{Plan, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse};
+use imgcalc_planning::plan::{
+    Plan, Planned, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse,
+};
 use imgcalc_planning::search::Budget;
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_planning::time_budget::TimeBudget;
@@ -19,7 +22,7 @@ use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::space::Infeasible;
-use imgcalc_shared::task::{Task, TaskId};
+use imgcalc_shared::task::Task;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use summary::ResolvedBudget;
@@ -90,6 +93,8 @@ pub fn dry_run(
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
     let hours = earlier.and_then(|earlier| hours(&build, &whole, earlier));
+    let confirmation = build.confirmation().map(|request| Forecast::of(&build, request));
+    let confirming = confirmation.iter().flat_map(Forecast::lines).collect::<Vec<_>>();
     let value = Summary {
         formats: space,
         feasible: feasible.len(),
@@ -124,6 +129,7 @@ pub fn dry_run(
             .collect(),
         hours,
         simplified: is_simplified,
+        confirmation,
         cost_epochs: cost,
         cost_epochs_brute_force: brute_force,
     };
@@ -226,6 +232,10 @@ pub fn dry_run(
                 ),
             ),
         ]);
+        facts.extend(["confirmation", ""].into_iter().zip(confirming));
+        let dataset = &surroundings.dataset;
+        let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
+        facts.extend(advice.map(|advice| ("measure", advice)));
         if is_simplified {
             let words = "there are too many rounds to go through, so these figures assume evenly spaced buckets in one round";
             facts.push(("estimate", words.into()));
@@ -255,19 +265,26 @@ fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
     if (earlier.dataset, earlier.images, &earlier.net) != (build.dataset, build.images, &build.net) {
         return None;
     }
-    let trainings = |plan: &Plan| -> Vec<(TaskId, f64)> {
-        let trainings = plan.tasks.iter();
-        let trainings = trainings.filter(|planned| matches!(planned.task, Task::Train(_)));
-        trainings.map(|planned| (planned.id, planned.cost)).collect()
-    };
     let (mut seconds, mut cost) = (0.0, 0.0);
-    for (task, its_cost) in trainings(plan) {
-        if let Some(trained) = before.results.trained(&task) {
+    for planned in &plan.tasks {
+        if let Some(trained) = before.results.trained(&planned.id) {
             seconds += trained.seconds;
-            cost += its_cost;
+            cost += planned.cost;
         }
     }
-    let all: f64 = trainings(whole).iter().map(|(_, cost)| cost).sum();
+    let is_searching =
+        |planned: &&Planned| matches!(planned.task, Task::Train(_)) && planned.stage != Stage::Confirm;
+    let searching: f64 = whole
+        .tasks
+        .iter()
+        .filter(is_searching)
+        .map(|planned| planned.cost)
+        .sum();
+    // Made-up accuracies would end the searches of a confirmation early, so it counts with its whole budget.
+    let confirming = build
+        .confirmation()
+        .map(|request| Forecast::of(build, request).cost_epochs_max);
+    let all = searching + confirming.unwrap_or(0.0);
     (cost > 0.0).then(|| seconds / cost * all / 3600.0)
 }
 
@@ -297,7 +314,7 @@ fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
     let splits = Splits {
         train: training.train_images.unwrap_or(1).max(1024),
         validation: training.validation_images.unwrap_or(1).max(1024),
-        test: training.test_images.unwrap_or(0),
+        test: training.test_images.unwrap_or(1).max(10_000),
     };
     DatasetFacts {
         digest: Digest::of(b"imagined"),
@@ -307,6 +324,7 @@ fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
         splits,
         has_jpeg_files: false,
         truth: spec.net.truth(),
+        labels: Vec::new(),
     }
 }
 

@@ -2,18 +2,21 @@
 //!
 //! - Where the ledger is: [`target`], [`source`], [`data_dir`], [`offline`], [`copy`], [`old_ledger`].
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
-//!   [`control`], [`refinement`].
+//!   [`control`], [`refinement`], [`confirm`], [`classes`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
-//!   [`units`].
+//!   [`lead`], [`units`].
 //!
 //! Nothing here writes to stdout.
 
 pub mod candidate;
+pub mod classes;
+pub mod confirm;
 pub mod control;
 pub mod copy;
 pub mod data_dir;
 pub mod dry_run;
 pub mod first_weights;
+pub mod lead;
 pub mod limits;
 pub mod logs;
 pub mod min_accuracy;

@@ -1,8 +1,8 @@
 //! The minimum accuracy of a query: absolute, or relative to that of JPEG.
 
-use crate::units::{self, percent};
+use crate::units;
 use anyhow::Context;
-use imgcalc_planning::explore::{Answer, Candidate};
+use imgcalc_planning::explore::Answer;
 use std::str::FromStr;
 
 /// Accuracies are quotients of counts, so a format can lose exactly the allowed share. Rounding must not exclude it.
@@ -54,20 +54,6 @@ impl FromStr for MinAccuracy {
             format!("{text:?} is not a share from 0 to 1; use a value such as 0.85, 85% or \"jpeg - 1%\"")
         })
     }
-}
-
-/// Names the fastest and the smallest of the formats that reach this accuracy; `None` if there are none.
-pub fn cheapest(found: &[&Candidate], accuracy: f64) -> Option<String> {
-    let fastest = found.iter().min_by(|a, b| a.time_us.total_cmp(&b.time_us))?;
-    let smallest = found.iter().min_by(|a, b| a.bytes.total_cmp(&b.bytes))?;
-    Some(format!(
-        "of the formats that reach {}, the fastest is {} ({}) and the smallest is {} ({})",
-        percent(Some(accuracy)),
-        fastest.format,
-        units::time(fastest.time_us),
-        smallest.format,
-        units::bytes(smallest.bytes)
-    ))
 }
 
 #[cfg(test)]

@@ -57,7 +57,7 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
     }
     let version = |planned: &Planned| view.results.version_of(&planned.task, &view.build.versions);
     let can_run = |planned: &Planned, worker: &WorkerView| {
-        let runs = |versions: &Versions| versions.runs(planned.task.kind_name(), version(planned));
+        let runs = |versions: &Versions| versions.takes(&planned.task, version(planned));
         is_of_class(planned, worker) && worker.versions.as_ref().is_none_or(runs)
     };
     if !suitable

@@ -78,8 +78,9 @@ pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
         let epoch = found.map_or(mean, |found| build.epoch_cost(build.shape(found.facts.format)));
         plan.trials_unknown as f64 * epochs_per_trial(&search.search) * epoch
     });
-    let baselines = plan.baselines_unknown as f64 * f64::from(build.scratch.epochs);
-    let unknown = unknown * mean * epochs + nets.sum::<f64>() + trials + baselines;
+    let whole = plan.baselines_unknown + plan.confirm.trainings_unknown;
+    let whole = whole as f64 * f64::from(build.scratch.epochs);
+    let unknown = unknown * mean * epochs + nets.sum::<f64>() + trials + whole;
     let left = cost_left + unknown;
     let workers = view.running.len().max(1) as f64;
     // Workers share the trainings, but those that depend on one another run in sequence.

@@ -67,7 +67,10 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
         refinements
             .filter_map(|amendment| match amendment {
                 Amendment::Refine { bucket, formats } => Some((*bucket, *formats)),
-                Amendment::Budget(_) | Amendment::Slots { .. } | Amendment::Deploy { .. } => None,
+                Amendment::Budget(_)
+                | Amendment::Slots { .. }
+                | Amendment::Deploy { .. }
+                | Amendment::Confirm(_) => None,
             })
             .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))
     };

@@ -5,6 +5,7 @@ use anyhow::{Context, anyhow, bail};
 use imgcalc_data::{Base, dataset, local_files, nets};
 use imgcalc_planning::spec::{DatasetFacts, Spec, StartSpec, Surroundings};
 use imgcalc_program::arguments;
+use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::task::Failure;
 use imgcalc_shared::training::Net;
@@ -58,8 +59,16 @@ fn text(bytes: &[u8]) -> anyhow::Result<&str> {
 }
 
 pub fn dataset(file: &SpecFile) -> anyhow::Result<DatasetFacts> {
-    let manifest = find(file, "dataset", &file.spec.dataset, dataset::load_by_name)?;
-    Ok(DatasetFacts::from(&manifest))
+    let load = |base: &Base, name: &str| facts(base, &dataset::load_by_name(base, name)?);
+    find(file, "dataset", &file.spec.dataset, load)
+}
+
+/// The facts about a dataset, with its labels.
+pub(crate) fn facts(base: &Base, manifest: &Manifest) -> Result<DatasetFacts, Failure> {
+    Ok(DatasetFacts {
+        labels: dataset::load_labels(base, manifest)?,
+        ..manifest.into()
+    })
 }
 
 /// Everything outside the spec that a build depends on: the dataset, the hardware class, and the script and

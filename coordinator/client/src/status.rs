@@ -1,9 +1,11 @@
 //! The progress and the results of a build, as `--json` and the page's API give them.
 
+use crate::lead::Lead;
 use crate::progress;
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
 use imgcalc_planning::build::BuildId;
+use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_planning::explore::{Answer, BytesRead, ChainLink, NetSearchFacts, SearchFacts, StrategyFacts};
 use imgcalc_planning::plan::Plan;
@@ -16,6 +18,7 @@ use serde::Serialize;
 #[derive(Serialize)]
 pub struct Headline<'a> {
     build: &'a BuildId,
+    lead: Option<Lead>,
     state: String,
     refused: Option<&'a str>,
     tasks_done: usize,
@@ -33,6 +36,8 @@ pub struct Headline<'a> {
 pub struct Status<'a> {
     #[serde(flatten)]
     headline: Headline<'a>,
+    confirmation: Option<&'a Confirmation>,
+    guessing: Option<f64>,
     /// Whether a coordinator is running.
     coordinator: bool,
     bytes_beside: BytesRead,
@@ -57,6 +62,7 @@ impl<'a> Headline<'a> {
         let (tasks_done, tasks_expected) = plan.counts();
         Headline {
             build: &view.id,
+            lead: Lead::of(answer),
             state: view.phase.to_string(),
             refused: refusal(&view.phase),
             tasks_done,
@@ -81,6 +87,8 @@ impl<'a> Status<'a> {
     ) -> Self {
         Status {
             headline: Headline::new(view, plan, answer, waits),
+            confirmation: answer.confirmation.as_ref(),
+            guessing: answer.guessing,
             coordinator,
             bytes_beside: progress::bytes_beside(view, plan),
             batch_size: plan.findings.batch.unwrap_or(view.build.scratch.batch_size),

@@ -1,5 +1,6 @@
 //! Submits a build to running coordinators.
 
+use crate::confirm::timing_class;
 use crate::control::direct;
 use crate::recorded::Recorded;
 use crate::source::Source;
@@ -45,7 +46,10 @@ pub async fn submit(
         None => only_class(&mut source).await?,
     };
     let surroundings = spec_file::surroundings(file, dataset, hardware)?;
-    let build = file.spec.resolve(&surroundings)?;
+    let mut build = file.spec.resolve(&surroundings)?;
+    if let (Some(confirm), Some(_)) = (&mut build.confirm, &recorded) {
+        confirm.hardware = timing_class(&source.overview().await?, &build.hardware);
+    }
     let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
     if let Some(records) = records {
         let record_json = to_wire(&records);

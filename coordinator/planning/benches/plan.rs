@@ -94,6 +94,7 @@ fn build(sampled: u16, per_bucket: u16, more: &str) -> anyhow::Result<Build> {
         },
         has_jpeg_files: false,
         truth: Truth::Classes,
+        labels: Vec::new(),
     };
     let surroundings = Surroundings {
         base: "file:///b".into(),

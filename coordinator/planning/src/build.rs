@@ -1,18 +1,23 @@
 //! A build: a spec resolved against its dataset and hardware. Nothing else influences the outcome.
 
+mod amendment;
+
+pub use amendment::Amendment;
+
 use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
+use crate::confirm::Confirm;
 use crate::embedding::EmbeddingSearch;
-use crate::search::{Budget, HyperSearch, NetSearch, PARALLEL_MAX, Slots};
+use crate::search::{Budget, HyperSearch, NetSearch, Slots};
 use crate::sensitivity::Sensitivity;
 use crate::time_budget::TimeBudget;
 use crate::versions::BuildVersions;
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::{Subset, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::space::Space;
-use imgcalc_shared::task::{Files, Input, Start};
-use imgcalc_shared::training::{Hyper, InputShape, Net, Representation};
+use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start};
+use imgcalc_shared::training::{Hyper, InputShape, Measure, Net, Representation};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a build: the name from its spec, then the first 8 digits of its content hash.
@@ -35,8 +40,8 @@ pub struct Build {
     /// 1 or 3.
     pub channels: u16,
     pub classes: u32,
-    /// Number of images used from each split.
-    pub images: Splits,
+    /// The images that are used. Where they start in their splits is not part of the identity.
+    pub images: Subset,
     pub space: Space,
     pub net: Net,
     /// Hyper-parameters for trainings from scratch.
@@ -83,6 +88,9 @@ pub struct Build {
     pub times: Vec<TimeBudget>,
     /// Space budgets for the answer, in bytes. If empty, they are chosen in the same way.
     pub spaces: Vec<f64>,
+    /// The confirmation that the spec asks for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirm: Option<Confirm>,
     /// Requests made after the build was submitted, in order. Not part of the identity: they add to the build's
     /// findings but never change them.
     pub amendments: Vec<Amendment>,
@@ -91,42 +99,17 @@ pub struct Build {
     pub versions: BuildVersions,
 }
 
-/// A request that goes beyond the spec of a build.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-pub enum Amendment {
-    /// Trains more formats from a bucket, whether or not it was sampled.
-    Refine {
-        /// Index of the bucket, fastest first.
-        bucket: u16,
-        /// Total number of formats to train in the bucket, including those already trained; `None` for all of
-        /// them.
-        formats: Option<u16>,
-    },
-    /// Raises the total budget of a search; limits that are not specified stay as they are. It applies to the
-    /// search over hyper-parameters, or to the search over nets if that is the only one. If there are both, the
-    /// hyper-parameter search depends on the best net, so more nets would force it to start again.
-    Budget(Budget),
-    /// Raises the number of concurrent trials in the hyper-parameter search.
-    Slots {
-        slots: u16,
-        /// Sequence number of the last result before the change. The ledger fills it in.
-        after: u64,
-    },
-    /// Trains the net in full on one format, for deployment.
-    Deploy {
-        format: Format,
-        /// Number of test images on which its accuracy is measured.
-        test: u32,
-    },
-}
-
 impl Build {
     /// The id of this build. Equal builds have equal ids, wherever their data is stored.
     pub fn id(&self) -> BuildId {
         let identity = Build {
             base: String::new(),
             dataset_name: String::new(),
+            images: self.images.at_start(),
+            confirm: self.confirm.clone().map(|confirm| Confirm {
+                hardware: String::new(),
+                ..confirm
+            }),
             amendments: Vec::new(),
             versions: BuildVersions::default(),
             ..self.clone()
@@ -135,56 +118,31 @@ impl Build {
         BuildId(format!("{}-{}", self.name, &digest[..8]))
     }
 
-    /// Returns why this build cannot accept an amendment, or `None` if it can.
-    pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
-        match amendment {
-            Amendment::Refine { bucket, .. } if *bucket >= self.buckets => Some(format!(
-                "there is no bucket {bucket}: build {} has {}, counted from 0",
-                self.id(),
-                self.buckets
-            )),
-            Amendment::Refine { formats: Some(0), .. } => {
-                Some("a refinement needs at least one format".into())
-            }
-            Amendment::Refine { .. } => None,
-            Amendment::Deploy { .. } if self.net.detector().is_some() => Some(format!(
-                "build {0} trains a detector, but only classifiers can be deployed; `imgcalc status {0} --json` names its \
-                 weights",
-                self.id()
-            )),
-            Amendment::Deploy { format, .. } => {
-                let (feasible, _) = self.space.split(self.size);
-                let is_missing = !feasible.contains(format);
-                is_missing.then(|| format!("{format} is not a feasible format of build {}", self.id()))
-            }
-            Amendment::Budget(more) => match (&self.search_hyper, &self.search_nets) {
-                (None, None) => Some(format!("build {} has no search", self.id())),
-                (None, Some(search)) => search.unfit(more),
-                (Some(search), _) => search.search.budget.unfit(more),
-            },
-            Amendment::Slots { .. } if self.search_hyper.is_none() => Some(format!(
-                "build {} has no search over hyper-parameters, so there is no number of trials to raise",
-                self.id()
-            )),
-            Amendment::Slots { slots, .. } => {
-                let now = self.search_slots().map_or(0, |slots| slots.now());
-                let fits = (now..=PARALLEL_MAX.into()).contains(&usize::from(*slots));
-                (!fits).then(|| {
-                    format!(
-                        "{slots} trials at once: must be from {now}, the current number, to {PARALLEL_MAX}; to run fewer, \
-                         give the search fewer workers"
-                    )
-                })
-            }
-        }
+    /// Whether release af1066c7 cannot read it.
+    pub fn has_later_inputs(&self) -> bool {
+        self.confirm.is_some()
+            || self.images != self.images.at_start()
+            || !self.scratch.measure.is_plain()
+            || self.baselines.iter().any(|files| files.input().is_multiplied())
     }
 
-    /// The formats to deploy, each with its number of test images.
-    pub fn deployments(&self) -> impl Iterator<Item = (Format, u32)> {
-        self.amendments.iter().filter_map(|amendment| match amendment {
-            Amendment::Deploy { format, test } => Some((*format, *test)),
-            Amendment::Refine { .. } | Amendment::Budget(_) | Amendment::Slots { .. } => None,
-        })
+    /// The files that a confirmation compares with: the first baseline, if that is JPEG of full size.
+    pub fn reference(&self) -> Files {
+        let first = self
+            .baselines
+            .first()
+            .copied()
+            .filter(|files| files.is_whole_jpeg());
+        first.unwrap_or(Files::Encoded(Encoding::divided(Codec::Jpeg(75), 1)))
+    }
+
+    /// What the accuracies of its net mean, for headings. `measure` applies only to a classifier.
+    pub fn measure_words(&self, measure: Measure) -> &'static str {
+        match self.net.truth() {
+            Truth::Classes => measure.words(),
+            Truth::Boxes => "box mAP@50",
+            Truth::Masks => "mask mAP@50",
+        }
     }
 
     /// The number of concurrent trials in the hyper-parameter search, and how it has changed over time.
@@ -227,33 +185,12 @@ impl Build {
     fn raised(&self, budget: Budget) -> Budget {
         let raise = |budget: Budget, amendment: &Amendment| match amendment {
             Amendment::Budget(more) => budget.raised(*more),
-            Amendment::Refine { .. } | Amendment::Slots { .. } | Amendment::Deploy { .. } => budget,
+            Amendment::Refine { .. }
+            | Amendment::Slots { .. }
+            | Amendment::Deploy { .. }
+            | Amendment::Confirm(_) => budget,
         };
         self.amendments.iter().fold(budget, raise)
-    }
-
-    /// Whether earlier requests already cover an amendment.
-    pub fn covers(&self, amendment: &Amendment) -> bool {
-        match amendment {
-            Amendment::Refine { .. } => self.amendments.iter().any(|earlier| earlier.covers(amendment)),
-            Amendment::Budget(more) => self
-                .search_budget()
-                .is_none_or(|budget| budget.raised(*more) == budget),
-            Amendment::Deploy { .. } => self.amendments.contains(amendment),
-            Amendment::Slots { slots, .. } => {
-                let now = self.search_slots().map(|slots| slots.now());
-                now == Some(usize::from(*slots))
-            }
-        }
-    }
-
-    /// Adds an amendment. Returns false if earlier requests already cover it.
-    pub fn amend(&mut self, amendment: &Amendment) -> bool {
-        let is_covered = self.covers(amendment);
-        if !is_covered {
-            self.amendments.push(amendment.clone());
-        }
-        !is_covered
     }
 
     /// All budgets for inference time, each with its field in the spec.
@@ -347,43 +284,6 @@ impl Build {
     pub fn link_cost(&self, link: &Link) -> f64 {
         let epochs = self.hyper(link.parent.is_some(), None).epochs;
         f64::from(epochs) * self.epoch_cost(self.shape(link.format))
-    }
-}
-
-impl Amendment {
-    /// Whether this refinement already includes another one.
-    fn covers(&self, other: &Amendment) -> bool {
-        match (self, other) {
-            (
-                Amendment::Refine { bucket, formats },
-                Amendment::Refine {
-                    bucket: wanted_bucket,
-                    formats: wanted,
-                },
-            ) => {
-                let all = |formats: &Option<u16>| formats.unwrap_or(u16::MAX);
-                bucket == wanted_bucket && all(formats) >= all(wanted)
-            }
-            _ => false,
-        }
-    }
-}
-
-impl std::fmt::Display for Amendment {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Amendment::Refine {
-                bucket,
-                formats: None,
-            } => write!(f, "all formats of bucket {bucket}"),
-            Amendment::Refine {
-                bucket,
-                formats: Some(count),
-            } => write!(f, "{count} of the formats of bucket {bucket}"),
-            Amendment::Budget(budget) => write!(f, "a budget of {budget}"),
-            Amendment::Slots { slots, .. } => write!(f, "{slots} trials at once"),
-            Amendment::Deploy { format, .. } => write!(f, "the final training of {format}"),
-        }
     }
 }
 

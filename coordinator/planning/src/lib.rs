@@ -14,12 +14,13 @@ pub mod search;
 pub mod embedding;
 pub mod sensitivity;
 
+pub mod confirm;
+pub mod performance;
+
 pub mod versions;
 
 pub mod build;
 pub mod spec;
-
-pub mod performance;
 
 pub mod explore;
 

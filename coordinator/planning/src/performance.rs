@@ -92,7 +92,7 @@ pub fn measured(accuracy: f64, images: u32) -> Prediction {
 /// Whether a net has learned anything: whether the confidence interval of its accuracy, measured on `images` images,
 /// is entirely above the accuracy of always giving the same answer.
 pub fn is_better_than_guessing(trained: &Trained, images: u32) -> bool {
-    measured(trained.accuracy, images).low > trained.guessing
+    measured(trained.accuracy, trained.effective_images.unwrap_or(images)).low > trained.guessing
 }
 
 /// The best accuracy of each bucket. It is measured for buckets in which formats were trained. Elsewhere it is

@@ -1,7 +1,7 @@
 //! The plan: what a build still needs, derived from its results each time and never stored.
 //!
 //! [`plan`] is pure and deterministic, so a new leader, a resumed build and a replayed log derive the same
-//! tasks. The stages follow the data: profile → buckets → rounds of the chain → trials of searches → answer.
+//! tasks. The stages follow the data: profile → buckets → rounds of the chain → trials of searches → confirmation.
 //! A task that reads columns also adds the task that makes them.
 //!
 //! Strategies that are compared with the chain follow its rounds. A search on a format named in the spec
@@ -9,6 +9,7 @@
 //! chosen by profiling.
 
 mod chain;
+mod confirm;
 mod deploy;
 mod draft;
 mod embedding;
@@ -29,6 +30,7 @@ mod trials;
 use crate::build::Build;
 use crate::explore::{Answer, Findings};
 use crate::performance::is_better_than_guessing;
+pub use confirm::ConfirmProgress;
 use draft::Draft;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TaskId, TrainTask, Trained};
@@ -89,6 +91,7 @@ pub struct Plan {
     pub trials_unknown: usize,
     /// Number of tasks that a search over nets may still add.
     pub nets_unknown: usize,
+    pub confirm: ConfirmProgress,
     pub findings: Findings,
     /// Formats that fit the images of the dataset, densest first.
     pub feasible: Vec<Format>,
@@ -182,7 +185,11 @@ impl Plan {
         // Compared strategies also train the formats that are still to be chosen.
         let chain = self.chain_expected.saturating_sub(self.progress(Stage::Chain).1);
         let chains = chain * (1 + self.findings.compared.len());
-        let unknown = chains + self.baselines_unknown + self.trials_unknown + self.nets_unknown;
+        let unknown = chains
+            + self.baselines_unknown
+            + self.trials_unknown
+            + self.nets_unknown
+            + self.confirm.trainings_unknown;
         (ended, self.tasks.len() + unknown)
     }
 }
@@ -223,6 +230,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         None => baselines_unknown = build.baseline_inputs().len(),
         Some(_) => {}
     }
+    let confirm = confirm::plan(&mut draft, profiled && refused.is_none());
     let (mut tasks, findings) = draft.finish();
     // Only now, so that lost weights change neither the choice of tasks nor the findings.
     for planned in tasks.iter_mut().filter(|planned| results.is_lost(&planned.id)) {
@@ -234,7 +242,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         };
     }
     path::weigh(build, &mut tasks, ahead);
-    let complete = refused.is_some() || (complete && tasks.iter().all(Planned::has_ended));
+    let complete = refused.is_some() || (complete && confirm.is_over && tasks.iter().all(Planned::has_ended));
     Plan {
         tasks,
         chain_expected,
@@ -246,6 +254,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         } else {
             nets::unknown(build, &findings)
         },
+        confirm,
         findings,
         feasible,
         refused,

@@ -2,6 +2,7 @@
 
 mod aliases;
 mod check;
+mod confirm;
 mod embedding;
 mod resolve;
 mod search;
@@ -21,6 +22,7 @@ use imgcalc_shared::task::Files;
 use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 
+pub use confirm::{ConfirmSpec, Share};
 pub use embedding::{EmbeddingSpec, Method};
 pub use resolve::{DatasetFacts, Surroundings};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
@@ -71,6 +73,8 @@ pub struct Spec {
     /// The budgets for which the answer should recommend a format.
     #[serde(default)]
     pub answer: AnswerSpec,
+    /// The confirmation that ends the build, if any.
+    pub confirm: Option<ConfirmSpec>,
     /// The local workers that `imgcalc build` starts.
     #[serde(default)]
     pub workers: WorkersSpec,

@@ -39,7 +39,7 @@ impl Default for BuildVersions {
 
 impl BuildVersions {
     pub fn new(now: Versions) -> BuildVersions {
-        let raises = Vec::new();
+        let (now, raises) = (now.shortest(), Vec::new());
         BuildVersions { now, raises }
     }
 

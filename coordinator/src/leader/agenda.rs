@@ -191,6 +191,7 @@ impl Agenda {
             | Stage::Nets
             | Stage::Compared
             | Stage::Baseline
+            | Stage::Confirm
             | Stage::Final => was_last || self.tasks[at].decides,
         }
     }

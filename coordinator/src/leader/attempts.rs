@@ -188,6 +188,9 @@ fn outcome_words(outcome: &Outcome) -> String {
         | Outcome::ProfileTraining { .. }
         | Outcome::Proxies(_)
         | Outcome::Supernet(_)
-        | Outcome::Embed(_) => String::new(),
+        | Outcome::Embed(_)
+        | Outcome::Evaluate(_)
+        | Outcome::Sizes { .. }
+        | Outcome::ProfileAlternating { .. } => String::new(),
     }
 }

@@ -146,7 +146,10 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Proxies(_)
         | Task::Supernet(_)
         | Task::Train(_)
-        | Task::Embed(_) => quarantined.stage == Stage::Profile,
+        | Task::Embed(_)
+        | Task::Evaluate(_)
+        | Task::Sizes(_)
+        | Task::ProfileAlternating(_) => quarantined.stage == Stage::Profile,
     };
     measures_formats && !plan.findings.chain.is_empty()
 }

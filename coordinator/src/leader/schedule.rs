@@ -103,7 +103,7 @@ impl Core {
     /// Whether a worker runs the version that a task of a build has.
     fn runs(&self, worker: &str, build: &BuildId, planned: &Planned) -> bool {
         let versions = &self.workers.known[worker].facts.versions;
-        versions.runs(planned.task.kind_name(), self.version(build, planned))
+        versions.takes(&planned.task, self.version(build, planned))
     }
 
     /// Ready tasks by build, enough for these workers. The builds are in order of priority, then of

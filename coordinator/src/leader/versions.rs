@@ -6,7 +6,7 @@ use super::request::WorkerFacts;
 use crate::ledger::{Command, FIRST_FORMAT};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Planned, Results};
-use imgcalc_planning::versions::Raise;
+use imgcalc_planning::versions::{BuildVersions, Raise};
 use imgcalc_shared::task::Versions;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -46,19 +46,20 @@ impl Core {
 
     /// Why a worker cannot take some tasks of running builds.
     pub(super) fn left_out(&self, worker: &WorkerFacts) -> Vec<String> {
-        let mut reasons = Vec::new();
+        let (newest, mut reasons) = (BuildVersions::new(self.versions.clone()), Vec::new());
         for (id, agenda) in self.running_agendas() {
-            let versions = &self.state.builds()[id].build.versions;
-            if versions.now == worker.versions && versions.raises.is_empty() {
+            if worker.versions == self.versions && self.state.builds()[id].build.versions == newest {
                 continue;
             }
             let open = agenda.tasks().iter().filter(|planned| !planned.has_ended());
             let needed: BTreeSet<(&str, u32)> = open
-                .map(|planned| (planned.task.kind_name(), self.version(id, planned)))
+                .map(|planned| (&planned.task, self.version(id, planned)))
+                .filter(|(task, version)| !worker.versions.takes(task, *version))
+                .map(|(task, version)| (task.kind_name(), version))
                 .collect();
             for (kind, version) in needed {
                 let runs = match worker.versions.0.get(kind) {
-                    Some(own) if *own == version => continue,
+                    Some(own) if *own == version => "only those with the inputs that it knows".into(),
                     Some(own) => format!("version {own}"),
                     None => "none of them".into(),
                 };

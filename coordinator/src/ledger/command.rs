@@ -106,6 +106,8 @@ impl Command {
     /// The first format of the ledger that can hold this command.
     pub fn format(&self) -> u32 {
         match self {
+            Command::Submit { build, .. } if build.has_later_inputs() => 2,
+            Command::Amend { amendment, .. } if amendment.has_later_inputs() => 2,
             Command::Submit { .. }
             | Command::Direct { .. }
             | Command::Amend { .. }

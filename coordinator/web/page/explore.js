@@ -1,6 +1,7 @@
 // The answer of a build: the best format within the budgets, and what images look like in it.
 
 import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
+import { Lead } from './lead.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
 import { Action, bytes, Empty, energy, filesName, interval, percent, Table, time, Trouble } from './parts.js';
@@ -48,16 +49,21 @@ function axes(formats) {
   ];
 }
 
+function basis({ measured, guesses }, at) {
+  const [known, doubt] = measured[at] ? ['measured', 'like guessing'] : ['predicted', 'maybe guessing'];
+  return guesses[at] ? `${known}, ${doubt}` : known;
+}
+
 /** The best format in a sentence, compared with the reference. */
 function Sentence({ formats, at, reference }) {
   const [accuracy, own] = [formats.accuracy[at], { time: formats.time_us[at], bytes: formats.bytes[at] }];
-  const known = [formats.measured[at] ? 'measured' : 'predicted', interval(formats.accuracy_low[at], formats.accuracy_high[at])];
+  const known = [basis(formats, at), interval(formats.accuracy_low[at], formats.accuracy_high[at])];
   const compared = (own, other, less, more) => (own <= other ? `${(other / own).toFixed(1)}× ${less}` : `${(own / other).toFixed(1)}× ${more}`);
   return html`<p class="answer" aria-live="polite">
     <b class="format">${formats.format[at]}</b> ${accuracy == null
       ? 'has no known accuracy until the first training has finished.'
-      : html`has an accuracy of <b>${percent(accuracy)}</b> <span>(${known.filter(Boolean).join(', ')})</span>.`}
-    ${' '}An image takes <b>${time(own.time)}</b> and <b>${bytes(own.bytes)}</b>${reference ? html`. That is
+      : html`has an estimated accuracy of <b>${percent(accuracy)}</b> <span>(${known.filter(Boolean).join(', ')})</span>.`}
+    ${' '}An image takes <b>${time(own.time)}</b> and <b>${bytes(own.bytes)}</b> in a dataset${reference ? html`. That is
     ${' '}<b>${compared(own.time, reference.time_us, 'faster', 'slower')}</b> and <b>${compared(own.bytes, reference.bytes, 'smaller', 'larger')}</b>
     ${' '}than ${filesName(reference.files)}${reference.accuracy == null ? '' : ` (accuracy ${percent(reference.accuracy)})`}.` : '.'}
   </p>`;
@@ -108,7 +114,7 @@ function Listed({ data, pick, ranges, setRanges }) {
   const row = at => [
     html`<button type="button" class="link" aria-pressed=${at === chosen} onClick=${() => pick(at)}>${formats.format[at]}</button>`,
     percent(formats.accuracy[at]), interval(formats.accuracy_low[at], formats.accuracy_high[at]) || '–',
-    formats.accuracy[at] == null ? '–' : formats.measured[at] ? 'measured' : 'predicted',
+    formats.accuracy[at] == null ? '–' : basis(formats, at),
     time(formats.time_us[at]) + (formats.doubtful[at] ? '?' : ''), time(formats.latency_us[at]), bytes(formats.bytes[at]),
   ];
   const table = useMemo(() => best.length > 0 && html`<${Table} caption=${`Best ${best.length} of ${found.length.toLocaleString()} formats within the budgets`} shown
@@ -121,7 +127,7 @@ const Loading = ({ id }) => html`<p class="unseen" role="status">Loading formats
   <div class="loading" inert>
     <section class="limits">${['time', 'bytes', 'accuracy'].map(name => html`<${BlankLimit} name=${name} />`)}</section>
     <section>
-      <p class="pending"><b class="format">…</b> has an accuracy of <b>…</b> <span>(loading)</span></p>
+      <p class="pending"><b class="format">…</b> has an estimated accuracy of <b>…</b> <span>(loading)</span></p>
       <div class="heading next"><p class="quiet">The same query on the command line: <code>imgcalc explore ${id} …</code></p></div>
     </section>
     <section>
@@ -149,11 +155,12 @@ export function Explore({ id, build, reload, query }) {
   const axesOf = useAxes(() => axes(formats), [formats]);
   const isRanged = Object.keys(ranges).length > 0;
   const found = useMemo(() => (formats ? admitted(formats, limits).filter(isRanged ? selects(axesOf(), ranges) : () => true) : []), [formats, limits, ranges]);
-  const at = picked && formats ? formats.format.indexOf(picked) : -1;
+  const isOpen = !isRanged && Object.values(limits).every(limit => limit === undefined);
+  const at = formats ? formats.format.indexOf(picked ?? (isOpen ? build.confirmed : null)) : -1;
   const chosen = at >= 0 ? at : found[0];
   const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
   const pick = useCallback(at => setPicked(formats.format[at]), [formats]);
-  if (!data && !problem) return html`<${Loading} id=${id} />`;
+  if (!data && !problem) return html`<${Lead} id=${id} build=${build} reload=${reload} /><${Loading} id=${id} />`;
   if (!formats) {
     return html`<${Trouble} problem=${problem} />${data && html`<${Empty}>No format has been measured yet. <a href=${`#/build/${encodeURIComponent(id)}/progress`}>View progress.</a></${Empty}>`}`;
   }
@@ -174,6 +181,7 @@ export function Explore({ id, build, reload, query }) {
   };
   const hasLimit = name => formats[LIMITS[name].column].some(value => value != null);
   return html`<${Trouble} problem=${problem} />
+    <${Lead} id=${id} build=${build} reload=${reload} />
     <section class="limits" aria-label="Budgets">
       ${Object.keys(LIMITS).filter(hasLimit).map(name => html`<${Limit} key=${name} name=${name} values=${formats[LIMITS[name].column]} value=${limits[name]} set=${set(name)} />`)}
     </section>

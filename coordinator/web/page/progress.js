@@ -8,7 +8,7 @@ import { html, useState } from './vendor.js';
 const STAGES = {
   profile: 'Measure times and sizes', embedding: 'Embed formats', columns: 'Make columns', chain: 'Train the chain',
   nets: 'Search for nets', trials: 'Search for hyper-parameters', compared: 'Compare strategies', baseline: 'Train baselines',
-  final: 'Train for deployment',
+  confirm: 'Confirm the answer', final: 'Train for deployment',
 };
 
 export function Progress({ id, build, reload }) {

@@ -6,6 +6,7 @@
 //! - [`scatter`], [`buckets`], [`chain`], [`curves`], [`overlay`], [`strategies`], [`bars`], [`embedding`]: one figure each;
 //!   [`search`], [`nets`], [`sensitivity`]: the results of a search over hyper-parameters or nets, and of a
 //!   sensitivity analysis.
+//! - [`lead`]: the confirmation, or the best estimate.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
 //! - [`detections`]: a detector's precisions, and its boxes on a few images.
 //! - [`facts`], [`examples`]: what is collected from the build and its base.
@@ -20,6 +21,7 @@ mod detections;
 mod embedding;
 mod examples;
 mod facts;
+mod lead;
 mod nets;
 pub(crate) mod overlay;
 pub(crate) mod plot;
@@ -80,6 +82,7 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
     let name = escape(&facts.name);
     let parts = [
         head(answer, facts),
+        lead::section(answer),
         tiles(answer, facts),
         tables::recommendations(answer, recommendations),
         detections::figures(answer, &facts.examples),
@@ -124,7 +127,8 @@ fn head(answer: &Answer, facts: &ReportFacts) -> String {
             " The net is a detector, so accuracy on this page means {}.",
             answer.measure()
         ),
-        false => String::new(),
+        false if answer.measure.is_plain() => String::new(),
+        false => format!(" Accuracy on this page means {}.", answer.measure()),
     };
     let doubt = match answer.doubtful() {
         (0, _) => String::new(),
@@ -201,7 +205,11 @@ fn tiles(answer: &Answer, facts: &ReportFacts) -> String {
 }
 
 fn files_name(files: Files) -> String {
-    let Encoding { divisor, codec } = match files {
+    let Encoding {
+        divisor,
+        multiplier,
+        codec,
+    } = match files {
         Files::Source => return "JPEG source".into(),
         Files::SourceScaled => return "JPEG source scaled by the decoder".into(),
         Files::Encoded(encoding) => encoding,
@@ -221,7 +229,7 @@ fn files_name(files: Files) -> String {
     };
     match divisor {
         1 => codec,
-        divisor => format!("{codec}, 1/{divisor}"),
+        divisor => format!("{codec}, {multiplier}/{divisor}"),
     }
 }
 

@@ -18,7 +18,7 @@ use super::unreadable::{self, Refusal};
 use bytes::Bytes;
 use imgcalc_codec::column::{self, Choice, Footer, Header};
 use imgcalc_codec::{CodecError, Layout};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
@@ -36,7 +36,7 @@ pub fn make(
     base: &Base,
     manifest: &Manifest,
     formats: &[Format],
-    images: Splits,
+    images: Subset,
     stop: impl Fn() -> bool,
 ) -> Result<(u32, u64), Failure> {
     let (mut objects, mut bytes) = (0, 0);
@@ -59,7 +59,7 @@ pub fn stored_for(
     base: &Base,
     manifest: &Manifest,
     format: Format,
-    images: Splits,
+    images: Subset,
 ) -> Result<Choice, Failure> {
     let folder = column::folder(&manifest.digest);
     let existing: HashMap<String, ObjectVersion> = base.list_versions(&folder)?.into_iter().collect();
@@ -92,7 +92,7 @@ pub fn stored_or_made(
     base: &Base,
     manifest: &Manifest,
     format: Format,
-    images: Splits,
+    images: Subset,
 ) -> Result<Choice, Failure> {
     match stored_for(base, manifest, format, images) {
         Err(missing) if missing.class == FailureClass::BadData => {
@@ -105,7 +105,7 @@ pub fn stored_or_made(
 }
 
 /// The range of images in each column object for a subset.
-pub fn objects_of(manifest: &Manifest, images: Splits) -> Vec<Range<u32>> {
+pub fn objects_of(manifest: &Manifest, images: Subset) -> Vec<Range<u32>> {
     let mut objects: Vec<Range<u32>> = Vec::new();
     let group = |image: u32| image / manifest.row_group;
     for part in manifest

@@ -5,7 +5,9 @@ use super::pixels;
 use super::unreadable::{self, Refusal, check_replaceable};
 use bytes::Bytes;
 use imgcalc_codec::Picture;
-use imgcalc_shared::dataset::{Manifest, NAME_RULE, is_name, manifest_key, name_key, open_name, seal_name};
+use imgcalc_shared::dataset::{
+    Manifest, NAME_RULE, is_name, manifest_key, name_key, open_name, sample_start, seal_name,
+};
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::Failure;
@@ -109,6 +111,19 @@ pub fn load_labels(base: &Base, manifest: &Manifest) -> Result<Vec<u16>, Failure
         let key = &manifest.labels.key;
         Failure::bad_data(format!("the labels {key} in {} are damaged: {why}", base.url()))
     })
+}
+
+/// A representative run of at most `count` of the images in `range`, which is part of one split.
+pub fn sample(
+    base: &Base,
+    manifest: &Manifest,
+    range: Range<u32>,
+    count: u32,
+) -> Result<Range<u32>, Failure> {
+    check_range(manifest, &range)?;
+    let labels = load_labels(base, manifest)?;
+    let start = range.start + sample_start(&labels[range.start as usize..range.end as usize], count);
+    Ok(start..range.end.min(start.saturating_add(count)))
 }
 
 /// The objects in each image; `None` if the dataset is not for detection.

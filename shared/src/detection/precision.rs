@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 /// Maximum number of detections that count for each image and class, most confident first.
 pub const DETECTIONS_MAX: usize = 100;
+/// Number of samples in a [`Bootstrap`].
+pub const RESAMPLES: usize = 1000;
 /// The intersections over union from which a detection is right.
 const THRESHOLDS: [f32; 2] = [0.5, 0.75];
 /// Precision is read at a recall of 0, 0.01, …, 1.
@@ -60,18 +62,70 @@ pub fn mean_precision(truth: &[Vec<Instance>], found: &[Vec<Detection>], masks: 
     }
 }
 
+/// The accuracy of a detector, and how it varies with the images. All values are mAP@50.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Bootstrap {
+    /// On all images.
+    pub accuracy: f64,
+    /// For each class that has instances.
+    pub classes: BTreeMap<u16, f64>,
+    /// On [`RESAMPLES`] samples of the images, drawn with replacement. The samples depend only on the number of
+    /// images, so the values of two detectors can be compared in pairs.
+    pub resampled: Vec<f64>,
+}
+
+/// Compares detections with the truth, on all images and on bootstrap samples of them.
+pub fn bootstrap(truth: &[Vec<Instance>], found: &[Vec<Detection>], masks: bool) -> Bootstrap {
+    let (tallies, once) = (tallies(truth, found, masks), vec![1; truth.len()]);
+    let of_class = |(class, tally): (&u16, &Tally)| Some((*class, tally.average_precision(0, &once)?));
+    let resampled = |sample: usize| mean(&tallies, 0, &draws(sample, truth.len()));
+    Bootstrap {
+        accuracy: mean(&tallies, 0, &once),
+        classes: tallies.iter().filter_map(of_class).collect(),
+        resampled: (0..RESAMPLES).map(resampled).collect(),
+    }
+}
+
+/// How often each image occurs in a bootstrap sample.
+fn draws(sample: usize, images: usize) -> Vec<u32> {
+    let mut hasher = blake3::Hasher::new();
+    let mut bytes = vec![0; 4 * images];
+    hasher.update(format!("imgcalc-bootstrap {sample}").as_bytes());
+    hasher.finalize_xof().fill(&mut bytes);
+    let mut times = vec![0; images];
+    for random in bytes.as_chunks().0 {
+        times[((u64::from(u32::from_le_bytes(*random)) * images as u64) >> 32) as usize] += 1;
+    }
+    times
+}
+
 /// The results for one class in all images.
 #[derive(Default)]
 struct Tally {
-    /// Instances that are not crowds.
-    instances: usize,
-    /// For each threshold, the score of each detection that counts, and whether it is right.
-    judged: [Vec<(f32, bool)>; 2],
+    /// The image of each instance that is not a crowd.
+    instances: Vec<usize>,
+    /// For each threshold, the detections that count: their score, whether they are right, and their image.
+    judged: [Vec<(f32, bool, usize)>; 2],
 }
 
 fn at_thresholds(truth: &[Vec<Instance>], found: &[Vec<Detection>], masks: bool) -> [f64; 2] {
+    let (tallies, once) = (tallies(truth, found, masks), vec![1; truth.len()]);
+    [0, 1].map(|threshold| mean(&tallies, threshold, &once))
+}
+
+/// The mean over the classes that have instances, if each image counts as often as `times` says.
+fn mean(tallies: &BTreeMap<u16, Tally>, threshold: usize, times: &[u32]) -> f64 {
+    let each = tallies
+        .values()
+        .filter_map(|tally| tally.average_precision(threshold, times));
+    let (sum, classes) = each.fold((0.0, 0_u32), |(sum, classes), one| (sum + one, classes + 1));
+    sum / f64::from(classes.max(1))
+}
+
+/// The results by class, with the most confident detections first.
+fn tallies(truth: &[Vec<Instance>], found: &[Vec<Detection>], masks: bool) -> BTreeMap<u16, Tally> {
     let mut tallies: BTreeMap<u16, Tally> = BTreeMap::new();
-    for (truth, found) in truth.iter().zip(found) {
+    for (image, (truth, found)) in truth.iter().zip(found).enumerate() {
         let mut classes: BTreeMap<u16, (Vec<&Instance>, Vec<&Detection>)> = BTreeMap::new();
         for instance in truth {
             classes.entry(instance.class).or_default().0.push(instance);
@@ -80,20 +134,20 @@ fn at_thresholds(truth: &[Vec<Instance>], found: &[Vec<Detection>], masks: bool)
             classes.entry(detection.class).or_default().1.push(detection);
         }
         for (class, (truth, found)) in classes {
-            tallies.entry(class).or_default().add(&truth, found, masks);
+            tallies.entry(class).or_default().add(image, &truth, found, masks);
         }
     }
-    tallies.retain(|_, tally| tally.instances > 0);
-    [0, 1].map(|threshold| {
-        let each = tallies.values().map(|tally| tally.average_precision(threshold));
-        each.fold(0.0, |sum, one| sum + one) / tallies.len().max(1) as f64
-    })
+    for judged in tallies.values_mut().flat_map(|tally| &mut tally.judged) {
+        judged.sort_by(|a, b| b.0.total_cmp(&a.0));
+    }
+    tallies
 }
 
 impl Tally {
     /// Adds one image. Each detection, most confident first, takes the free instance that it overlaps most.
-    fn add(&mut self, truth: &[&Instance], mut found: Vec<&Detection>, masks: bool) {
-        self.instances += truth.iter().filter(|instance| !instance.crowd).count();
+    fn add(&mut self, image: usize, truth: &[&Instance], mut found: Vec<&Detection>, masks: bool) {
+        let counted = truth.iter().filter(|instance| !instance.crowd);
+        self.instances.extend(counted.map(|_| image));
         found.sort_by(|a, b| b.score.total_cmp(&a.score));
         let mut taken = [vec![false; truth.len()], vec![false; truth.len()]];
         for detection in found.into_iter().take(DETECTIONS_MAX) {
@@ -105,25 +159,31 @@ impl Tally {
                 match free.max_by(|&a, &b| overlaps[a].total_cmp(&overlaps[b])) {
                     Some(at) => {
                         taken[at] = true;
-                        judged.push((detection.score, true));
+                        judged.push((detection.score, true, image));
                     }
                     None if is_in_crowd => {}
-                    None => judged.push((detection.score, false)),
+                    None => judged.push((detection.score, false, image)),
                 }
             }
         }
     }
 
-    /// The mean, over all levels of recall, of the best precision at that recall or a higher one.
-    fn average_precision(&self, threshold: usize) -> f64 {
-        let mut judged = self.judged[threshold].clone();
-        judged.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let ranks = (1_u32..).zip(judged).filter(|(_, (_, is_right))| *is_right);
-        let point = |(right, (rank, _)): (u32, (u32, _))| {
-            let right = f64::from(right);
-            (right / self.instances as f64, right / f64::from(rank))
-        };
-        let mut curve: Vec<(f64, f64)> = (1..).zip(ranks).map(point).collect();
+    /// The mean, over all levels of recall, of the best precision at that recall or a higher one. Each image
+    /// counts as often as `times` says. `None` if there are then no instances.
+    fn average_precision(&self, threshold: usize, times: &[u32]) -> Option<f64> {
+        let instances: f64 = self.instances.iter().map(|&image| f64::from(times[image])).sum();
+        if instances == 0.0 {
+            return None;
+        }
+        let (mut rank, mut right, mut curve) = (0.0, 0.0, Vec::new());
+        for &(_, is_right, image) in &self.judged[threshold] {
+            let times = f64::from(times[image]);
+            rank += times;
+            if is_right && times > 0.0 {
+                right += times;
+                curve.push((right / instances, right / rank));
+            }
+        }
         let mut best: f64 = 0.0;
         for (_, precision) in curve.iter_mut().rev() {
             best = best.max(*precision);
@@ -135,7 +195,7 @@ impl Tally {
             let first = curve.partition_point(|(recall, _)| *recall < level);
             curve.get(first).map_or(0.0, |(_, precision)| *precision)
         };
-        (0..=RECALL_STEPS).map(at_level).sum::<f64>() / f64::from(RECALL_STEPS + 1)
+        Some((0..=RECALL_STEPS).map(at_level).sum::<f64>() / f64::from(RECALL_STEPS + 1))
     }
 }
 
@@ -168,6 +228,22 @@ mod tests {
         truth: Vec<Vec<Instance>>,
         found: Vec<Vec<Detection>>,
         map: MeanPrecision,
+    }
+
+    #[test]
+    fn a_bootstrap_sample_scores_like_a_dataset_with_its_images_repeated() {
+        let golden: Golden = serde_json::from_str(include_str!("../../tests/oracle/precision.json")).unwrap();
+        let ours = bootstrap(&golden.truth, &golden.found, false);
+        assert!((ours.accuracy - golden.map.boxes_50).abs() < 1e-9);
+        for sample in [0, 1, RESAMPLES - 1] {
+            let times = draws(sample, golden.truth.len());
+            let images = || (0..times.len()).flat_map(|image| vec![image; times[image] as usize]);
+            let truth = Vec::from_iter(images().map(|image| golden.truth[image].clone()));
+            let found = Vec::from_iter(images().map(|image| golden.found[image].clone()));
+            assert!(truth.len() == golden.truth.len() && times.contains(&0));
+            let expected = mean_precision(&truth, &found, false).boxes_50;
+            assert!((ours.resampled[sample] - expected).abs() < 1e-9, "{sample}");
+        }
     }
 
     /// `tests/oracle/precision.py` writes the golden file.

@@ -2,7 +2,7 @@
 
 use super::kind::{Facts, Kind};
 use super::{Guess, Outcome, Start};
-use crate::dataset::Splits;
+use crate::dataset::Subset;
 use crate::digest::Digest;
 use crate::format::{Format, Size};
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ pub struct ColumnsTask {
     /// Formats to store, all of one family. Each image is read and transformed only once for all of them.
     pub formats: Vec<Format>,
     /// Number of images per split that the columns must cover.
-    pub images: Splits,
+    pub images: Subset,
 }
 
 /// Size of the columns that were made.

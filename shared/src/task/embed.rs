@@ -2,7 +2,7 @@
 
 use super::kind::{Facts, Kind, is_share};
 use super::{Guess, Outcome, Start};
-use crate::dataset::Splits;
+use crate::dataset::Subset;
 use crate::digest::Digest;
 use crate::format::{Format, Size};
 use crate::training::Embedding;
@@ -21,7 +21,7 @@ pub struct EmbedTask {
     /// Digest of the dataset's contents.
     pub dataset: Digest,
     /// Number of images per split that the task may use.
-    pub images: Splits,
+    pub images: Subset,
     /// The formats to embed. Their columns are not needed: the task computes its inputs from pixels.
     pub formats: Vec<Format>,
     /// Training settings.
@@ -163,18 +163,14 @@ impl FormatVector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dataset::Splits;
+    use crate::dataset::Subset;
     use crate::space::Space;
     use crate::task::Task;
 
     fn task(formats: &[Format]) -> Task {
         Task::Embed(EmbedTask {
             dataset: Digest::of(b"d"),
-            images: Splits {
-                train: 10,
-                validation: 5,
-                test: 0,
-            },
+            images: Subset::first(10, 5, 0),
             formats: formats.to_vec(),
             embedding: Embedding {
                 dimensions: 3,

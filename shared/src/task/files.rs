@@ -17,11 +17,13 @@ pub enum Files {
 }
 
 /// How an image is scaled down and compressed, written `webp-75/2`: the codec, its quality, and the factor by which
-/// both sides are divided. Without scaling, it is written `webp-75`.
+/// both sides are divided. Without scaling, it is written `webp-75`; with three quarters of each side, `webp-75x3/4`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Encoding {
-    /// Divides height and width: 1, 2, 4 or 8.
+    /// Divides height and width: 1, 2, 4 or 8, and with a multiplier also 16.
     pub divisor: u8,
+    /// Multiplies height and width: 1, or an odd number below the divisor.
+    pub multiplier: u8,
     /// The compression.
     pub codec: Codec,
 }
@@ -65,7 +67,8 @@ pub enum Codec {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a known kind of file; write jpeg-source, jpeg-source-scaled, jpeg-75, jpeg-scaled-75/2, jpeg-dct-75, \
-     jpeg-dct-75-top24, webp-75, tfrecord-75, png, jxl, npz, raw, gzip, or webp-75/2 for half the height and width"
+     jpeg-dct-75-top24, webp-75, tfrecord-75, png, jxl, npz, raw, gzip, or webp-75/2 and webp-75x3/4 for a half \
+     and three quarters of the height and width"
 )]
 pub struct BadFiles(String);
 
@@ -95,19 +98,35 @@ impl Files {
     pub fn is_whole_jpeg(self) -> bool {
         match self {
             Files::Source | Files::SourceScaled => true,
-            Files::Encoded(Encoding { divisor, codec }) => divisor == 1 && matches!(codec, Codec::Jpeg(_)),
+            Files::Encoded(Encoding { divisor, codec, .. }) => {
+                divisor == 1 && matches!(codec, Codec::Jpeg(_))
+            }
         }
     }
 }
 
 impl Encoding {
+    /// Files in which both sides are divided by `divisor`.
+    pub fn divided(codec: Codec, divisor: u8) -> Encoding {
+        Encoding {
+            divisor,
+            multiplier: 1,
+            codec,
+        }
+    }
+
+    /// The area after scaling, as a share of the image's.
+    pub fn area_share(self) -> f64 {
+        (f64::from(self.multiplier) / f64::from(self.divisor)).powi(2)
+    }
+
     /// Size of an image of this size after scaling; `None` if its sides cannot be divided exactly.
     pub fn scaled(self, size: Size) -> Option<Size> {
         let divisor = u32::from(self.divisor);
         let is_exact = size.height.is_multiple_of(divisor) && size.width.is_multiple_of(divisor);
         is_exact.then_some(Size {
-            height: size.height / divisor,
-            width: size.width / divisor,
+            height: size.height / divisor * u32::from(self.multiplier),
+            width: size.width / divisor * u32::from(self.multiplier),
         })
     }
 
@@ -147,9 +166,10 @@ impl fmt::Display for Codec {
 impl fmt::Display for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whole = self.codec.to_string();
-        match self.divisor {
-            1 => f.pad(&whole),
-            divisor => f.pad(&format!("{whole}/{divisor}")),
+        match (self.multiplier, self.divisor) {
+            (1, 1) => f.pad(&whole),
+            (1, divisor) => f.pad(&format!("{whole}/{divisor}")),
+            (multiplier, divisor) => f.pad(&format!("{whole}x{multiplier}/{divisor}")),
         }
     }
 }
@@ -173,6 +193,10 @@ impl FromStr for Encoding {
                 Some((rest, divisor)) => (rest, divisor.parse().ok()?),
                 None => (text, 1),
             };
+            // The `x` in `jxl` is not followed by a number.
+            let multiplied = rest.rsplit_once('x');
+            let multiplied = multiplied.and_then(|(rest, multiplier)| Some((rest, multiplier.parse().ok()?)));
+            let (rest, multiplier) = multiplied.unwrap_or((rest, 1_u8));
             // A net takes up to three channels for colours.
             let (rest, top) = match rest.split_once("-top") {
                 Some((rest, top)) => (rest, Some(top.parse::<u8>().ok().filter(|top| *top > 3)?)),
@@ -197,8 +221,18 @@ impl FromStr for Encoding {
                     .into_iter()
                     .find(|codec| codec.to_string() == rest)?,
             };
-            let encoding = Encoding { divisor, codec };
+            let encoding = Encoding {
+                divisor,
+                multiplier,
+                codec,
+            };
             let divisors: &[u8] = match codec {
+                Codec::Jpeg(_) | Codec::Webp(_)
+                    if multiplier % 2 == 1 && (3..divisor).contains(&multiplier) =>
+                {
+                    &[4, 8, 16]
+                }
+                _ if multiplier != 1 => &[],
                 Codec::JpegScaled(_) => &[2, 4, 8],
                 Codec::JpegDct(_) | Codec::JpegDctTop { .. } => &[1],
                 _ => &[1, 2, 4, 8],
@@ -240,6 +274,8 @@ mod tests {
             "webp-75",
             "webp-75/2",
             "jpeg-50/8",
+            "webp-50x3/4",
+            "jpeg-50x5/16",
             "jpeg-scaled-75/2",
             "jpeg-dct-75",
             "tfrecord-75",
@@ -264,6 +300,12 @@ mod tests {
             "png-75",
             "webp-75/1",
             "webp-75/3",
+            "webp-75/16",
+            "webp-75x1/2",
+            "webp-75x2/4",
+            "webp-75x5/4",
+            "webp-75x3",
+            "pngx3/4",
             "webp-75/",
             "source",
         ] {
@@ -281,8 +323,10 @@ mod tests {
         let scaled = |text: &str| text.parse::<Encoding>().unwrap().scaled(size);
         assert_eq!(scaled("jpeg-75"), Some(size));
         assert_eq!(scaled("jpeg-75/4"), Some(Size { height: 6, width: 3 }));
+        assert_eq!(scaled("jpeg-75x3/4"), Some(Size { height: 18, width: 9 }));
         assert_eq!(scaled("jpeg-75/8"), None);
     }
+
     #[test]
     fn files_with_the_same_pixels_share_a_training() {
         let input = |text: &str| text.parse::<Files>().unwrap().input();

@@ -40,12 +40,17 @@ impl Input {
         }
     }
 
+    /// Whether it comes from files whose [`Encoding::multiplier`] is not 1.
+    pub fn is_multiplied(self) -> bool {
+        matches!(self, Input::Encoded(encoding) if encoding.multiplier != 1)
+    }
+
     /// Area of the net's input divided by the area of the image, for images of this size.
     pub fn area_share(self, size: Size) -> f64 {
         match self {
             Input::Format(format) => format.area_share(size),
             Input::Pixels => 1.0,
-            Input::Encoded(encoding) => f64::from(encoding.divisor).powi(-2),
+            Input::Encoded(encoding) => encoding.area_share(),
         }
     }
 }

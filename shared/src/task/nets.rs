@@ -2,7 +2,7 @@
 
 use super::kind::{Facts, Kind, is_share};
 use super::{EpochPoint, Guess, Input, Outcome, Start};
-use crate::dataset::Splits;
+use crate::dataset::Subset;
 use crate::digest::Digest;
 use crate::format::Size;
 use crate::net::NETS_PER_STEP;
@@ -16,7 +16,7 @@ pub struct ProxiesTask {
     /// Digest of the dataset's contents.
     pub dataset: Digest,
     /// Number of images per split. The batch is taken from the training images.
-    pub images: Splits,
+    pub images: Subset,
     /// A format, or pixels.
     pub input: Input,
     /// The form in which the net receives images.
@@ -39,7 +39,7 @@ pub struct SupernetTask {
     /// Digest of the dataset's contents.
     pub dataset: Digest,
     /// Number of images per split. The nets are scored on the validation images.
-    pub images: Splits,
+    pub images: Subset,
     /// A format, or pixels.
     pub input: Input,
     /// The nets to score; all have the same name, such as `resnet_like`.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessTask {
-    /// Source of the sample: the first validation images, or training images if there are too few.
+    /// Source of the sample: validation images, or training images if there are too few.
     pub dataset: Digest,
     /// The formats to measure, all of one family.
     pub formats: Vec<Format>,

@@ -2,7 +2,7 @@
 
 use super::kind::{Facts, Kind, is_share};
 use super::{Guess, Input, Outcome, Start};
-use crate::dataset::{ObjectRef, Splits};
+use crate::dataset::{ObjectRef, Subset};
 use crate::detection::{Detected, MeanPrecision};
 use crate::digest::Digest;
 use crate::format::Size;
@@ -16,7 +16,7 @@ pub struct TrainTask {
     /// Digest of the dataset's contents.
     pub dataset: Digest,
     /// Number of images used from each split.
-    pub images: Splits,
+    pub images: Subset,
     /// Input to the net: a format, pixels, or the files of a baseline.
     pub input: Input,
     /// The net to train.
@@ -51,9 +51,9 @@ pub struct Trained {
     pub weights: ObjectRef,
     /// Mean training loss of the last epoch.
     pub loss: f64,
-    /// Share of validation images that are classified correctly, 0 to 1.
+    /// Accuracy on the validation images by [`Hyper::measure`], 0 to 1.
     pub accuracy: f64,
-    /// Share of test images that are classified correctly, 0 to 1. `None` if the task uses no test images or
+    /// The same on the test images. `None` if the task uses no test images or
     /// stops before the last epoch.
     pub test_accuracy: Option<f64>,
     /// Share of validation images whose class is among the five most probable, 0 to 1. `None` unless the net
@@ -63,6 +63,9 @@ pub struct Trained {
     /// Accuracy achieved by always predicting the most common class among the validation images, 0 to 1. A net that
     /// does no better has learned nothing.
     pub guessing: f64,
+    /// For balanced accuracy: see [`crate::training::Measure::effective_images`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effective_images: Option<u32>,
     /// The results of a detector, whose accuracies are mean average precisions. `None` for a classifier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected: Option<Box<Detected>>,
@@ -172,6 +175,7 @@ impl Kind for TrainTask {
             test_accuracy: self.is_tested().then_some(last.accuracy),
             top5_accuracy: None,
             guessing: 0.0,
+            effective_images: None,
             detected: None,
             curve: vec![last],
             bytes_read: 1,

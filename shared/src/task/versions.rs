@@ -1,14 +1,22 @@
 //! The version of each kind of task. It is part of a task's id, so the results of different versions are never confused.
 
+use super::Task;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+/// Not a kind of task. Workers list it if they can read tasks with [`Task::has_later_inputs`].
+const LATER_INPUTS: &str = "later_inputs";
+
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 9] = [
+const CURRENT: [(&str, u32); 13] = [
     ("columns", 1),
     ("embed", 1),
+    ("evaluate", 1),
+    (LATER_INPUTS, 1),
     ("profile_access", 2),
+    ("profile_alternating", 1),
+    ("sizes", 1),
     ("profile_execute", 2),
     ("profile_files", 3),
     ("profile_training", 2),
@@ -66,6 +74,19 @@ impl Versions {
     /// Whether a worker with these versions can run this version of a kind.
     pub fn runs(&self, kind: &str, version: u32) -> bool {
         self.0.get(kind) == Some(&version)
+    }
+
+    /// Whether a worker with these versions can read this task, and run it at this version.
+    pub fn takes(&self, task: &Task, version: u32) -> bool {
+        self.runs(task.kind_name(), version) && (self.runs(LATER_INPUTS, 1) || !task.has_later_inputs())
+    }
+
+    /// The same versions, without the newer kinds that are still at their first version. [`Versions::of`] implies those,
+    /// and earlier coordinators can read a build only if it states no versions.
+    pub fn shortest(mut self) -> Versions {
+        let is_old = |kind: &str| UNSTATED.iter().any(|(old, _)| *old == kind);
+        self.0.retain(|kind, version| *version > 1 || is_old(kind));
+        self
     }
 
     /// The same versions, with the next one for this kind.

@@ -1,6 +1,6 @@
 //! Hyper-parameters of a training, and their limits.
 
-use super::{Augment, Representation};
+use super::{Augment, Measure, Representation};
 use crate::field::{FieldError, ensure, within};
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +44,9 @@ pub struct Hyper {
     /// of the images if they do not all fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_mib: Option<u32>,
+    /// What the accuracies of a classifier mean. It does not affect the weights.
+    #[serde(default, skip_serializing_if = "Measure::is_plain")]
+    pub measure: Measure,
 }
 
 /// The algorithm that updates the weights.
@@ -108,6 +111,7 @@ impl Default for Hyper {
             augment: Augment::default(),
             representation: Representation::default(),
             window_mib: None,
+            measure: Measure::default(),
         }
     }
 }

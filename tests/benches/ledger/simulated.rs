@@ -185,6 +185,7 @@ pub fn surroundings(base: &Path, side: u32, classes: u32, splits: Splits) -> Sur
         splits,
         has_jpeg_files: false,
         truth: Truth::Classes,
+        labels: Vec::new(),
     };
     Surroundings {
         base: format!("file://{}", base.display()),

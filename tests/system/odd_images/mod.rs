@@ -112,7 +112,7 @@ impl Stored {
         };
         let base = Base::open("memory://")?;
         let manifest = imgcalc_data::import(&base, &options, &())?.manifest;
-        let stored = columns::stored_for(&base, &manifest, self.format, manifest.splits)?;
+        let stored = columns::stored_for(&base, &manifest, self.format, manifest.splits.into())?;
         let all = 0..manifest.splits.total();
         Ok(columns::load_planes(&base, &manifest, &stored, self.format, all)?)
     }

@@ -3,7 +3,7 @@
 use crate::BATCH;
 use crate::images::Imported;
 use imgcalc_data::Base;
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Input, Start, Task, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
@@ -86,11 +86,7 @@ impl Training {
     pub fn run(&self, context: &mut Context) -> anyhow::Result<Trained> {
         let task = Task::Train(TrainTask {
             dataset: self.dataset,
-            images: Splits {
-                train: self.images,
-                validation: VALIDATION_IMAGES,
-                test: 0,
-            },
+            images: Subset::first(self.images, VALIDATION_IMAGES, 0),
             input: self.input,
             net: self.net.clone(),
             hyper: self.hyper(),

@@ -10,7 +10,7 @@ mod boxes;
 mod loss;
 
 use crate::EngineError;
-use crate::data::{Feed, Input};
+use crate::data::{Feed, Input, Planes};
 use crate::net::{Graph, Network, Pass};
 use imgcalc_shared::detection::{
     DETECTIONS_MAX, Detected, Detection, EXAMPLE_DETECTIONS_MAX, EXAMPLES, Edges, MASK_SIDE, Mask,
@@ -175,6 +175,24 @@ fn numbers(tensor: &Tensor) -> Result<Vec<f32>, EngineError> {
     Ok(Vec::try_from(flat.f_contiguous()?)?)
 }
 
+/// The objects that a detector finds in each image.
+pub(crate) fn detect(
+    network: &Network,
+    input: &Input,
+    planes: &Planes,
+) -> Result<Vec<Vec<Detection>>, EngineError> {
+    let detector = network.detector.as_ref();
+    let detector = detector.ok_or_else(|| EngineError::BadData("the net is not a detector".into()))?;
+    let _no_gradients = tch::no_grad_guard();
+    let mut found = Vec::with_capacity(planes.len());
+    for start in (0..planes.len()).step_by(BATCH_IMAGES) {
+        let values = planes.range(start, BATCH_IMAGES.min(planes.len() - start))?;
+        let prepared = input.prepare(values.f_to_kind(Kind::Float)?)?;
+        found.extend(detector.detect(&network.forward(&prepared, Pass::Evaluate)?)?);
+    }
+    Ok(found)
+}
+
 /// Runs a detector on all images of a feed and compares its detections with their annotations. `None` for a
 /// classifier. Every process in a team evaluates all images.
 pub(crate) fn evaluate(
@@ -187,13 +205,8 @@ pub(crate) fn evaluate(
         return Ok(None);
     };
     let mut found = Vec::with_capacity(feed.len());
-    let _no_gradients = tch::no_grad_guard();
     feed.each_window(window_bytes, |planes, _| {
-        for start in (0..planes.len()).step_by(BATCH_IMAGES) {
-            let values = planes.range(start, BATCH_IMAGES.min(planes.len() - start))?;
-            let prepared = input.prepare(values.f_to_kind(Kind::Float)?)?;
-            found.extend(detector.detect(&network.forward(&prepared, Pass::Evaluate)?)?);
-        }
+        found.extend(detect(network, input, planes)?);
         Ok(())
     })?;
     let example = |found: &Vec<Detection>| {

@@ -3,8 +3,11 @@
 use crate::data::{Feed, Input, Planes};
 use crate::net::{Definition, Network, Pass};
 use crate::{EngineError, Team, detector, device, weights};
+use imgcalc_shared::dataset::class_sizes;
+use imgcalc_shared::detection::Detection;
+use imgcalc_shared::training::Measure;
 use std::ops::Range;
-use tch::{Kind, Tensor};
+use tch::{Device, Kind, Tensor};
 
 const BATCH_IMAGES: usize = 512;
 /// First batch and stride for a process that works alone.
@@ -28,37 +31,64 @@ pub fn classify(
     planes: &Planes,
     classes: u16,
 ) -> Result<Vec<(u16, f32)>, EngineError> {
-    let definition = net.into();
-    let (device, shape) = (device::device(), planes.shape());
-    let mut network = Network::new(&definition, shape, classes, device)?;
-    let variables = network.variables();
-    let weights::Read {
-        values,
-        standard,
-        representation,
-    } = weights::read(weights, definition.net(), shape.channels, classes, variables)?;
-    let side = planes.blocks().side();
-    if standard.side != side {
-        return Err(EngineError::BadWeights(format!(
-            "they were trained on blocks of side {}, but the blocks of these images have side {side}",
-            standard.side
-        )));
-    }
-    network.fill(&values)?;
-    let input = Input::new(&representation, &standard, planes.blocks(), shape, device)?;
-    let mut found = Vec::with_capacity(planes.len());
-    for_each_batch(&network, &input, planes, ALL, |logits, _| {
-        let (probabilities, classes) = logits.f_softmax(1, Kind::Float)?.f_max_dim(1, false)?;
-        let classes = Vec::<i64>::try_from(classes)?
-            .into_iter()
-            .map(|class| class as u16);
-        found.extend(classes.zip(Vec::<f32>::try_from(probabilities)?));
-        Ok(())
-    })?;
-    Ok(found)
+    Predictor::new(&net.into(), weights, planes, classes)?.classify(planes)
 }
 
-/// Share of images that the net classifies correctly and, if there are more than five classes, the share whose class is
+/// A trained net that is ready for any number of images.
+pub struct Predictor {
+    network: Network,
+    input: Input,
+}
+
+impl Predictor {
+    /// Loads a net for images that are stored like those in `like`.
+    pub fn new(
+        definition: &Definition,
+        weights: &[u8],
+        like: &Planes,
+        classes: u16,
+    ) -> Result<Self, EngineError> {
+        let (device, shape) = (device::device(), like.shape());
+        let mut network = Network::new(definition, shape, classes, device)?;
+        let variables = network.variables();
+        let weights::Read {
+            values,
+            standard,
+            representation,
+        } = weights::read(weights, definition.net(), shape.channels, classes, variables)?;
+        let side = like.blocks().side();
+        if standard.side != side {
+            return Err(EngineError::BadWeights(format!(
+                "they were trained on blocks of side {}, but the blocks of these images have side {side}",
+                standard.side
+            )));
+        }
+        network.fill(&values)?;
+        let input = Input::new(&representation, &standard, like.blocks(), shape, device)?;
+        Ok(Predictor { network, input })
+    }
+
+    /// The most probable class of each image, with its probability.
+    pub fn classify(&self, planes: &Planes) -> Result<Vec<(u16, f32)>, EngineError> {
+        let mut found = Vec::with_capacity(planes.len());
+        for_each_batch(&self.network, &self.input, planes, ALL, |logits, _| {
+            let (probabilities, classes) = logits.f_softmax(1, Kind::Float)?.f_max_dim(1, false)?;
+            let classes = Vec::<i64>::try_from(classes)?
+                .into_iter()
+                .map(|class| class as u16);
+            found.extend(classes.zip(Vec::<f32>::try_from(probabilities)?));
+            Ok(())
+        })?;
+        Ok(found)
+    }
+
+    /// The objects that a detector finds in each image.
+    pub fn detect(&self, planes: &Planes) -> Result<Vec<Vec<Detection>>, EngineError> {
+        detector::detect(&self.network, &self.input, planes)
+    }
+}
+
+/// The accuracy of the net by this measure and, if there are more than five classes, the share of images whose class is
 /// among the five most probable. The processes in a team take turns evaluating the batches.
 /// A detector's accuracy is its mean average precision.
 pub(crate) fn accuracies(
@@ -66,6 +96,7 @@ pub(crate) fn accuracies(
     input: &Input,
     feed: &mut Feed,
     window_bytes: u64,
+    measure: Measure,
     team: Option<&Team>,
 ) -> Result<(f64, Option<f64>), EngineError> {
     if let Some(detected) = detector::evaluate(network, input, feed, window_bytes)? {
@@ -75,7 +106,9 @@ pub(crate) fn accuracies(
     let labels = Tensor::f_from_slice(&labels)?.f_to_device(device::device())?;
     let turns = team.map_or(ALL, Team::turns);
     let has_top5 = network.classes.is_some_and(|classes| classes > 5);
-    let mut right = Tensor::f_zeros([2], (Kind::Int64, device::device()))?;
+    let sizes = class_sizes(feed.labels());
+    // The right answers in each class, followed by the number of images whose class is among the five best.
+    let mut right = Tensor::f_zeros([sizes.len() as i64 + 1], (Kind::Int64, device::device()))?;
     feed.each_window(window_bytes, |planes, places| {
         let labels = labels.f_narrow(0, places.start as i64, places.len() as i64)?;
         for_each_batch(network, input, planes, turns, |logits, batch| {
@@ -83,17 +116,20 @@ pub(crate) fn accuracies(
             let hits = logits.f_argmax(1, false)?.f_eq_tensor(&labels)?;
             let (_, best) = logits.f_topk(logits.size()[1].min(5), 1, true, false)?;
             let near = best.f_eq_tensor(&labels.f_unsqueeze(1)?)?;
-            let counts = [hits.f_sum(Kind::Int64)?, near.f_sum(Kind::Int64)?];
-            right = right.f_add(&Tensor::f_stack(&counts, 0)?)?;
+            let places = [labels.shallow_clone(), labels.f_full_like(sizes.len() as i64)?];
+            let counts = Tensor::f_cat(&[hits, near.f_any_dim(1, false)?], 0)?.f_to_kind(Kind::Int64)?;
+            right = right.f_index_add(0, &Tensor::f_cat(&places, 0)?, &counts)?;
             Ok(())
         })
     })?;
     if let Some(team) = team {
         team.sum(&right)?;
     }
-    let [top1, top5] = [right.f_int64_value(&[0])?, right.f_int64_value(&[1])?];
-    let share = |count: i64| count as f64 / feed.len() as f64;
-    Ok((share(top1), has_top5.then(|| share(top5))))
+    let right = Vec::<i64>::try_from(right.f_to_device(Device::Cpu)?)?;
+    let mut right: Vec<u32> = right.into_iter().map(|count| count as u32).collect();
+    let top5 = right.pop().filter(|_| has_top5);
+    let top5 = top5.map(|count| f64::from(count) / feed.len() as f64);
+    Ok((measure.of(&right, &sizes), top5))
 }
 
 fn for_each_batch(

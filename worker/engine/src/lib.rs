@@ -31,7 +31,7 @@ pub use device::{
 };
 pub use embed::embed;
 pub use error::EngineError;
-pub use evaluate::{classify, predict};
+pub use evaluate::{Predictor, classify, predict};
 pub use measure::{execute_times, transfer_times};
 pub use net::{Definition, ScriptCheck, parameters};
 pub use package::package;

@@ -30,7 +30,7 @@ pub(super) fn read(assignment: &Assignment) -> Result<(Task, Option<ObjectRef>),
 mod tests {
     use super::*;
     use imgcalc_proto::to_wire;
-    use imgcalc_shared::dataset::Splits;
+    use imgcalc_shared::dataset::Subset;
     use imgcalc_shared::digest::Digest;
     use imgcalc_shared::task::{ColumnsTask, FailureClass, TaskId};
 
@@ -39,11 +39,7 @@ mod tests {
         let task = Task::Columns(ColumnsTask {
             dataset: Digest::of(b"d"),
             formats: Vec::new(),
-            images: Splits {
-                train: 1,
-                validation: 1,
-                test: 0,
-            },
+            images: Subset::first(1, 1, 0),
         });
         let given = |id: TaskId| {
             read(&Assignment {

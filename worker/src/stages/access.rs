@@ -53,7 +53,7 @@ pub fn run(
     }
     let manifest = dataset::load_manifest(base, dataset)?;
     let keep = formats.iter().map(|format| format.keep()).max().unwrap_or(1);
-    let sample = Sample::new(sample(base, &manifest, *batch)?, family, keep, *representation)?;
+    let sample = FormatSample::new(sample(base, &manifest, *batch)?, family, keep, *representation)?;
     let mut rows = Vec::with_capacity(formats.len());
     for &format in formats {
         stop_if_asked(observer)?;
@@ -80,27 +80,27 @@ pub(super) fn input_shape(channels: u16, height: u32, width: u32) -> Result<Inpu
 }
 
 /// Pictures and their coefficients for one family, shared by all formats in that family.
-struct Sample {
+pub(super) struct FormatSample {
     pictures: Vec<Picture>,
     layout: Layout,
     coefficients: Vec<Vec<i16>>,
     representation: Representation,
 }
 
-impl Sample {
-    fn new(
+impl FormatSample {
+    pub(super) fn new(
         pictures: Vec<Picture>,
         family: Family,
         keep: u16,
         representation: Representation,
-    ) -> Result<Sample, Failure> {
+    ) -> Result<FormatSample, Failure> {
         let refused = |error| Failure::application(format!("{family} cannot be measured: {error}"));
         let first = pictures
             .first()
             .ok_or_else(|| Failure::bad_data("the dataset has no images"))?;
         let layout = Layout::new(family, first.size, first.channels).map_err(refused)?;
         let mut coefficients = coefficients(&pictures, &[(family, keep)]).map_err(refused)?;
-        Ok(Sample {
+        Ok(FormatSample {
             pictures,
             layout,
             coefficients: coefficients.swap_remove(0),
@@ -116,21 +116,32 @@ impl Sample {
         })
     }
 
-    /// Measures all images from one column object. Its values are divided by the quantisation factor, as in a deployment.
-    fn batch(&self, steady: &mut Steady, scratch: &mut Scratch, format: Format) -> Result<Access, Failure> {
+    /// All images in one column object. Its values are divided by the quantisation factor, as in a deployment.
+    pub(super) fn columns(&self, format: Format) -> Result<Vec<u8>, Failure> {
+        let header = Header {
+            family: format.family(),
+            quant: format.quant(),
+            size: self.layout.size(),
+            channels: self.layout.channels(),
+            keep: format.keep(),
+            first_image: 0,
+            images: self.pictures.len() as u32,
+        };
+        column::write_coefficients(&header, &self.coefficients)
+            .map_err(|error| Failure::application(format!("columns {format} cannot be made: {error}")))
+    }
+
+    /// Measures all images from one column object.
+    pub(super) fn batch(
+        &self,
+        steady: &mut Steady,
+        scratch: &mut Scratch,
+        format: Format,
+    ) -> Result<Access, Failure> {
         let failed = |error| Failure::application(format!("columns {format} cannot be measured: {error}"));
         let (keep, quant) = (format.keep(), format.quant());
         let images = self.pictures.len() as u32;
-        let header = Header {
-            family: format.family(),
-            quant,
-            size: self.layout.size(),
-            channels: self.layout.channels(),
-            keep,
-            first_image: 0,
-            images,
-        };
-        let object = column::write_coefficients(&header, &self.coefficients).map_err(failed)?;
+        let object = self.columns(format)?;
         let stored = object.len() as f64 / f64::from(images);
         let key = scratch.put("columns", object)?;
         measure::access(

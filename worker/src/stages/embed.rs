@@ -3,9 +3,9 @@
 use super::train::checkpoints::Checkpoints;
 use super::{Attempt, Context, Observer, Progress};
 use imgcalc_codec::Picture;
-use imgcalc_data::dataset;
+use imgcalc_data::{Base, dataset};
 use imgcalc_engine::{Position, Wish};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{AgreementPoint, EmbedTask, Embedded, Failure, FormatVector, Outcome, TaskId};
 use imgcalc_shared::training::Embedding;
@@ -36,7 +36,7 @@ pub(super) fn run(
     let base = &context.base;
     let before = base.bytes_read();
     let manifest = dataset::load_manifest(base, dataset)?;
-    let [train, probes] = samples(&manifest, *images, embedding)?;
+    let [train, probes] = samples(base, &manifest, *images, embedding)?;
     tracing::info!(
         images = train.len(),
         probes = probes.len(),
@@ -61,21 +61,24 @@ pub(super) fn run(
     }))
 }
 
-/// The images to learn from, and the probes: the first images of their splits.
-fn samples(manifest: &Manifest, images: Splits, embedding: &Embedding) -> Result<[Range<u32>; 2], Failure> {
+/// The images to learn from, and the probes: samples of their splits.
+fn samples(
+    base: &Base,
+    manifest: &Manifest,
+    images: Subset,
+    embedding: &Embedding,
+) -> Result<[Range<u32>; 2], Failure> {
     let [train, validation, _] = manifest.subset(images);
     let bytes =
         u64::from(manifest.size.height) * u64::from(manifest.size.width) * u64::from(manifest.channels);
     let most = u32::try_from(PIXEL_BYTES_MAX / bytes.max(1)).unwrap_or(u32::MAX);
-    let first =
-        |range: &Range<u32>, count: u32| range.start..range.end.min(range.start.saturating_add(count));
     let probes = match validation.len() {
         0 | 1 => &train,
         _ => &validation,
     };
     let samples = [
-        first(&train, embedding.images.min(most)),
-        first(probes, embedding.probes.min(most)),
+        0..train.end.min(embedding.images).min(most),
+        dataset::sample(base, manifest, probes.clone(), embedding.probes.min(most))?,
     ];
     match samples.iter().all(|range| range.len() >= 2) {
         true => Ok(samples),

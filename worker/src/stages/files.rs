@@ -33,14 +33,7 @@ pub fn run(
     } = task;
     imgcalc_engine::set_threads(threads.into());
     let manifest = dataset::load_manifest(base, dataset)?;
-    let sample = Sample {
-        files: *measured,
-        size: match measured {
-            Files::Source | Files::SourceScaled => manifest.size,
-            Files::Encoded(encoding) => encoding.scaled(manifest.size).unwrap_or(manifest.size),
-        },
-        channels: manifest.channels,
-    };
+    let sample = FilesSample::new(&manifest, *measured);
     let (all, singly) = made(base, &manifest, *measured, *batch)?;
     stop_if_asked(observer)?;
     let batch = sample.measure(steady, base, *batch, all)?;
@@ -52,16 +45,27 @@ pub fn run(
 }
 
 /// The images that the files contain.
-struct Sample {
+pub(super) struct FilesSample {
     files: Files,
     size: Size,
     channels: u16,
 }
 
-impl Sample {
+impl FilesSample {
+    pub(super) fn new(manifest: &Manifest, files: Files) -> FilesSample {
+        FilesSample {
+            files,
+            size: match files {
+                Files::Source | Files::SourceScaled => manifest.size,
+                Files::Encoded(encoding) => encoding.scaled(manifest.size).unwrap_or(manifest.size),
+            },
+            channels: manifest.channels,
+        }
+    }
+
     /// Measures access to this many images per repeat. A single image comes from the next file each time, a batch from all
     /// files.
-    fn measure(
+    pub(super) fn measure(
         &self,
         steady: &mut Steady,
         base: &Base,
@@ -174,7 +178,12 @@ fn first_channels(planes: &[i16], shape: InputShape, selected: u16) -> Vec<i16> 
 type Contents = Vec<Vec<u8>>;
 
 /// Files holding exactly `batch` images, and a few single-image files. If there are too few images, they are repeated.
-fn made(base: &Base, manifest: &Manifest, files: Files, batch: u32) -> Result<(Contents, Contents), Failure> {
+pub(super) fn made(
+    base: &Base,
+    manifest: &Manifest,
+    files: Files,
+    batch: u32,
+) -> Result<(Contents, Contents), Failure> {
     let encoding = match files {
         Files::Encoded(encoding) => encoding,
         Files::Source | Files::SourceScaled => {

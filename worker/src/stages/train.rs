@@ -11,6 +11,7 @@ use super::{Attempt, Context, Observer, Progress, definition};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
 use imgcalc_engine::{Course, Definition, Feeds, Init, Position, Team, Wish};
+use imgcalc_shared::detection::GUESSED_MAP;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Start, TaskId, TrainTask, Trained};
 use imgcalc_shared::training::Hyper;
@@ -19,15 +20,13 @@ use std::time::Instant;
 pub use checkpoints::Cadence;
 use checkpoints::Checkpoints;
 pub use companions::accompany;
-pub(super) use images::ImageCache;
 pub use images::WINDOW_BYTES;
+pub(super) use images::{ImageCache, row_groups, shape};
 pub use retention::tidy;
 pub(super) use stream::Shared;
 
 /// The batch size is not halved below this: normalisation layers need at least this many images.
 const BATCH_MIN: u32 = 4;
-/// A detector has learned nothing unless its mAP is above this, because random boxes hit an object now and then.
-const GUESSED_MAP: f64 = 0.01;
 
 pub(super) fn run(
     task: &TrainTask,
@@ -82,6 +81,7 @@ pub(super) fn run(
         let key = keys::state(id, attempt.token, &Digest::of(&state));
         context.base.put(&key, state)
     });
+    let sizes = feeds.validation.class_sizes();
     Ok(Outcome::Train(Trained {
         weights,
         loss: trained.loss,
@@ -89,9 +89,10 @@ pub(super) fn run(
         test_accuracy: trained.test_accuracy,
         top5_accuracy: trained.top5_accuracy,
         guessing: match trained.detected {
-            None => feeds.validation.commonest(),
+            None => hyper.measure.guessing(&sizes),
             Some(_) => GUESSED_MAP,
         },
+        effective_images: (!hyper.measure.is_plain()).then(|| hyper.measure.effective_images(&sizes)),
         detected: trained.detected.map(Box::new),
         curve: trained.curve,
         bytes_read: read.bytes_read(),

@@ -3,7 +3,7 @@
 use crate::data_support::{idx_folder, import, size};
 use crate::stage_support::{Stopper, context};
 use imgcalc_data::Base;
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{EmbedTask, Embedded, Failure, FailureClass, Outcome, Task};
 use imgcalc_shared::training::Embedding;
@@ -38,11 +38,7 @@ fn task(world: &World) -> Task {
     ];
     Task::Embed(EmbedTask {
         dataset: world.manifest.digest,
-        images: Splits {
-            train: 60,
-            validation: 8,
-            test: 0,
-        },
+        images: Subset::first(60, 8, 0),
         formats: formats.map(|format| format.parse::<Format>().unwrap()).into(),
         embedding: Embedding {
             steps: 8,
@@ -100,7 +96,7 @@ fn a_stopped_and_resumed_embedding_equals_an_uninterrupted_one() {
 #[test]
 fn a_format_that_does_not_fit_and_too_few_images_are_bad_data() {
     let world = world();
-    let refused = |change: fn(&mut Vec<Format>, &mut Splits)| {
+    let refused = |change: fn(&mut Vec<Format>, &mut Subset)| {
         let mut embed_task = task(&world);
         if let Task::Embed(EmbedTask { formats, images, .. }) = &mut embed_task {
             change(formats, images);

@@ -3,16 +3,12 @@
 use crate::data_support::{idx_folder, import};
 use crate::stage_support::{Stopper, context};
 use imgcalc_data::{Base, columns};
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::task::{FailureClass, Input, Outcome, ProxiesTask, Task};
 use imgcalc_shared::training::{Net, Representation, ResnetStage};
 use imgcalc_worker::stages::{self, Attempt};
 
-const IMAGES: Splits = Splits {
-    train: 60,
-    validation: 10,
-    test: 0,
-};
+const IMAGES: Subset = Subset::first(60, 10, 0);
 
 #[test]
 fn a_net_is_scored_on_columns_and_on_pixels_with_repeatable_results() {
@@ -21,11 +17,11 @@ fn a_net_is_scored_on_columns_and_on_pixels_with_repeatable_results() {
     idx_folder(&source, IMAGES.train + IMAGES.validation, 10);
     let base = Base::open(&format!("file://{}", folder.path().join("base").display())).unwrap();
     let manifest = import(&base, &source, |_| {}).unwrap();
-    let images = Splits {
-        train: IMAGES.train.min(manifest.splits.train),
-        validation: IMAGES.validation.min(manifest.splits.validation),
-        test: 0,
-    };
+    let images = Subset::first(
+        IMAGES.train.min(manifest.splits.train),
+        IMAGES.validation.min(manifest.splits.validation),
+        0,
+    );
     let format = "1x1-b8-k2-q20".parse().unwrap();
     columns::make(&base, &manifest, &[format], images, || false).unwrap();
     let stage = ResnetStage {

@@ -3,16 +3,12 @@
 use crate::data_support::{idx_folder, import};
 use crate::stage_support::{Stopper, context};
 use imgcalc_data::{Base, columns};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Supernet, SupernetTask, Task};
 use imgcalc_shared::training::{Hyper, Net, ResnetStage};
 use imgcalc_worker::stages::{self, Attempt};
 
-const IMAGES: Splits = Splits {
-    train: 40,
-    validation: 10,
-    test: 0,
-};
+const IMAGES: Subset = Subset::first(40, 10, 0);
 
 fn world(folder: &tempfile::TempDir) -> (Base, Manifest) {
     let source = folder.path().join("source");

@@ -4,7 +4,7 @@ use crate::data_support::{idx_folder, import};
 use crate::stage_support::{Stopper, context};
 use imgcalc_codec::column::{self, Header};
 use imgcalc_data::{Base, columns, dataset};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Start, Task, TrainTask, Trained};
 use imgcalc_shared::training::{Hyper, Net, Representation};
@@ -13,11 +13,7 @@ use tempfile::TempDir;
 
 const EPOCHS: u32 = 2;
 /// Three row groups, of 1,024 images or fewer.
-const IMAGES: Splits = Splits {
-    train: 2300,
-    validation: 100,
-    test: 0,
-};
+const IMAGES: Subset = Subset::first(2300, 100, 0);
 /// Size of an image, which is imported as 32 × 32 pixels: 4 × 4 blocks of 2 × 2 coefficients.
 const IMAGE_BYTES: u64 = 2 * 8 * 8;
 
@@ -46,11 +42,11 @@ fn world() -> World {
 
 fn train(world: &World, window_images: u64) -> Result<Trained, Failure> {
     let mut context = context(&world.base).with_window_bytes(window_images * IMAGE_BYTES);
-    let images = Splits {
-        train: IMAGES.train.min(world.manifest.splits.train),
-        validation: IMAGES.validation.min(world.manifest.splits.validation),
-        test: 0,
-    };
+    let images = Subset::first(
+        IMAGES.train.min(world.manifest.splits.train),
+        IMAGES.validation.min(world.manifest.splits.validation),
+        0,
+    );
     // Each window size gets its own task, because they must not share checkpoints.
     let input = Input::Format(world.format);
     train_on(world, input, images, window_images, &mut context)
@@ -59,7 +55,7 @@ fn train(world: &World, window_images: u64) -> Result<Trained, Failure> {
 fn train_on(
     world: &World,
     input: Input,
-    images: Splits,
+    images: Subset,
     seed: u64,
     context: &mut Context,
 ) -> Result<Trained, Failure> {
@@ -115,7 +111,7 @@ fn a_training_larger_than_its_window_reads_its_images_in_every_epoch_and_is_repe
 }
 
 /// Bytes that these images would take in files made only for this format, estimated from a sample as in reports.
-fn bytes_of_files(world: &World, format: Format, images: Splits) -> u64 {
+fn bytes_of_files(world: &World, format: Format, images: Subset) -> u64 {
     let sample = 0..64;
     let pictures = dataset::load_pictures(&world.base, &world.manifest, sample.clone()).unwrap();
     let families = [(format.family(), format.keep())];
@@ -128,11 +124,7 @@ fn bytes_of_files(world: &World, format: Format, images: Splits) -> u64 {
 #[test]
 fn trainings_on_a_few_images_read_fewer_bytes_than_files_of_each_format_would_take() {
     let world = world();
-    let images = Splits {
-        train: 200,
-        validation: 50,
-        test: 0,
-    };
+    let images = Subset::first(200, 50, 0);
     let formats = ["k8-q20", "k4-q20", "k1-q20", "k8-q100", "k2-q100"];
     let formats = formats.map(|format| format!("1x1-b8-{format}").parse::<Format>().unwrap());
     columns::make(
@@ -173,11 +165,7 @@ fn trainings_on_a_few_images_read_fewer_bytes_than_files_of_each_format_would_ta
 fn a_net_learns_from_the_coefficients_of_jpeg_files() {
     let world = world();
     let input = Input::Encoded("jpeg-dct-75".parse().unwrap());
-    let images = Splits {
-        train: 600,
-        validation: 50,
-        test: 0,
-    };
+    let images = Subset::first(600, 50, 0);
     let trained = train_on(&world, input, images, 1, &mut context(&world.base)).unwrap();
     assert!(trained.loss < trained.curve[0].loss, "{:?}", trained.curve);
 }

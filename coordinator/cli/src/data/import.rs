@@ -122,7 +122,12 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         "resumed": imported.resumed,
         "columns": imported.columns,
     });
-    arguments.output.print(&value, |_| text(&imported, base.url()))
+    arguments.output.print(&value, |_| text(&imported, base.url()))?;
+    let labels = imgcalc_data::dataset::load_labels(&base, manifest)?;
+    if let Some(advice) = imgcalc_client::classes::advice(&labels, manifest.truth(), Default::default()) {
+        imgcalc_program::note!("{advice}");
+    }
+    Ok(())
 }
 
 fn text(imported: &Imported, url: &str) -> String {

@@ -137,7 +137,7 @@ fn inspect_knows_every_kind_and_names_damaged_objects() {
     let base = imgcalc_data::Base::open(&url).unwrap();
     let manifest = imgcalc_data::dataset::load_by_name(&base, "pets").unwrap();
     let stored = "1x1-b8-k5-q1".parse().unwrap();
-    imgcalc_data::columns::make(&base, &manifest, &[stored], manifest.splits, || false).unwrap();
+    imgcalc_data::columns::make(&base, &manifest, &[stored], manifest.splits.into(), || false).unwrap();
     let file = folder.path().join("one.ic");
     let image = source.join("cat/0.jpg");
     stdout(&[

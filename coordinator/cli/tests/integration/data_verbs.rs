@@ -43,7 +43,8 @@ impl Pets {
 
     fn planes(&self, format: &str, images: Range<u32>) -> Vec<i16> {
         let format = format.parse().unwrap();
-        let stored = columns::stored_for(&self.base, &self.manifest, format, self.manifest.splits).unwrap();
+        let stored =
+            columns::stored_for(&self.base, &self.manifest, format, self.manifest.splits.into()).unwrap();
         columns::load_planes(&self.base, &self.manifest, &stored, format, images).unwrap()
     }
 }

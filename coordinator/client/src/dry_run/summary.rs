@@ -1,5 +1,6 @@
 //! A dry run as JSON. The field names are part of the public interface.
 
+use crate::confirm::Forecast;
 use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_shared::task::Start;
@@ -39,6 +40,7 @@ pub struct Summary {
     pub time_budgets: Vec<ResolvedBudget>,
     pub hours: Option<f64>,
     pub simplified: bool,
+    pub confirmation: Option<Forecast>,
     pub cost_epochs: f64,
     pub cost_epochs_brute_force: f64,
 }

@@ -6,6 +6,7 @@ use super::{
 use crate::bucket::Buckets;
 use crate::build::Build;
 use crate::chain::{Link, Strategy};
+use crate::confirm::result::Confirmation;
 use crate::embedding::EmbeddingFacts;
 use crate::performance::{PerformanceModel, bucket_maxima, measured};
 use crate::sensitivity::{Cost, SensitivityFacts, analyse};
@@ -58,6 +59,8 @@ pub struct Findings {
     pub nets: Option<NetSearchFacts>,
     /// The search over hyper-parameters, once it has started.
     pub hyper: Option<SearchFound>,
+    /// The latest confirmation, once it has ended.
+    pub confirmation: Option<Confirmation>,
     /// Final trainings, in the order in which they were requested.
     pub deployed: Vec<Deployed>,
     /// Descriptions of results that are missing, for example because a task failed.
@@ -70,6 +73,7 @@ pub struct Deployed {
     pub format: Format,
     pub net: Net,
     pub task: TaskId,
+    pub train_images: u32,
     pub trained: Trained,
 }
 
@@ -101,7 +105,11 @@ impl Findings {
 
     /// The answer based on these findings. `feasible` are the formats of the build's space, densest first.
     pub fn answer(&self, build: &Build, feasible: &[Format]) -> Answer {
-        let images = build.images.validation;
+        let any = self.chain.iter().map(|link| &link.trained).chain(&self.pixels);
+        let any = any.chain(self.files_trained.values()).next();
+        let guessing = any.map(|trained| trained.guessing);
+        let images = any.and_then(|trained| trained.effective_images);
+        let images = images.unwrap_or(build.images.validation);
         let accuracies: Vec<(Format, f64)> = self
             .chain
             .iter()
@@ -143,6 +151,7 @@ impl Findings {
                 accuracy_low: interval.map(|prediction| prediction.low),
                 accuracy_high: interval.map(|prediction| prediction.high),
                 measured: found.is_some(),
+                beats_guessing: best.zip(guessing).map(|(best, guessing)| best.low > guessing),
                 top5_accuracy: top5.get(&format).copied(),
                 map: maps.get(&format).copied(),
                 accuracy_predicted: predicted.map(|prediction| prediction.accuracy),
@@ -153,7 +162,10 @@ impl Findings {
             dataset: build.dataset_name.clone(),
             hardware: build.hardware.clone(),
             batch: build.batch,
-            validation_images: images,
+            validation_images: build.images.validation,
+            measure: build.scratch.measure,
+            guessing,
+            confirmation: self.confirmation.clone(),
             candidates: feasible.iter().filter_map(candidate).collect(),
             baselines: self.baselines(build),
             buckets: self.bucket_facts(build, &accuracies),

@@ -90,17 +90,13 @@ impl BytesRead {
 mod tests {
     use super::*;
     use crate::plan::testing;
-    use imgcalc_shared::dataset::{ObjectRef, Splits};
+    use imgcalc_shared::dataset::{ObjectRef, Subset};
     use imgcalc_shared::digest::Digest;
     use imgcalc_shared::profile::{Access, Timing};
 
     /// A build that uses 100 images.
     fn build() -> Build {
-        let images = Splits {
-            train: 70,
-            validation: 20,
-            test: 10,
-        };
+        let images = Subset::first(70, 20, 10);
         Build {
             images,
             ..testing::build()
@@ -139,6 +135,7 @@ mod tests {
             test_accuracy: None,
             top5_accuracy: None,
             guessing: 0.0,
+            effective_images: None,
             detected: None,
             curve: Vec::new(),
             bytes_read,

@@ -12,7 +12,7 @@ impl Answer {
     /// The name of what the accuracies measure, for headings.
     pub fn measure(&self) -> &'static str {
         match self.any_map() {
-            None => "accuracy",
+            None => self.measure.words(),
             Some(MeanPrecision { masks_50: None, .. }) => "box mAP@50",
             Some(_) => "mask mAP@50",
         }

@@ -225,6 +225,7 @@ impl Rounds<'_, '_> {
     /// Plans the refinements requested after the build was submitted.
     fn refine(&mut self, buckets: &Buckets, chain: &mut Chain) {
         let build = self.draft.build;
+        self.note_confirmation(chain);
         for amendment in &build.amendments {
             let (bucket, formats) = match amendment {
                 Amendment::Refine { bucket, formats } => {
@@ -235,6 +236,10 @@ impl Rounds<'_, '_> {
                 Amendment::Deploy { format, .. } if chain.complete => {
                     let link = self.draft.link(*format);
                     self.draft.links_before.entry(*format).or_insert(link);
+                    continue;
+                }
+                Amendment::Confirm(_) => {
+                    self.note_confirmation(chain);
                     continue;
                 }
                 Amendment::Budget(_) | Amendment::Slots { .. } | Amendment::Deploy { .. } => continue,
@@ -258,6 +263,11 @@ impl Rounds<'_, '_> {
             }
             chain.complete = self.track_round(0, number, &formats);
         }
+    }
+
+    /// Records which rounds a confirmation may use, so that later refinements do not change it.
+    fn note_confirmation(&mut self, chain: &Chain) {
+        self.draft.confirmed_before = chain.complete.then(|| self.draft.findings.next_round());
     }
 
     fn per_bucket(&self) -> usize {
@@ -315,6 +325,7 @@ impl Rounds<'_, '_> {
             | Stage::Trials
             | Stage::Compared
             | Stage::Baseline
+            | Stage::Confirm
             | Stage::Final => format!("the training of {} ({})", link.format, track.strategy.words()),
         };
         if self.draft.columns(link.format.family()).status == Readiness::Quarantined {

@@ -4,7 +4,7 @@ use super::draft::Draft;
 use super::{Readiness, Stage};
 use crate::explore::Deployed;
 use crate::search::at_point;
-use imgcalc_shared::dataset::Splits;
+use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Start, Task, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
@@ -14,12 +14,11 @@ use imgcalc_shared::training::{Hyper, Net};
 ///
 /// A final training has as many epochs as one from scratch. Its test images have played no part in any choice.
 pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
-    let requests: Vec<(Format, u32)> = draft.build.deployments().collect();
+    let requests: Vec<(Format, Subset)> = draft.build.deployments().collect();
     let mut complete = requests.is_empty() || found;
-    for (format, test) in requests.into_iter().filter(|_| found) {
+    for (format, images) in requests.into_iter().filter(|_| found) {
         let build = draft.build;
         let Recipe { net, hyper, start } = recipe(draft, format);
-        let images = Splits { test, ..build.images };
         // The build's columns might not include test images.
         let columns = Task::Columns(ColumnsTask {
             dataset: build.dataset,
@@ -50,6 +49,7 @@ pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
                 format,
                 net,
                 task: wanted.id,
+                train_images: images.train,
                 trained: trained.clone(),
             }),
             _ if wanted.status == Readiness::Quarantined => {

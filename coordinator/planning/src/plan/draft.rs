@@ -19,6 +19,8 @@ pub(super) struct Draft<'a> {
     columns: BTreeMap<Family, TaskId>,
     /// For each format to deploy, its training in the chain at the time the final training was requested.
     pub(super) links_before: BTreeMap<Format, Option<TaskId>>,
+    /// The first round of the chain after the request for a confirmation, once all earlier ones have ended.
+    pub(super) confirmed_before: Option<usize>,
 }
 
 /// The state of a planned task, according to the results so far.
@@ -34,6 +36,10 @@ pub(super) struct WantedTask<'a> {
 impl WantedTask<'_> {
     pub(super) fn has_ended(&self) -> bool {
         self.status.has_ended()
+    }
+
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.status == Readiness::Quarantined
     }
 }
 
@@ -52,6 +58,7 @@ impl<'a> Draft<'a> {
             index: BTreeMap::new(),
             columns: BTreeMap::new(),
             links_before: BTreeMap::new(),
+            confirmed_before: None,
         }
     }
 

@@ -65,9 +65,12 @@ pub(super) fn weigh(build: &Build, tasks: &mut [Planned], ahead: f64) {
         let follows = match planned.stage {
             Stage::Profile | Stage::Embedding | Stage::Columns => waiting.unwrap_or(ahead),
             Stage::Chain => waiting.unwrap_or(ahead).max(ahead + compared),
-            Stage::Nets | Stage::Trials | Stage::Compared | Stage::Baseline | Stage::Final => {
-                waiting.unwrap_or(0.0)
-            }
+            Stage::Nets
+            | Stage::Trials
+            | Stage::Compared
+            | Stage::Baseline
+            | Stage::Confirm
+            | Stage::Final => waiting.unwrap_or(0.0),
         };
         planned.path = cost + follows;
         if planned.stage == Stage::Compared {

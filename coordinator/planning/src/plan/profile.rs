@@ -155,7 +155,10 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
             | Outcome::Proxies(_)
             | Outcome::Supernet(_)
             | Outcome::Train(_)
-            | Outcome::Embed(_),
+            | Outcome::Embed(_)
+            | Outcome::Evaluate(_)
+            | Outcome::Sizes { .. }
+            | Outcome::ProfileAlternating { .. },
             _,
         ) => {}
     }

@@ -19,6 +19,8 @@ pub enum Stage {
     Compared,
     /// Trains on pixels and on the files of the baselines.
     Baseline,
+    /// Trains and compares formats, ordinary files and the reference on equal terms.
+    Confirm,
     /// Trains nets in full, for deployment.
     Final,
 }
@@ -28,7 +30,7 @@ impl Stage {
     /// result of a round can.
     pub fn decides(self) -> bool {
         match self {
-            Stage::Nets | Stage::Trials => true,
+            Stage::Nets | Stage::Trials | Stage::Confirm => true,
             Stage::Profile
             | Stage::Embedding
             | Stage::Columns

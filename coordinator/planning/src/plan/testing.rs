@@ -3,14 +3,15 @@
 use super::{Ended, Plan, Readiness, plan};
 use crate::build::{Build, BuildId};
 use crate::chain::Strategy;
+use crate::confirm::Confirm;
 use crate::embedding::EmbeddingSearch;
 use crate::search::{
     Algorithm, Budget, Domain, Epochs, HyperSearch, MachineTime, NetAlgorithm, NetName, NetSearch, NetSpace,
     Parameters, Search,
 };
 use crate::sensitivity::{Design, Sensitivity, choose};
-use crate::spec::Spec;
 use crate::spec::testing::surroundings;
+use crate::spec::{ConfirmSpec, Spec};
 use imgcalc_shared::task::{Outcome, Task, TaskId};
 use imgcalc_shared::training::Embedding;
 use std::collections::BTreeMap;
@@ -107,6 +108,12 @@ pub fn sensitivity(design: Design, trainings: usize) -> Build {
         }),
         ..build
     }
+}
+
+/// The default confirmation of one of these builds. It has no unseen images.
+pub fn confirmation(build: &Build) -> Confirm {
+    let request = ConfirmSpec::default().resolve(build, &surroundings(32).dataset);
+    request.expect("the defaults are valid")
 }
 
 /// The first six tasks of a build, all distinct.

@@ -23,6 +23,9 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     super::sensitivity::check(spec)?;
     super::search::check(spec)?;
     profile(spec)?;
+    if let Some(confirm) = &spec.confirm {
+        confirm.check().map_err(|error| error.of("confirm"))?;
+    }
     for budget in &spec.answer.spaces {
         let holds = budget.is_finite() && *budget > 0.0;
         ensure(holds, "answer.spaces", budget, "every budget must be above 0")?;

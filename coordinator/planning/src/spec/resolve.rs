@@ -2,6 +2,7 @@
 //! provide.
 
 mod detector;
+mod images;
 mod net;
 mod start;
 
@@ -38,6 +39,8 @@ pub struct DatasetFacts {
     pub has_jpeg_files: bool,
     /// Whether the images have classes, boxes or masks.
     pub truth: Truth,
+    /// The labels of all images; empty if they are not known.
+    pub labels: Vec<u16>,
 }
 
 /// The facts from outside the spec that a build depends on.
@@ -65,6 +68,7 @@ impl From<&Manifest> for DatasetFacts {
             splits: manifest.splits,
             has_jpeg_files: manifest.jpeg_files.is_some(),
             truth: manifest.truth(),
+            labels: Vec::new(),
         }
     }
 }
@@ -119,25 +123,7 @@ impl Spec {
             return Err(FieldError::new("space", value, allowed));
         }
         let training = &self.training;
-        let image_count = |field: &str, requested: Option<u32>, available: u32| {
-            let allowed = format!(
-                "the dataset {:?} has {available} images in this split",
-                self.dataset
-            );
-            let images = requested.unwrap_or(available);
-            ensure(images <= available, format!("training.{field}"), images, allowed)?;
-            Ok(images)
-        };
-        let splits = &dataset.splits;
-        let images = Splits {
-            train: image_count("train_images", training.train_images, splits.train)?,
-            validation: image_count("validation_images", training.validation_images, splits.validation)?,
-            test: image_count("test_images", training.test_images.or(Some(0)), splits.test)?,
-        };
-        let (train, validation) = (images.train, images.validation);
-        let splits = format!("{train} training and {validation} validation images");
-        let allowed = "a build needs both; import the dataset with --split";
-        ensure(train > 0 && validation > 0, "dataset", splits, allowed)?;
+        let images = self.images(dataset)?;
         let sample = dataset.splits.validation.max(dataset.splits.train);
         let allowed = format!("a batch is taken from one split, and the largest has {sample} images");
         let batch = self.profile.batch.unwrap_or(PROFILE_BATCH.min(sample));
@@ -159,7 +145,7 @@ impl Spec {
         let start = self.start_of(surroundings, &net)?;
         let baselines = self.baselines(surroundings, &scratch.augment)?;
         let sensitivity = self.sensitivity_of(&space, &feasible)?;
-        let build = Build {
+        let mut build = Build {
             name: self.name.clone(),
             base: surroundings.base.clone(),
             dataset: dataset.digest,
@@ -200,9 +186,12 @@ impl Spec {
             threads: self.workers.threads,
             times: self.answer.times.clone(),
             spaces: self.answer.spaces.clone(),
+            confirm: None,
             amendments: Vec::new(),
             versions: BuildVersions::new(Versions::current().clone()),
         };
+        let confirm = self.confirm.as_ref().map(|spec| spec.resolve(&build, dataset));
+        build.confirm = confirm.transpose().map_err(|error| error.of("confirm"))?;
         let unmeasured = build.time_budgets().find(|(_, time)| {
             time.needs_jpeg() && !build.baselines.iter().any(|files| files.is_whole_jpeg())
         });
@@ -267,7 +256,7 @@ impl Spec {
             }
             let codecs = qualities.iter().map(|&quality| Codec::Jpeg(quality));
             return Ok(codecs
-                .map(|codec| Files::Encoded(Encoding { divisor: 1, codec }))
+                .map(|codec| Files::Encoded(Encoding::divided(codec, 1)))
                 .collect());
         }
         let refused = |files: Files| self.refused(surroundings, augment, files);
@@ -284,7 +273,7 @@ impl Spec {
             }
         }
         let mut baselines = self.baselines.files.clone().unwrap_or_else(|| {
-            let encoded = |divisor, codec| Files::Encoded(Encoding { divisor, codec });
+            let encoded = |divisor, codec| Files::Encoded(Encoding::divided(codec, divisor));
             let whole = match surroundings.dataset.has_jpeg_files {
                 true => vec![Files::Source, Files::SourceScaled],
                 false => vec![encoded(1, Codec::Jpeg(75)), encoded(1, Codec::Jpeg(96))],
@@ -300,6 +289,8 @@ impl Spec {
         baselines.extend(swept);
         baselines.sort_unstable();
         baselines.dedup();
+        let area = |files: &Files| files.input().area_share(surroundings.dataset.size);
+        baselines.sort_by(|a, b| area(b).total_cmp(&area(a)));
         // The reference is the source or else the most usual quality, not the worst one of a sweep.
         let unusual = |files: &Files| match files {
             Files::Encoded(Encoding {
@@ -341,7 +332,7 @@ impl Spec {
                     "must be from 0 to 100",
                 )?;
                 let codec = Codec::Jpeg(quality);
-                swept.push(Files::Encoded(Encoding { divisor, codec }));
+                swept.push(Files::Encoded(Encoding::divided(codec, divisor)));
             }
         }
         Ok(swept)

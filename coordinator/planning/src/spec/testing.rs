@@ -22,6 +22,7 @@ pub(crate) fn surroundings(side: u32) -> Surroundings {
         },
         has_jpeg_files: false,
         truth: Truth::Classes,
+        labels: Vec::new(),
     };
     Surroundings {
         base: "file:///b".into(),

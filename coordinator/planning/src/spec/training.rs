@@ -2,7 +2,7 @@
 
 use crate::chain::Strategy;
 use imgcalc_shared::task::TaskId;
-use imgcalc_shared::training::{Augment, Hyper, Optimizer, Precision, Representation, Schedule};
+use imgcalc_shared::training::{Augment, Hyper, Measure, Optimizer, Precision, Representation, Schedule};
 use serde::{Deserialize, Serialize};
 
 /// Images per step with `"auto"` if the best number cannot be measured.
@@ -59,6 +59,8 @@ pub struct TrainingSpec {
     pub seed: u64,
     /// MiB of images that are in memory and shuffled together. Default: 1,024.
     pub window_mib: Option<u32>,
+    /// What accuracy means: `accuracy` or `balanced_accuracy`.
+    pub measure: Measure,
     /// Number of training images used. Default: all.
     pub train_images: Option<u32>,
     /// Number of validation images used. Default: all.
@@ -197,6 +199,7 @@ impl TrainingSpec {
             augment: self.augment,
             representation: Representation::default(),
             window_mib: self.window_mib,
+            measure: self.measure,
         };
         let epochs = match (self.epochs_transfer, self.epochs) {
             (Some(epochs), _) => epochs,

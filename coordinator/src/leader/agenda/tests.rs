@@ -46,6 +46,7 @@ fn an_updated_agenda_equals_a_new_plan_for_every_kind_of_build() {
     })));
     let mut deployed = build();
     assert!(deployed.amend(&Amendment::Deploy {
+        train: None,
         format: "1x1-b8-k4-q50".parse().unwrap(),
         test: 10,
     }));

@@ -2,7 +2,7 @@
 
 use super::{fail, finish, lease, submit};
 use crate::ledger::{BuildPhase, Command, Decision, Effect, Ending, FORMAT, Logged, State};
-use imgcalc_planning::build::Build;
+use imgcalc_planning::build::{Amendment, Build};
 use imgcalc_planning::plan::{Readiness, Results, plan, testing};
 use imgcalc_shared::task::{Failure, FailureClass, Task, TaskId};
 
@@ -68,6 +68,26 @@ fn commands_of_a_later_format_wait_for_the_upgrade() {
     );
     state.apply(&Command::Upgrade { format: FORMAT });
     assert_eq!(state.apply(&fork), [Effect::Changed]);
+}
+
+#[test]
+fn a_confirmation_waits_for_the_upgrade_and_a_plain_build_does_not() {
+    let (mut state, plain) = (State::default(), testing::build());
+    let request = testing::confirmation(&plain);
+    let amend = Command::Amend {
+        build: plain.id(),
+        amendment: Amendment::Confirm(request.clone()),
+        at_ms: 1,
+    };
+    let confirmed = submit(&Build {
+        confirm: Some(request),
+        ..plain.clone()
+    });
+    let is_refused = |state: &mut State, command: &Command| matches!(state.apply(command)[..], [Effect::Refused { .. }]);
+    assert!(!is_refused(&mut state, &submit(&plain)));
+    assert!(is_refused(&mut state, &amend) && is_refused(&mut state, &confirmed));
+    state.apply(&Command::Upgrade { format: FORMAT });
+    assert!(!is_refused(&mut state, &amend) && !is_refused(&mut state, &confirmed));
 }
 
 /// Does ready tasks until none is left, and returns their ids in order.

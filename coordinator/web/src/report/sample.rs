@@ -31,6 +31,9 @@ pub(super) fn empty() -> Answer {
         hardware: "none".into(),
         batch: 1,
         validation_images: 0,
+        measure: Default::default(),
+        guessing: None,
+        confirmation: None,
         candidates: vec![],
         baselines: vec![],
         buckets: vec![],
@@ -92,6 +95,9 @@ pub(super) fn answer(wanted: usize, buckets: usize, every: usize) -> Answer {
         hardware: "gpu-nvidia-h200-t8".into(),
         batch: 256,
         validation_images: 3_000,
+        measure: Default::default(),
+        guessing: Some(0.1),
+        confirmation: None,
         candidates,
         baselines: baselines(),
         buckets: facts,
@@ -189,6 +195,7 @@ fn candidate(format: Format) -> Candidate {
         top5_accuracy: None,
         map: None,
         accuracy_predicted: Some(accuracy),
+        beats_guessing: None,
     }
 }
 

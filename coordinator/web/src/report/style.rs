@@ -86,6 +86,8 @@ section{background:var(--card);border:1px solid var(--rule);border-radius:10px;p
 .tiles div{display:flex;flex-direction:column}
 .tiles b{font-size:1.5rem;line-height:1.2}
 .tiles small{color:var(--quiet);overflow-wrap:anywhere}
+.lead{font-size:1.15rem;margin:0 0 .8em}
+.warning{border-left:3px solid var(--jpeg);padding-left:12px}
 .warn{border-color:var(--jpeg)}
 .warn ul{margin:0;padding-left:1.2em;overflow-wrap:anywhere}
 .scroll{overflow:auto;max-height:70vh}

@@ -2,16 +2,8 @@
 
 use super::text::{bytes, count, energy, escape, interval, measured, percent, time};
 use super::{files_name, less};
+pub(super) use imgcalc_client::candidate::basis as status;
 use imgcalc_planning::explore::{Answer, Candidate, Recommendation};
-
-/// Whether an accuracy was measured or predicted.
-pub(super) fn status(candidate: &Candidate) -> &'static str {
-    if candidate.measured {
-        "measured"
-    } else {
-        "predicted"
-    }
-}
 
 /// A format in one line, with its accuracy, time and size.
 pub(super) fn in_words(candidate: &Candidate, accuracy: f64) -> String {
@@ -29,11 +21,11 @@ pub(super) fn in_words(candidate: &Candidate, accuracy: f64) -> String {
 /// A table of the recommended format for each budget.
 pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation]) -> String {
     if recommendations.is_empty() {
-        return super::plot::nothing("What to use", "No format has a profile yet.");
+        return super::plot::nothing("Estimates by budget", "No format has a profile yet.");
     }
     if recommendations.iter().all(|one| one.best.is_none()) {
         return super::plot::nothing(
-            "What to use",
+            "Estimates by budget",
             "No format with a known accuracy meets any of the budgets.",
         );
     }
@@ -51,10 +43,11 @@ pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation
             bytes(format.bytes),
             less(times, format.time_us),
             less(sizes, format.bytes),
+            less(sizes, format.image_bytes),
         ],
         None => {
             let mut cells = vec![budget(one), "no known format fits".to_string()];
-            cells.resize(9, "–".to_string());
+            cells.resize(10, "–".to_string());
             cells
         }
     };
@@ -68,17 +61,25 @@ pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation
         "bytes",
         "faster",
         "smaller",
+        "as a file",
     ];
     let note = match baseline {
         Some(baseline) => format!(
-            "The most accurate format within each budget. Faster and smaller: compared with {} at {} and {} per image.",
+            "The most accurate format within each budget. Bytes are per image in a dataset. Faster, smaller, and smaller as a \
+             file of its own: compared with {} at {} and {} per image.",
             files_name(baseline.files),
             time(baseline.time_us),
             bytes(baseline.bytes)
         ),
         None => "The most accurate format within each budget. No JPEG baseline was measured.".to_string(),
     };
-    table("What to use", &heads, 2, recommendations.iter().map(row), &note)
+    table(
+        "Estimates by budget",
+        &heads,
+        2,
+        recommendations.iter().map(row),
+        &note,
+    )
 }
 
 /// A table of all formats on the front.
@@ -232,6 +233,12 @@ pub(super) fn table(
     rows: impl Iterator<Item = Vec<String>>,
     note: &str,
 ) -> String {
+    let grid = grid(heads, left, rows);
+    format!("<section><h2>{heading}</h2>\n{grid}<p class=\"quiet\">{note}</p></section>\n")
+}
+
+/// A [`table`] without its heading and its note.
+pub(super) fn grid(heads: &[&str], left: usize, rows: impl Iterator<Item = Vec<String>>) -> String {
     let class = |index: usize| if index < left { " class=\"l\"" } else { "" };
     let line = |tag: &str, cells: &[String]| -> String {
         let cells = cells.iter().enumerate();
@@ -243,8 +250,8 @@ pub(super) fn table(
     let heads: Vec<String> = heads.iter().map(|head| head.to_string()).collect();
     let body: String = rows.map(|cells| line("td", &cells)).collect();
     format!(
-        "<section><h2>{heading}</h2>\n<div class=\"scroll\"><table>\n<thead>{}</thead>\n<tbody>\n{body}</tbody>\n\
-         </table></div>\n<p class=\"quiet\">{note}</p></section>\n",
+        "<div class=\"scroll\"><table>\n<thead>{}</thead>\n<tbody>\n{body}</tbody>\n\
+         </table></div>\n",
         line("th", &heads).trim_end()
     )
 }

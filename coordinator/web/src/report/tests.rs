@@ -1,4 +1,5 @@
 use super::*;
+use imgcalc_planning::confirm::result::{ClassLoss, Winner};
 use imgcalc_planning::explore::{BucketFacts, Query};
 use imgcalc_planning::plan::testing;
 use imgcalc_planning::search::{NetAlgorithm, NetScore};
@@ -34,6 +35,32 @@ fn check_well_formed(page: &str) {
         }
     }
     assert!(open.is_empty(), "left open: {open:?}");
+}
+
+#[test]
+fn a_confirmation_comes_first_and_the_names_of_classes_stay_text() {
+    let mut build = testing::build();
+    let request = testing::confirmation(&build);
+    build.confirm = Some(request);
+    let mut answer = testing::run(&build, |_| 0, |_| false).0.answer(&build);
+    let found = answer.confirmation.as_mut().unwrap();
+    found.winner = Winner::Format;
+    found.format.comparison.as_mut().unwrap().worst_class = Some(ClassLoss {
+        name: "<img src=x>`<b>".into(),
+        accuracy: 0.5,
+        reference_accuracy: 0.75,
+    });
+    let page = html(&answer, &[], &sample::facts());
+    check_well_formed(&page);
+    let (top, _) = page.split_once("class=\"tiles\"").unwrap();
+    assert!(
+        top.contains("<th>bytes in a dataset</th>") && top.contains("no unseen images"),
+        "{top}"
+    );
+    assert!(
+        top.contains("&lt;img src=x&gt;") && !top.contains("<img"),
+        "{top}"
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Formats numbers with units, and escapes external text for the page. Numbers that are not finite become a dash.
 
 use imgcalc_client::units::NONE;
-pub(crate) use imgcalc_client::units::{bytes, duration, energy, measured, time};
+pub(crate) use imgcalc_client::units::{bytes, duration, energy, grouped as count, measured, time};
 
 /// Escapes text for an element or a quoted attribute. Line breaks and tabs become spaces. Other control
 /// characters, which XML forbids, become U+FFFD.
@@ -48,19 +48,6 @@ pub(super) fn ratio(times: f64) -> String {
     } else {
         NONE.to_string()
     }
-}
-
-/// Formats an integer with commas.
-pub(super) fn count(value: u64) -> String {
-    let digits = value.to_string();
-    let mut out = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
 }
 
 /// Formats a number without a unit: up to three significant digits below 100, otherwise an integer with commas.

@@ -8,6 +8,7 @@ use imgcalc_planning::explore::{NetSearchFacts, Scored, SearchFacts, TrialStatus
 use imgcalc_planning::plan::Stage;
 use imgcalc_planning::search::{Budget, TrialId};
 use imgcalc_shared::format::Format;
+use imgcalc_shared::task::Storage;
 use serde::Serialize;
 use serde_json::value::to_raw_value;
 use serde_json::{Map, Value};
@@ -24,6 +25,9 @@ struct Brief<'a> {
     #[serde(flatten)]
     headline: Headline<'a>,
     dataset: &'a str,
+    /// Whether a confirmation is under way, and the format of the latest one that has ended.
+    confirming: bool,
+    confirmed: Option<Storage>,
     pause_seconds: u64,
     stages: Vec<StageProgress>,
     /// Number of abandoned tasks.
@@ -101,6 +105,8 @@ fn brief(seen: &Seen) -> Brief<'_> {
     Brief {
         headline: Headline::new(view, plan, answer, seen.waits.as_deref()),
         dataset: &view.build.dataset_name,
+        confirming: !plan.confirm.is_over,
+        confirmed: answer.confirmation.as_ref().map(|found| found.format.name),
         pause_seconds: seen.pause().as_secs(),
         stages: stages(seen),
         quarantined: view.quarantined().count(),

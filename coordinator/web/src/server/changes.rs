@@ -11,9 +11,11 @@ use axum::routing::post;
 use axum::{Json, Router};
 use imgcalc_client::control::{direct, retry_tasks};
 use imgcalc_client::refinement::{ChoiceArgs, Formats, refinement};
+use imgcalc_client::source::Source;
 use imgcalc_client::submit::submit;
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_planning::build::{Amendment, BuildId};
+use imgcalc_planning::spec::ConfirmSpec;
 use imgcalc_proto::client::LeaderClient;
 use imgcalc_proto::to_wire;
 use imgcalc_proto::v1::builds_client::BuildsClient;
@@ -27,6 +29,7 @@ pub(super) fn router(gateway: Arc<Gateway>) -> Router<Arc<Gateway>> {
         .route("/builds", post(start))
         .route("/builds/{build}/priority/{priority}", post(priority))
         .route("/builds/{build}/refine", post(refine))
+        .route("/builds/{build}/confirm", post(confirm))
         .route("/builds/{build}/amend", post(amend))
         .route("/builds/{build}/retry", post(retry))
         .route("/builds/{build}/{wanted}", post(control))
@@ -142,6 +145,18 @@ async fn refine(
     };
     let (bucket, formats) = refinement(&seen.view, &choice)?;
     request(&gateway, &build, &Amendment::Refine { bucket, formats }).await
+}
+
+/// Confirms a build. The body has the fields of `[confirm]`.
+async fn confirm(
+    State(gateway): State<Arc<Gateway>>,
+    Path(build): Path<String>,
+    Json(asked): Json<ConfirmSpec>,
+) -> Answer {
+    let seen = gateway.build(&build, false).await?;
+    let mut source = Source::Running(group(&gateway).await?);
+    let asked = imgcalc_client::confirm::request(&seen.view, &asked, &mut source).await?;
+    request(&gateway, &build, &Amendment::Confirm(asked)).await
 }
 
 /// Extends a build in any way that it allows. The body is the amendment.

@@ -120,6 +120,20 @@ impl PyManifest {
         Ok(PyArray1::from_iter(py, labels.into_iter().map(i64::from)))
     }
 
+    /// Where a representative run of `count` images starts among images with these labels.
+    #[staticmethod]
+    fn sample_start(labels: Vec<u16>, count: u32) -> u32 {
+        imgcalc_shared::dataset::sample_start(&labels, count)
+    }
+
+    /// The first image from `start` up to `end` that has columns for `format` among those with these keys.
+    fn first_stored(&self, keys: Vec<String>, format: &PyFormat, start: u32, end: u32) -> Option<u32> {
+        let objects = keys.iter().filter_map(|key| column::parse_key(&self.0, key));
+        let inside = objects
+            .filter(|(stored, images)| stored.serves(format.0) && images.start < end && start < images.end);
+        inside.map(|(_, images)| images.start.max(start)).min()
+    }
+
     /// Common prefix of the keys of all columns.
     #[getter]
     fn columns_folder(&self) -> String {

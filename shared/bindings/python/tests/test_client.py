@@ -102,3 +102,15 @@ def test_a_server_does_not_outlive_its_client(tmp_path):
     server = client._server
     del client
     assert server.wait(60) == 0
+
+
+def test_a_confirmation_leads_the_status_and_equals_the_command_line(client, capsys):
+    build = client.submit({**SPEC, "name": "confirmed", "base": str(client.folder / "base")}).wait(progress=False)
+    with pytest.raises(imgcalc.BuildError, match="no finished confirmation"):
+        build.confirmation()
+    with pytest.raises(imgcalc.BuildError, match="one percentage point is written 1%"):
+        build.confirm(lose=1)
+    found = build.confirm(lose="2%", goal="time", trainings=1).wait().confirmation()
+    assert (found["lose"], found["for"]) == (0.02, "time")
+    assert found["lead"]["headline"] in capsys.readouterr().err
+    assert found == ask(client, "confirm", build.id)

@@ -31,7 +31,7 @@ pub(super) fn make(
     if wanted.is_empty() {
         return Ok(Vec::new());
     }
-    let objects = columns::objects_of(manifest, manifest.splits);
+    let objects = columns::objects_of(manifest, manifest.splits.into());
     // Each image counts once per format.
     let all = wanted.len() as u64 * u64::from(manifest.splits.total());
     let mut step = Step::start(observer, "making columns of images", all, 0);

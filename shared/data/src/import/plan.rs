@@ -7,7 +7,7 @@ use super::source::{Part, Source};
 use super::split::{Group, divide, shares};
 use crate::Observer;
 use anyhow::ensure;
-use imgcalc_shared::dataset::Note;
+use imgcalc_shared::dataset::{Note, class_sizes};
 use imgcalc_shared::digest::Digest;
 use rayon::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -54,6 +54,9 @@ impl Plan {
         for split in &mut splits {
             split.sort_by_key(|index| place[index]);
         }
+        for split in &mut splits[1..] {
+            interleave(source, split, options.seed);
+        }
         splits[1].extend(validation);
         splits[2].extend(test);
         Ok(Plan {
@@ -74,6 +77,29 @@ fn order(source: &Source, part: Part, seed: u64) -> Vec<u32> {
         (Digest::of(format!("{seed} {name}").as_bytes()), name)
     });
     order
+}
+
+/// Spreads each class evenly over a split, so that every run of its images has the classes in proportion. The order of
+/// the hashes would not do: each class gives its last images to the split, and those begin at different hashes.
+fn interleave(source: &Source, split: &mut Vec<u32>, seed: u64) {
+    let candidate = |index: u32| source.candidate(Part::Main, index);
+    let labels: Vec<u16> = split.iter().map(|&index| candidate(index).label).collect();
+    let sizes = class_sizes(&labels);
+    let mut seen = vec![0_u32; sizes.len()];
+    let mut placed = Vec::with_capacity(split.len());
+    for (&index, label) in split.iter().zip(labels) {
+        let class = usize::from(label);
+        // Without this random part, all classes with one image would be in the middle.
+        let hash = Digest::of(format!("{seed} within {}", candidate(index).name).as_bytes());
+        let random = u64::from_str_radix(&hash.to_string()[..8], 16).unwrap_or(0);
+        placed.push((
+            ((u64::from(seen[class]) << 32) + random) / u64::from(sizes[class]),
+            index,
+        ));
+        seen[class] += 1;
+    }
+    placed.sort_by_key(|(place, _)| *place);
+    *split = placed.into_iter().map(|(_, index)| index).collect();
 }
 
 /// Keeps at most `limit` candidates, in proportion to the sizes of the classes. The others become spares.

@@ -22,6 +22,8 @@ pub(crate) const RECORDS: &str = "datasets/imports";
 
 const WHAT: &str = "imgcalc-import";
 const VERSION: u32 = 1;
+/// Names the order of the images. Row groups that were written in another order cannot be continued.
+const ORDER: &str = "interleaved";
 /// Maximum size of a record, in bytes: enough for a row group's worth of left-out images with their reasons.
 const RECORD_BYTES_MAX: u64 = 256 << 20;
 
@@ -71,7 +73,7 @@ impl Records {
             options.refuse_bad,
             options.split.to_string(),
         );
-        let digest = Digest::of_value(&(WHAT, VERSION, inputs, options));
+        let digest = Digest::of_value(&(WHAT, VERSION, ORDER, inputs, options));
         Records {
             folder: format!("{RECORDS}/{digest}"),
         }

@@ -6,18 +6,14 @@ use crate::data_support;
 use imgcalc_codec::column;
 use imgcalc_data::{Base, Cache, columns, dataset};
 use imgcalc_shared::attempt::Reads;
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
-const ALL: Splits = Splits {
-    train: u32::MAX,
-    validation: u32::MAX,
-    test: u32::MAX,
-};
+const ALL: Subset = Subset::first(u32::MAX, u32::MAX, u32::MAX);
 const BYTES_MAX: u64 = 1 << 30;
 const IMAGES: u32 = 4;
 

@@ -8,15 +8,11 @@ use imgcalc_codec::encoded;
 use imgcalc_codec::place;
 use imgcalc_data::pixels::{self, Image};
 use imgcalc_data::{Base, columns, dataset};
-use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, manifest_key, name_key};
+use imgcalc_shared::dataset::{Manifest, ObjectRef, Subset, manifest_key, name_key};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 
-const ALL: Splits = Splits {
-    train: u32::MAX,
-    validation: u32::MAX,
-    test: u32::MAX,
-};
+const ALL: Subset = Subset::first(u32::MAX, u32::MAX, u32::MAX);
 
 /// 30 images of 64 × 32 in row groups of 8. An import would make larger groups, so this writes the objects itself.
 fn small_groups(base: &Base) -> Manifest {
@@ -57,7 +53,7 @@ fn all(manifest: &Manifest, stored: Format) -> Choice {
     Choice::new(manifest, keys.iter().map(String::as_str), stored, &[images]).unwrap()
 }
 
-fn make(base: &Base, manifest: &Manifest, format: Format, images: Splits) -> Result<(u32, u64), Failure> {
+fn make(base: &Base, manifest: &Manifest, format: Format, images: Subset) -> Result<(u32, u64), Failure> {
     columns::make(base, manifest, &[format], images, || false)
 }
 
@@ -133,11 +129,7 @@ fn only_row_groups_of_the_subset_are_made_and_only_once() {
     let manifest = small_groups(&base);
     let (splits, format) = (manifest.splits, format("1x1-b8-k4-q1"));
     assert_eq!((splits.train, splits.validation), (24, 6));
-    let few = Splits {
-        train: 9,
-        validation: 1,
-        test: 0,
-    };
+    let few = Subset::first(9, 1, 0);
     assert_eq!(make(&base, &manifest, format, few).unwrap().0, 3);
     let written = base.bytes_written();
     let (objects, bytes) = make(&base, &manifest, format, few).unwrap();
@@ -213,11 +205,7 @@ fn columns_hold_only_the_images_that_are_needed() {
     let base = Base::open("memory://").unwrap();
     let manifest = small_groups(&base);
     let format = format("1x1-b8-k4-q20");
-    let subset = |train, validation| Splits {
-        train,
-        validation,
-        test: 0,
-    };
+    let subset = |train, validation| Subset::first(train, validation, 0);
     let lengths = |images| {
         let columns = columns::stored_for(&base, &manifest, format, images).unwrap();
         let objects = columns.objects.values().flatten();

@@ -5,6 +5,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use imgcalc_data::import::Options;
 use imgcalc_data::{Base, Observer, Progress, dataset};
+use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::cell::Cell;
 use std::io::Write;
@@ -52,6 +53,33 @@ fn labels_of_16_bits_carry_a_thousand_classes_and_each_class_is_divided_among_th
     labels[8] = 0xFF;
     write(&path, &labels);
     assert!(refusal(folder.path(), |_| {}).contains("negative label"));
+}
+
+#[test]
+fn the_first_images_of_each_divided_split_have_the_classes_in_proportion() {
+    let folder = tempfile::tempdir().unwrap();
+    let numbers: Vec<u8> = (0..20_000_u16).flat_map(u16::to_be_bytes).collect();
+    write(
+        &folder.path().join("train-images-idx3-ubyte"),
+        &idx(&[20_000, 1, 2], &numbers),
+    );
+    // Half of the images are in class 0, and a tenth in each of five others.
+    let labels: Vec<u8> = (0..20_000_u32)
+        .map(|image| (image % 10).saturating_sub(4) as u8)
+        .collect();
+    write(
+        &folder.path().join("train-labels-idx1-ubyte"),
+        &idx(&[20_000], &labels),
+    );
+    let base = Base::open("memory://").unwrap();
+    let manifest = import(&base, folder.path(), |options| {
+        options.split = "60/20/20".parse().unwrap()
+    })
+    .unwrap();
+    let labels = dataset::load_labels(&base, &manifest).unwrap();
+    for start in [12_000, 16_000] {
+        assert_eq!(class_sizes(&labels[start..start + 60]), [30, 6, 6, 6, 6, 6]);
+    }
 }
 
 #[test]

@@ -282,12 +282,12 @@ fn an_import_makes_the_same_columns_as_a_build() {
         manifest
     );
     for format in formats(COLUMNS) {
-        columns::make(&built, &manifest, &[format], manifest.splits, || false).unwrap();
+        columns::make(&built, &manifest, &[format], manifest.splits.into(), || false).unwrap();
         let key = column::key(&manifest.digest, format, 0);
         assert_eq!(imported.get(&key).unwrap(), built.get(&key).unwrap(), "{key}");
         // A build finds them intact and writes nothing.
         let before = imported.bytes_written();
-        columns::make(&imported, &manifest, &[format], manifest.splits, || false).unwrap();
+        columns::make(&imported, &manifest, &[format], manifest.splits.into(), || false).unwrap();
         assert_eq!(imported.bytes_written(), before);
     }
     let folder_of = format!("columns/{}", manifest.digest);

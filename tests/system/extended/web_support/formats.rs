@@ -13,7 +13,7 @@ pub const SPARSEST: &str = "(all => all.length === 8 && all.every(one => one.tex
 
 /// The budgets as the page offers them for the command line, and the facts in its sentence.
 const SHOWN: &str = r"const sentence = document.querySelector('.answer').innerText;
-const [, format, accuracy, basis, low, high] = sentence.match(/(\S+) has an accuracy of (\S+) % \((\w+), (\S+)–(\S+) %\)/) ?? [];
+const [, format, accuracy, basis, low, high] = sentence.match(/(\S+) has an estimated accuracy of (\S+) % \((\w+),(?: \w+ guessing,)? (\S+)–(\S+) %\)/) ?? [];
 const ratio = (less, more) => (([, times, word] = []) => word === less ? +times : -times)(sentence.match(`([\\d.]+)× (${less}|${more})`) ?? []);
 return {
   flags: [...document.querySelectorAll('code span')].flatMap(flag => flag.textContent.split(' ')),
@@ -65,6 +65,12 @@ impl<'a> Oracle<'a> {
         let marks = "document.querySelectorAll('.plot .drawing circle:has(title):not(.outside)')";
         let admitted = expected.as_array().map_or(0, Vec::len);
         browser.until(&format!("{marks}.length === {admitted}")).await?;
+        let headline = &self.group.ask(&["status", self.id, "--json"]).json()["lead"]["headline"];
+        browser
+            .until(&format!(
+                "document.querySelector('.lead .headline').textContent === {headline}"
+            ))
+            .await?;
         let best = &expected[0];
         if best.is_null() {
             return browser.shows("No format meets these budgets").await;

@@ -77,12 +77,12 @@ pub async fn views(browser: &Browser, oracle: &Oracle<'_>) -> anyhow::Result<()>
 /// Picks a predicted format and has its bucket trained. The page then shows the new answer.
 async fn refine(browser: &Browser, oracle: &Oracle<'_>) -> anyhow::Result<()> {
     const MEASURED: &str =
-        "[...document.querySelectorAll('td')].filter(cell => cell.innerText === 'measured').length";
+        "[...document.querySelectorAll('td')].filter(cell => cell.innerText.startsWith('measured')).length";
     browser.run("location.hash = location.hash.split('?')[0]").await?;
     browser.shows("Best 16 of 16").await?;
     browser.settled().await?;
     let before = browser.run(&format!("return {MEASURED}")).await?;
-    browser.click(By::XPath("//tr[td='predicted']//button")).await?;
+    browser.click(By::XPath("//tr[td[starts-with(., 'predicted')]]//button")).await?;
     browser.click(button("Measure instead")).await?;
     let is_refined = format!("{MEASURED} > {before} && document.querySelector('h1 .done')");
     browser.until(&is_refined).await?;

@@ -4,9 +4,9 @@ use super::order::Order;
 use super::standard::Moments;
 use super::{Blocks, Planes, check_shape};
 use crate::{EngineError, device};
+use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::training::InputShape;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use tch::Tensor;
@@ -111,14 +111,9 @@ impl Feed {
         self.instances.clone()
     }
 
-    /// Share of the images that belong to the most common class, 0 to 1.
-    pub fn commonest(&self) -> f64 {
-        let mut counts: BTreeMap<u16, u32> = BTreeMap::new();
-        for &label in &self.labels {
-            *counts.entry(label).or_default() += 1;
-        }
-        let most = counts.into_values().max().unwrap_or(0);
-        f64::from(most) / self.labels.len().max(1) as f64
+    /// The number of images in each class.
+    pub fn class_sizes(&self) -> Vec<u32> {
+        class_sizes(&self.labels)
     }
 
     /// Number of images that fit into this many bytes, at least 1.

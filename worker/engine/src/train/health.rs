@@ -1,7 +1,8 @@
 //! Detects failing trainings and collects the evidence.
 
+use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::task::EpochPoint;
-use imgcalc_shared::training::Hyper;
+use imgcalc_shared::training::{Hyper, Measure};
 
 /// A gradient norm above this counts as exploded if the loss has exploded too. On its own, the norm means little:
 /// batch normalisation of nearly constant values multiplies gradients by up to 316 (1 ÷ √ε), layer after
@@ -64,8 +65,12 @@ impl Guesser {
             .max_by(|a, b| a.1.total_cmp(&b.1));
         let most = most.map_or(0, |(class, _)| class as u16);
         let right = validation.iter().filter(|&&label| label == most).count() as f64;
-        let share = right / validation.len() as f64;
-        let error = (share * (1.0 - share) / validation.len() as f64).sqrt();
+        let sizes = class_sizes(validation);
+        let share = match hyper.measure {
+            Measure::Accuracy => right / validation.len() as f64,
+            Measure::BalancedAccuracy => hyper.measure.guessing(&sizes),
+        };
+        let error = (share * (1.0 - share) / f64::from(hyper.measure.effective_images(&sizes))).sqrt();
         Guesser {
             loss: shares.into_iter().map(|share| entropy(smooth(share))).sum(),
             accuracy: share + DEVIATIONS * error,
@@ -104,13 +109,11 @@ impl Guesser {
 }
 
 fn shares(labels: &[u16], classes: u16) -> Vec<f64> {
-    let mut counts = vec![0_u64; usize::from(classes)];
-    for &label in labels {
-        counts[usize::from(label)] += 1;
-    }
+    let mut counts = class_sizes(labels);
+    counts.resize(classes.into(), 0);
     counts
         .into_iter()
-        .map(|count| count as f64 / labels.len() as f64)
+        .map(|count| f64::from(count) / labels.len() as f64)
         .collect()
 }
 

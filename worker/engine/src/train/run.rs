@@ -240,7 +240,8 @@ impl<'a> Run<'a> {
             feed.shape(),
             device::device(),
         )?;
-        evaluate::accuracies(&self.network, &input, feed, window_bytes, self.course.team)
+        let Course { hyper, team, .. } = self.course;
+        evaluate::accuracies(&self.network, &input, feed, window_bytes, hyper.measure, team)
     }
 
     /// The standardisation that belongs to the weights after this epoch. It includes the gate, if there is one.

@@ -64,9 +64,15 @@ fn score(
         let mut network = run.network.cut(net, shape, feeds.classes)?;
         let standardised = |values: &Tensor| run.input.prepare(values.f_to_kind(Kind::Float)?);
         network.measure_statistics(measured.iter().map(standardised))?;
-        let window_bytes = feeds.window_bytes;
-        let (accuracy, _) =
-            evaluate::accuracies(&network, &run.input, &mut feeds.validation, window_bytes, None)?;
+        let (window_bytes, measure) = (feeds.window_bytes, run.course.hyper.measure);
+        let (accuracy, _) = evaluate::accuracies(
+            &network,
+            &run.input,
+            &mut feeds.validation,
+            window_bytes,
+            measure,
+            None,
+        )?;
         accuracies.push(accuracy);
     }
     Ok(accuracies)

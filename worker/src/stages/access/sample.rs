@@ -6,7 +6,7 @@ use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::task::Failure;
 use std::ops::Range;
 
-/// Exactly `batch` images: the first images of the validation split, or of the training split if the former is too
+/// Exactly `batch` images: a sample of the validation split, or of the training split if the former is too
 /// small. If both are too small, the images of the larger one are repeated.
 pub(in crate::stages) fn sample(
     base: &Base,
@@ -16,7 +16,7 @@ pub(in crate::stages) fn sample(
     if batch == 0 {
         return Err(Failure::application("an empty batch cannot be measured"));
     }
-    let pictures = dataset::load_pictures(base, manifest, range(manifest, batch))?;
+    let pictures = dataset::load_pictures(base, manifest, range(base, manifest, batch)?)?;
     if pictures.is_empty() {
         return Err(Failure::bad_data(format!(
             "the dataset {} has no images",
@@ -26,11 +26,11 @@ pub(in crate::stages) fn sample(
     Ok(pictures.iter().cycle().take(batch as usize).cloned().collect())
 }
 
-fn range(manifest: &Manifest, batch: u32) -> Range<u32> {
+fn range(base: &Base, manifest: &Manifest, batch: u32) -> Result<Range<u32>, Failure> {
     let (train, validation) = (manifest.splits.train, manifest.splits.validation);
     if validation >= batch || validation >= train {
-        train..train + validation.min(batch)
+        dataset::sample(base, manifest, train..train + validation, batch)
     } else {
-        0..train.min(batch)
+        Ok(0..train.min(batch))
     }
 }

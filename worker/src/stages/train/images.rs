@@ -9,7 +9,7 @@ use super::stream::{Reader, RowGroups, Shared};
 use imgcalc_data::baseline::dct;
 use imgcalc_data::{Base, baseline, columns, dataset};
 use imgcalc_engine::{Blocks, Feed, Feeds, Planes};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Encoding, Failure, Input};
 use imgcalc_shared::training::InputShape;
@@ -44,7 +44,7 @@ pub(crate) struct ImageCache {
 struct Held {
     dataset: Digest,
     input: Input,
-    images: Splits,
+    images: Subset,
     /// Training, validation and test. `None` if a split is empty.
     parts: [Option<Planes>; 3],
 }
@@ -55,7 +55,7 @@ impl Held {
     }
 
     /// Whether these images are, or contain, the requested ones.
-    fn serves(&self, dataset: Digest, images: Splits, input: Input) -> bool {
+    fn serves(&self, dataset: Digest, images: Subset, input: Input) -> bool {
         let of_input = match (self.input, input) {
             (Input::Format(held), Input::Format(format)) => held.serves(format),
             (held, input) => held == input,
@@ -70,7 +70,7 @@ impl ImageCache {
         &mut self,
         base: &Base,
         (manifest, labels): &(Manifest, Vec<u16>),
-        images: Splits,
+        images: Subset,
         input: Input,
         window_bytes: u64,
     ) -> Result<(Feeds, Arc<Shared>), Failure> {
@@ -134,7 +134,7 @@ impl ImageCache {
         &mut self,
         base: &Base,
         manifest: &Manifest,
-        images: Splits,
+        images: Subset,
         input: Input,
         shape: InputShape,
         shared: &Shared,
@@ -191,7 +191,22 @@ impl ImageCache {
     }
 }
 
-fn shape(manifest: &Manifest, input: Input) -> Result<InputShape, Failure> {
+/// The images of a subset on the device, one row group at a time.
+pub(in crate::stages) fn row_groups(
+    base: &Base,
+    manifest: &Manifest,
+    images: Subset,
+    input: Input,
+) -> Result<impl Iterator<Item = Result<Planes, Failure>>, Failure> {
+    let (shape, reader) = (shape(manifest, input)?, reader(base, manifest, images, input)?);
+    let runs = manifest
+        .subset(images)
+        .into_iter()
+        .flat_map(|range| manifest.cut(&range));
+    Ok(runs.map(move |run| Ok(Planes::new(&reader(&[run])?, shape, blocks(input))?)))
+}
+
+pub(in crate::stages) fn shape(manifest: &Manifest, input: Input) -> Result<InputShape, Failure> {
     let size = match input {
         Input::Format(format) => format.plane(manifest.size),
         Input::Pixels => manifest.size,
@@ -223,7 +238,7 @@ fn blocks(input: Input) -> Blocks {
     }
 }
 
-fn read(base: &Base, manifest: &Manifest, images: Splits, input: Input) -> Result<[Vec<i16>; 3], Failure> {
+fn read(base: &Base, manifest: &Manifest, images: Subset, input: Input) -> Result<[Vec<i16>; 3], Failure> {
     let ranges = manifest.subset(images);
     match input {
         Input::Format(format) => {
@@ -238,7 +253,7 @@ fn read(base: &Base, manifest: &Manifest, images: Splits, input: Input) -> Resul
 }
 
 /// A reader for arbitrary runs of images.
-fn reader(base: &Base, manifest: &Manifest, images: Splits, input: Input) -> Result<Reader, Failure> {
+fn reader(base: &Base, manifest: &Manifest, images: Subset, input: Input) -> Result<Reader, Failure> {
     let (base, manifest) = (base.clone(), manifest.clone());
     Ok(match input {
         Input::Format(format) => {

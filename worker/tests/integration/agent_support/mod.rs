@@ -8,7 +8,7 @@ pub mod runner;
 
 use crate::data_support;
 use imgcalc_data::{Base, columns};
-use imgcalc_shared::dataset::{Manifest, Splits};
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::task::{ExecuteTask, Input, Start, Task, TrainTask};
 use imgcalc_shared::training::{Hyper, InputShape, Net};
 use rustix::process::{Pid, Signal, kill_process};
@@ -20,11 +20,7 @@ use tempfile::TempDir;
 /// Longer than any step of a test takes on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(300);
 
-const IMAGES: Splits = Splits {
-    train: 80,
-    validation: 20,
-    test: 10,
-};
+const IMAGES: Subset = Subset::first(80, 20, 10);
 
 /// The program without the caller's settings, which may name a real group or cache.
 pub fn program() -> Command {

@@ -32,7 +32,11 @@ fn a_later_refinement_does_not_repeat_a_final_training() {
         .iter()
         .filter(|format| !trained.contains(format));
     let format = *untrained.next().unwrap();
-    assert!(build.amend(&Amendment::Deploy { format, test: 10 }));
+    assert!(build.amend(&Amendment::Deploy {
+        format,
+        test: 10,
+        train: None
+    }));
     let before = final_training(&build);
     assert_eq!(before.start, Start::Scratch);
     assert!(build.amend(&Amendment::Refine {
@@ -52,7 +56,11 @@ fn a_final_training_with_fewer_epochs_than_a_trial_uses_what_the_search_found() 
         .0
         .insert("warmup_epochs".into(), Domain::Integer([5, 8]));
     let format: Format = format.parse().unwrap();
-    assert!(build.amend(&Amendment::Deploy { format, test: 10 }));
+    assert!(build.amend(&Amendment::Deploy {
+        format,
+        test: 10,
+        train: None
+    }));
     let (plan, _) = run(&build, |_| 0, |_| false);
     let best = plan.findings.hyper.unwrap().facts.best.unwrap();
     let hyper = final_training(&build).hyper;

@@ -168,7 +168,11 @@ fn a_final_training_uses_the_net_and_the_hyper_parameters_that_searches_found() 
         .copied()
         .find(|format| *format != nets.format);
     for format in [nets.format, other.unwrap()] {
-        assert!(build.amend(&Amendment::Deploy { format, test: 10 }));
+        assert!(build.amend(&Amendment::Deploy {
+            format,
+            test: 10,
+            train: None
+        }));
     }
     let (plan, _) = run(&build, |_| 0, |_| false);
     assert!(plan.complete);

@@ -38,6 +38,13 @@ pub(super) fn check(spec: &Spec, recorded: Truth) -> Result<(), FieldError> {
         "\"embedding\"",
         allowed,
     )?;
+    let allowed = "a detector is always measured by its mAP";
+    ensure(
+        spec.training.measure.is_plain(),
+        "training.measure",
+        "\"balanced_accuracy\"",
+        allowed,
+    )?;
     let allowed = "a search over nets supports only classifiers; leave this table out for a detector";
     ensure(spec.search.nets.is_none(), "search.nets", "a table", allowed)?;
     let mut searched = spec

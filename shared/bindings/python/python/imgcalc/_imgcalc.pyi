@@ -91,6 +91,9 @@ class Manifest:
         """Key of the columns of one row group that are stored in this format."""
     def stored_format(self, key: str) -> Format | None:
         """The stored format of the columns with this key. `None` if it is not the key of a column of this dataset."""
+    @staticmethod
+    def sample_start(labels: list[int], count: int) -> int: ...
+    def first_stored(self, keys: list[str], format: Format, start: int, end: int) -> int | None: ...
     def choose_columns(
         self, keys: list[str], format: Format, start: int, end: int
     ) -> tuple[Format, int, list[tuple[str, int, int]]] | None:

@@ -162,11 +162,31 @@ class Build:
                 if status["state"] == "cancelled":
                     raise BuildError(f"build {self.id} was cancelled")
                 if status["state"] not in _OPEN:
+                    if progress and status.get("lead"):
+                        print("\n" + "\n".join([status["lead"]["headline"], *status["lead"]["warnings"]]), end="", file=sys.stderr)
                     return self
                 time.sleep(1)
         finally:
             if shown:
                 print(file=sys.stderr)
+
+    def confirm(self, *, lose: str | float | None = None, goal: str | None = None, **settings: object) -> "Build":
+        """Starts a confirmation, as `imgcalc confirm` does. `goal` is "bytes" or "time"; `settings` are other fields of `[confirm]`.
+
+        For example: `build.confirm(lose="1%", goal="time").wait().confirmation()`.
+        """
+        self._client._post(self._path("confirm"), {"lose": lose, "for": goal, **settings})
+        return self
+
+    def confirmation(self) -> dict:
+        """The result of the latest confirmation, with the same fields as `imgcalc confirm --json`.
+
+        `imgcalc.Dataset(…, format=build.confirmation()["format"]["name"])` reads the images in its format.
+        """
+        status = self.status()
+        if status["confirmation"] is None:
+            raise BuildError(f"build {self.id} has no finished confirmation; call confirm() and wait() first")
+        return {"build": status["build"], **status["confirmation"], "lead": status["lead"]}
 
     def formats(self):
         """Every feasible format with its times, sizes and accuracy, as a data frame."""
@@ -186,7 +206,7 @@ class Build:
                 return _frame(tasks)
 
     def best(self, *, time: str | None = None, space: str | None = None, energy: str | None = None, min_accuracy: str | float | None = None) -> dict:
-        """The most accurate format within the given budgets, as in `imgcalc explore`.
+        """The most accurate format within the given budgets, as in `imgcalc explore`. This is an estimate; see `confirm`.
 
         For example: time="50us", space="300B", min_accuracy="85%" or "jpeg - 1%".
 

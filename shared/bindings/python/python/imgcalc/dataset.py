@@ -42,8 +42,8 @@ class Dataset:
 
     `base` is a folder or `s3://bucket/prefix`, as described in :func:`open_base`. `name` is the name or digest of a
     dataset; it can be omitted if the base contains only one. `format` can also be the result of :meth:`Build.best`.
-    `split` is train, validation or test. `images=n` selects the first n images of the split, which are a representative
-    sample. `images="stored"` selects all images that have columns; a build creates columns only for the images that it
+    `split` is train, validation or test. `images=n` selects n consecutive images that are a representative sample of the
+    split. `images="stored"` selects all images that have columns; a build creates columns only for the images that it
     uses. `ds[i]` decodes a whole row group; as many row groups as fit into `cache_bytes` are cached. A warning is issued
     if the cache is too small for the order of access.
 
@@ -71,13 +71,16 @@ class Dataset:
         if self._count < 1:
             wanted = "" if images in (None, "stored") else f", but {images} were requested"
             raise DataError(f"the {split} split of {self.name} in {self.base.url} has {count} images{wanted}")
-        end = self._first + self._count
+        labels = self._labels()
+        if self._count < count or (images == "stored" and split != "train"):
+            self._first = self._start(labels[self._first : self._first + count], images == "stored")
+        end = min(self._first + self._count, sum(self._manifest.splits[: SPLITS.index(split) + 1]))
         self._columns = Columns(self.base, self._manifest, self.format, self._first, end, images != "stored")
         self._count = self._columns.images
         #: Class names. A label is an index into this tuple.
         self.classes: tuple[str, ...] = tuple(self._manifest.classes)
         #: int64, one per image.
-        self.labels: Labels = self._labels()
+        self.labels: Labels = labels[self._first : self._first + self._count].copy()
         self._cache = _Cache(cache_bytes)
         #: A list or tensor with one element: whether the cache warning has been issued.
         self.warned: Any = [False]
@@ -220,8 +223,26 @@ class Dataset:
     def _labels(self) -> Labels:
         key = self._manifest.labels_key
         with named(f"the labels {key} in {self.base.url}", "are"):
-            labels = self._manifest.labels(self.base.get_range(key, 0, self._manifest.labels_bytes))
-        return labels[self._first : self._first + self._count].copy()
+            return self._manifest.labels(self.base.get_range(key, 0, self._manifest.labels_bytes))
+
+    def _start(self, labels: Labels, is_stored: bool) -> int:
+        """The first image to use from the split, which has these labels. A build chooses its images in the same way."""
+        first, manifest = self._first, self._manifest
+        start = first if is_stored or self.split == "train" else first + manifest.sample_start(labels.tolist(), self._count)
+        if start == first and not is_stored:
+            return first
+        keys = list(self.base.list(manifest.columns_folder))
+        if is_stored:
+            return manifest.first_stored(keys, self.format, first, first + len(labels)) or first
+        chosen = manifest.choose_columns(keys, self.format, start, start + self._count)
+        if chosen is not None and chosen[1] == self._count:
+            return start
+        warnings.warn(
+            f"the first {self._count} images of the {self.split} split are not a fair sample of its classes, but no others have "
+            "columns; make columns for the whole dataset, or import it again",
+            stacklevel=3,
+        )
+        return first
 
 
 def find(base: Base, name: str | None) -> Manifest:

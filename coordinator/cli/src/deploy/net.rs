@@ -1,0 +1,179 @@
+//! Chooses the format to deploy, and gets a trained net for it.
+
+use super::Args;
+use crate::amendment::{HowArgs, amend};
+use anyhow::{Context, ensure};
+use imgcalc_client::lead::{Lead, accuracy_words};
+use imgcalc_client::limits::why_none_fits;
+use imgcalc_client::target::Target;
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::Base;
+use imgcalc_planning::build::Amendment;
+use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_planning::explore::Query;
+use imgcalc_planning::performance::is_better_than_guessing;
+use imgcalc_planning::plan::Results;
+use imgcalc_program::note;
+use imgcalc_shared::dataset::{Manifest, ObjectRef};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::TaskId;
+use imgcalc_shared::training::Net;
+use tokio::task::block_in_place;
+
+/// A net that is ready for a package.
+pub(super) struct TrainedNet {
+    pub(super) format: Format,
+    pub(super) net: Net,
+    pub(super) task: TaskId,
+    pub(super) weights: ObjectRef,
+    pub(super) train_images: u32,
+    /// Its accuracy, what that measures, and on how many images.
+    pub(super) accuracy: f64,
+    pub(super) measure: String,
+    pub(super) images: u32,
+    /// What guessing would score.
+    pub(super) guessing: f64,
+    pub(super) beats_guessing: bool,
+}
+
+impl Args {
+    /// The format to deploy, and the confirmation if that has chosen it.
+    pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Format, Option<Confirmation>)> {
+        let (id, plan) = (&view.id, view.plan());
+        if let Some(format) = self.format {
+            ensure!(
+                plan.feasible.contains(&format),
+                "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
+            );
+            return Ok((format, None));
+        }
+        let answer = plan.answer(&view.build);
+        let query = self.limits.query(&answer)?;
+        if let (true, Some(found), Some(lead)) =
+            (query == Query::default(), &answer.confirmation, Lead::of(&answer))
+        {
+            let format = found
+                .format
+                .name
+                .format()
+                .context("the confirmation names no format")?;
+            match found.winner {
+                Winner::Format => note!("{}", lead.headline),
+                _ => note!(
+                    "warning: deploying {format}, although the confirmation does not recommend it. {}",
+                    lead.headline
+                ),
+            }
+            lead.warnings
+                .iter()
+                .for_each(|warning| note!("warning: {warning}"));
+            return Ok((format, answer.confirmation));
+        }
+        let chosen = match query.min_accuracy {
+            Some(_) => answer.cheapest(query, |one| one.time_us),
+            // Without accuracies, the first candidate would simply be the fastest.
+            None => answer
+                .within(query)
+                .into_iter()
+                .find(|one| one.accuracy.is_some()),
+        };
+        let chosen = chosen.with_context(|| why_none_fits(&answer, query))?;
+        note!(
+            "{} has an estimated accuracy of {}; `imgcalc confirm {id} --formats {0}` checks it",
+            chosen.format,
+            accuracy_words(chosen)
+        );
+        Ok((chosen.format, None))
+    }
+
+    /// The request for the final training on a format.
+    pub(super) fn amendment(&self, view: &BuildView, format: Format, manifest: &Manifest) -> Amendment {
+        let (splits, used) = (manifest.splits, view.build.images.train);
+        Amendment::Deploy {
+            format,
+            test: splits.test,
+            train: (self.all_images && splits.train > used).then_some(splits.train),
+        }
+    }
+
+    /// The net that a confirmation has tested, unless the user wants more training images than it had.
+    pub(super) fn confirmed(
+        &self,
+        view: &BuildView,
+        found: &Confirmation,
+        manifest: &Manifest,
+    ) -> Option<TrainedNet> {
+        if self.all_images && found.train_images < manifest.splits.train {
+            return None;
+        }
+        let own = &found.format;
+        Some(TrainedNet {
+            format: own.name.format()?,
+            net: view.build.net.clone(),
+            task: own.task,
+            weights: view.results.trained(&own.task)?.weights.clone(),
+            train_images: found.train_images,
+            accuracy: own.task_accuracy,
+            measure: found.measure.clone(),
+            images: found.images,
+            guessing: found.guessing,
+            beats_guessing: own.beats_guessing,
+        })
+    }
+
+    /// Requests the final training on a format, and waits for it.
+    pub(super) async fn train(
+        &self,
+        before: &BuildView,
+        format: Format,
+        manifest: &Manifest,
+        target: &Target,
+    ) -> anyhow::Result<(BuildView, TrainedNet)> {
+        let (id, used) = (&before.id, before.build.images);
+        let amendment = self.amendment(before, format, manifest);
+        let how = HowArgs::waiting(self.workers);
+        let after = amend(target.source().await?, before, &amendment, "deploy", &how, target).await?;
+        let after = *after.context("stopped waiting before the build ended")?;
+        let train_images = if self.all_images {
+            manifest.splits.train
+        } else {
+            used.train
+        };
+        let mut deployed = after.plan().findings.deployed.into_iter();
+        let deployed = deployed.find(|one| (one.format, one.train_images) == (format, train_images));
+        let deployed = deployed.with_context(|| {
+            format!("the final training of {format} failed; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again")
+        })?;
+        let trained = deployed.trained;
+        let tested = trained
+            .test_accuracy
+            .map(|accuracy| (accuracy, manifest.splits.test));
+        let (accuracy, images) = tested.unwrap_or((trained.accuracy, used.validation));
+        let net = TrainedNet {
+            format,
+            net: deployed.net,
+            task: deployed.task,
+            train_images,
+            accuracy,
+            measure: after.build.scratch.measure.words().into(),
+            images,
+            guessing: trained.guessing,
+            beats_guessing: is_better_than_guessing(&trained, used.validation),
+            weights: trained.weights,
+        };
+        Ok((after, net))
+    }
+}
+
+impl TrainedNet {
+    pub(super) fn check_weights(&self, view: &BuildView) -> anyhow::Result<()> {
+        let read = block_in_place(|| Base::open_existing(&view.build.base)?.get_verified(&self.weights));
+        let advice = || {
+            format!(
+                "the weights cannot be read; if they are lost, run `imgcalc repair {}`",
+                view.id
+            )
+        };
+        read.map(drop).with_context(advice)
+    }
+}

@@ -1,0 +1,98 @@
+//! Requests for a confirmation, and what is known about one before it runs.
+
+use crate::lead::points;
+use crate::source::Source;
+use crate::spec_file;
+use crate::units::grouped;
+use imgcalc_coordinator::view::{BuildView, Overview};
+use imgcalc_data::{Base, dataset};
+use imgcalc_planning::build::Build;
+use imgcalc_planning::confirm::{Confirm, Goal};
+use imgcalc_planning::spec::ConfirmSpec;
+use serde::Serialize;
+use tokio::task::block_in_place;
+
+/// A confirmation before it runs. The field names are part of the public interface.
+#[derive(Serialize)]
+pub struct Forecast {
+    lose: f64,
+    #[serde(rename = "for")]
+    goal: Goal,
+    seeds: u16,
+    images: u32,
+    unseen: bool,
+    /// The number of images with which a format that loses nothing usually holds.
+    images_wanted: u64,
+    /// The most that its trainings can cost, in epochs on pixels.
+    pub cost_epochs_max: f64,
+}
+
+/// The confirmation that a user asks for, with the rest of its settings filled in.
+pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source) -> anyhow::Result<Confirm> {
+    let build = &view.build;
+    let facts = block_in_place(|| {
+        let base = Base::open_existing(&build.base)?;
+        spec_file::facts(&base, &dataset::load_manifest(&base, &build.dataset)?)
+    })?;
+    let mut request = asked.resolve(build, &facts)?;
+    // A finished confirmation is not timed again just because it is read on another machine.
+    if build.confirmation() != Some(&request) || view.plan().findings.confirmation.is_none() {
+        request.hardware = match source {
+            Source::Running(_) => timing_class(&source.overview().await?, &build.hardware),
+            Source::Offline(_) => imgcalc_cluster::hardware_class(build.threads, 1)?,
+        };
+    }
+    Ok(request)
+}
+
+/// The hardware class on which finalists are timed: `wanted`, unless all workers and pools are of others. A build with a
+/// recorded profile may never see its own class.
+pub(crate) fn timing_class(overview: &Overview, wanted: &str) -> String {
+    let of_workers = overview
+        .workers
+        .iter()
+        .filter_map(|worker| worker.hardware.as_deref());
+    let classes = of_workers.chain(overview.pools.iter().filter_map(|pool| pool.hardware.as_deref()));
+    classes
+        .min_by_key(|class| (*class != wanted, *class))
+        .unwrap_or(wanted)
+        .into()
+}
+
+impl Forecast {
+    pub fn of(build: &Build, request: &Confirm) -> Forecast {
+        Forecast {
+            lose: request.lose,
+            goal: request.goal,
+            seeds: request.seeds,
+            images: request.images.total(),
+            unseen: request.is_unseen(build.images),
+            images_wanted: request.images_wanted(),
+            cost_epochs_max: request.trainings_max() as f64 * f64::from(build.scratch.epochs),
+        }
+    }
+
+    /// What it will do, and then any warning.
+    pub fn lines(&self) -> Vec<String> {
+        let (lose, images) = (points(self.lose), grouped(self.images.into()));
+        let (cost, kind) = (
+            self.cost_epochs_max,
+            if self.unseen { "unseen" } else { "already used" },
+        );
+        let least = if self.goal == Goal::Time {
+            "the least time"
+        } else {
+            "the fewest bytes"
+        };
+        let plan = format!(
+            "{least} at a loss of at most {lose} points, decided on {images} {kind} images; at most {cost:.0} epochs on pixels"
+        );
+        let warning = format!(
+            "warning: the confirmation will probably be undecided; to prove a loss below {lose} points takes about {} images. Allow a \
+             larger loss, or import more test images",
+            grouped(self.images_wanted)
+        );
+        let is_short = u64::from(self.images) < self.images_wanted;
+        [plan].into_iter().chain(is_short.then_some(warning)).collect()
+    }
+}

@@ -1,0 +1,54 @@
+//! What a user reads first about a build: its confirmation or, without one, its best estimate. The command line, the report
+//! and the page show the same words.
+
+mod confirmed;
+mod estimate;
+
+use imgcalc_planning::explore::Answer;
+use serde::Serialize;
+
+pub use estimate::{accuracy_words, within};
+
+/// Plain text. The field names are part of the public interface.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Lead {
+    /// Whether it rests on a confirmation.
+    pub confirmed: bool,
+    /// The answer, in a few sentences.
+    pub headline: String,
+    /// Reasons to distrust it.
+    pub warnings: Vec<String>,
+    /// The headings of a table. One that starts with `>` is above numbers.
+    pub heads: Vec<String>,
+    pub rows: Vec<Vec<String>>,
+    /// What else there is to know, and what the answer covers.
+    pub notes: Vec<String>,
+}
+
+impl Lead {
+    /// `None` until a format has an accuracy.
+    pub fn of(answer: &Answer) -> Option<Lead> {
+        match &answer.confirmation {
+            Some(confirmation) => Some(confirmed::lead(confirmation)),
+            None => estimate::lead(answer),
+        }
+    }
+}
+
+/// A share in percentage points. Small ones get a second decimal, so that a bound never looks like the limit next to it.
+pub(crate) fn points(share: f64) -> String {
+    let text = format!("{:.2}", 100.0 * share.abs());
+    text.strip_suffix('0').unwrap_or(&text).to_string()
+}
+
+/// How many times lower a cost is than `other`, or higher.
+fn compared(own: f64, other: f64, [less, more]: [&str; 2]) -> String {
+    if own <= other {
+        format!("{:.1}× {less}", other / own)
+    } else {
+        format!("{:.1}× {more}", own / other)
+    }
+}
+
+const SPEED: [&str; 2] = ["faster", "slower"];
+const SIZE: [&str; 2] = ["smaller", "larger"];

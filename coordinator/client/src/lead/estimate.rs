@@ -1,0 +1,141 @@
+//! The answer of a build that has not been confirmed.
+
+use super::{Lead, SIZE, SPEED, compared};
+use crate::units::{self, percent};
+use imgcalc_planning::explore::{Answer, Baseline, Candidate, Query};
+
+/// The loss against JPEG that the estimate allows. Rounding must not exclude a format that loses exactly this much.
+const LOSE: f64 = 0.01 + 1e-9;
+
+pub(super) fn lead(answer: &Answer) -> Option<Lead> {
+    let best = *answer.within(Query::default()).first()?;
+    best.accuracy?;
+    let reference = answer.reference().and_then(|jpeg| Some((jpeg, jpeg.accuracy?)));
+    let most_accurate = format!(
+        "the most accurate format is {} ({})",
+        best.format,
+        accuracy_words(best)
+    );
+    let headline = match reference {
+        None => format!("Estimate: {most_accurate}."),
+        Some((jpeg, accuracy)) => {
+            let near = format!("within 1 point of {} ({})", jpeg.files, percent(Some(accuracy)));
+            match cheapest(answer, accuracy - LOSE, Some(jpeg)) {
+                None => format!("Estimate: no format is {near}; {most_accurate}."),
+                Some(words) => format!(
+                    "Estimate: {near}, {words}.{}",
+                    baselines(answer, accuracy - LOSE, jpeg)
+                ),
+            }
+        }
+    };
+    let guessing = percent(answer.guessing);
+    let trained = || answer.candidates.iter().filter(|one| one.measured);
+    let guessers = trained().filter(|one| one.beats_guessing == Some(false)).count();
+    let warning = format!(
+        "{guessers} of the {} trained formats are no better than guessing, which scores {guessing}.",
+        trained().count()
+    );
+    let note = format!(
+        "Guessing scores {guessing}. Estimates come from unequal training, on the images that were used to choose. \
+         `imgcalc confirm {}` decides.",
+        answer.build
+    );
+    Some(Lead {
+        headline,
+        warnings: Vec::from_iter((guessers > 0).then_some(warning)),
+        notes: vec![note],
+        ..Lead::default()
+    })
+}
+
+/// The answer to a query in one sentence: the cheapest formats if it has a minimum accuracy, or else the most accurate.
+pub fn within(answer: &Answer, query: Query) -> Option<String> {
+    let Some(least) = query.min_accuracy else {
+        let best = *answer
+            .within(query)
+            .first()
+            .filter(|best| best.accuracy.is_some())?;
+        let words = described(best, answer.reference());
+        return Some(format!(
+            "Estimate: the most accurate format within these limits is {words}."
+        ));
+    };
+    let words = both(answer, query, answer.reference())?;
+    Some(format!(
+        "Estimate: of the formats that reach {}, {words}.",
+        percent(Some(least))
+    ))
+}
+
+/// A format's accuracy, with every reason to doubt it.
+pub fn accuracy_words(candidate: &Candidate) -> String {
+    let mut words = percent(candidate.accuracy);
+    if let (false, Some(low), Some(high)) = (
+        candidate.measured,
+        candidate.accuracy_low,
+        candidate.accuracy_high,
+    ) {
+        words += &format!(", only predicted: {:.1}–{:.1}", 100.0 * low, 100.0 * high);
+    }
+    if candidate.beats_guessing == Some(false) {
+        words += ", not clearly better than guessing";
+    }
+    words
+}
+
+fn cheapest(answer: &Answer, least: f64, jpeg: Option<&Baseline>) -> Option<String> {
+    let query = Query {
+        min_accuracy: Some(least),
+        ..Query::default()
+    };
+    both(answer, query, jpeg)
+}
+
+fn both(answer: &Answer, query: Query, jpeg: Option<&Baseline>) -> Option<String> {
+    let fastest = answer.cheapest(query, |one| one.time_us)?;
+    let smallest = answer.cheapest(query, |one| one.bytes)?;
+    Some(if fastest.format == smallest.format {
+        format!("the fastest and smallest is {}", described(fastest, jpeg))
+    } else {
+        format!(
+            "the fastest is {} and the smallest is {}",
+            described(fastest, jpeg),
+            described(smallest, jpeg)
+        )
+    })
+}
+
+fn described(one: &Candidate, jpeg: Option<&Baseline>) -> String {
+    let costs = match jpeg {
+        None => format!("{}, {}", units::time(one.time_us), units::bytes(one.bytes)),
+        Some(jpeg) => format!(
+            "{}, {} in a dataset, {} as a file",
+            compared(one.time_us, jpeg.time_us, SPEED),
+            compared(one.bytes, jpeg.bytes, SIZE),
+            compared(one.image_bytes, jpeg.bytes, SIZE)
+        ),
+    };
+    format!("{} ({}; {costs})", one.format, accuracy_words(one))
+}
+
+/// A sentence on the smallest other baseline that is accurate enough; empty if there is none.
+fn baselines(answer: &Answer, least: f64, jpeg: &Baseline) -> String {
+    let is_near = |one: &&Baseline| one.accuracy.is_some_and(|accuracy| accuracy >= least);
+    let smaller = answer
+        .baselines
+        .iter()
+        .filter(is_near)
+        .filter(|one| one.bytes < jpeg.bytes);
+    smaller
+        .min_by(|a, b| a.bytes.total_cmp(&b.bytes))
+        .map_or(String::new(), |one| {
+            format!(
+                " So is the baseline {} ({}; {}, {}).",
+                one.files,
+                percent(one.accuracy),
+                compared(one.time_us, jpeg.time_us, SPEED),
+                compared(one.bytes, jpeg.bytes, SIZE)
+            )
+        })
+}

@@ -1,0 +1,218 @@
+//! Requests that are made after a build was submitted.
+
+use super::Build;
+use crate::confirm::Confirm;
+use crate::search::{Budget, PARALLEL_MAX};
+use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::field::{FieldError, ensure};
+use imgcalc_shared::format::Format;
+use serde::{Deserialize, Serialize};
+
+/// A request that goes beyond the spec of a build.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+pub enum Amendment {
+    /// Trains more formats from a bucket, whether or not it was sampled.
+    Refine {
+        /// Index of the bucket, fastest first.
+        bucket: u16,
+        /// Total number of formats to train in the bucket, including those already trained; `None` for all of
+        /// them.
+        formats: Option<u16>,
+    },
+    /// Raises the total budget of a search; limits that are not specified stay as they are. It applies to the
+    /// search over hyper-parameters, or to the search over nets if that is the only one. If there are both, the
+    /// hyper-parameter search depends on the best net, so more nets would force it to start again.
+    Budget(Budget),
+    /// Raises the number of concurrent trials in the hyper-parameter search.
+    Slots {
+        slots: u16,
+        /// Sequence number of the last result before the change. The ledger fills it in.
+        after: u64,
+    },
+    /// Trains the net in full on one format, for deployment.
+    Deploy {
+        format: Format,
+        /// Number of test images on which its accuracy is measured.
+        test: u32,
+        /// Number of training images, if not the build's.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        train: Option<u32>,
+    },
+    /// Confirms a format, instead of any earlier confirmation.
+    Confirm(Confirm),
+}
+
+impl Build {
+    /// Returns why this build cannot accept an amendment, or `None` if it can.
+    pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
+        match amendment {
+            Amendment::Refine { bucket, .. } if *bucket >= self.buckets => Some(format!(
+                "there is no bucket {bucket}: build {} has {}, counted from 0",
+                self.id(),
+                self.buckets
+            )),
+            Amendment::Refine { formats: Some(0), .. } => {
+                Some("a refinement needs at least one format".into())
+            }
+            Amendment::Refine { .. } => None,
+            Amendment::Deploy { .. } if self.net.detector().is_some() => Some(format!(
+                "build {0} trains a detector, but only classifiers can be deployed; `imgcalc status {0} --json` names its \
+                 weights",
+                self.id()
+            )),
+            Amendment::Deploy { train: Some(0), .. } => {
+                Some("a final training needs at least one image".into())
+            }
+            Amendment::Deploy { format, .. } => {
+                let (feasible, _) = self.space.split(self.size);
+                let is_missing = !feasible.contains(format);
+                is_missing.then(|| format!("{format} is not a feasible format of build {}", self.id()))
+            }
+            Amendment::Confirm(request) => self
+                .check_confirmation(request)
+                .err()
+                .map(|error| error.to_string()),
+            Amendment::Budget(more) => match (&self.search_hyper, &self.search_nets) {
+                (None, None) => Some(format!("build {} has no search", self.id())),
+                (None, Some(search)) => search.unfit(more),
+                (Some(search), _) => search.search.budget.unfit(more),
+            },
+            Amendment::Slots { .. } if self.search_hyper.is_none() => Some(format!(
+                "build {} has no search over hyper-parameters, so there is no number of trials to raise",
+                self.id()
+            )),
+            Amendment::Slots { slots, .. } => {
+                let now = self.search_slots().map_or(0, |slots| slots.now());
+                let fits = (now..=PARALLEL_MAX.into()).contains(&usize::from(*slots));
+                (!fits).then(|| {
+                    format!(
+                        "{slots} trials at once: must be from {now}, the current number, to {PARALLEL_MAX}; to run fewer, \
+                         give the search fewer workers"
+                    )
+                })
+            }
+        }
+    }
+
+    /// The formats to deploy, each with the images of its final training.
+    pub fn deployments(&self) -> impl Iterator<Item = (Format, Subset)> {
+        self.amendments.iter().filter_map(|amendment| match amendment {
+            Amendment::Deploy { format, test, train } => {
+                let images = Subset {
+                    train: train.unwrap_or(self.images.train),
+                    test: *test,
+                    test_from: 0,
+                    ..self.images
+                };
+                Some((*format, images))
+            }
+            Amendment::Refine { .. }
+            | Amendment::Budget(_)
+            | Amendment::Slots { .. }
+            | Amendment::Confirm(_) => None,
+        })
+    }
+
+    /// The latest confirmation that was requested. It replaces the earlier ones.
+    pub fn confirmation(&self) -> Option<&Confirm> {
+        let latest = self
+            .amendments
+            .iter()
+            .rev()
+            .find_map(|amendment| match amendment {
+                Amendment::Confirm(request) => Some(request),
+                _ => None,
+            });
+        latest.or(self.confirm.as_ref())
+    }
+
+    /// Returns an error if this build cannot be confirmed in this way.
+    pub fn check_confirmation(&self, request: &Confirm) -> Result<(), FieldError> {
+        request.check()?;
+        let is_measurable = request.measure.is_plain() || self.net.detector().is_none();
+        let allowed = "a detector is always measured by its mAP";
+        ensure(is_measurable, "measure", "balanced_accuracy", allowed)?;
+        let (feasible, _) = self.space.split(self.size);
+        let allowed = "is not a format of the build's space that fits its images";
+        let mut named = request.formats.iter();
+        named.try_for_each(|format| ensure(feasible.contains(format), "formats", format, allowed))
+    }
+
+    /// Whether earlier requests already cover an amendment.
+    pub fn covers(&self, amendment: &Amendment) -> bool {
+        match amendment {
+            Amendment::Refine { .. } => self.amendments.iter().any(|earlier| earlier.covers(amendment)),
+            Amendment::Budget(more) => self
+                .search_budget()
+                .is_none_or(|budget| budget.raised(*more) == budget),
+            Amendment::Deploy { .. } => self.amendments.contains(amendment),
+            Amendment::Confirm(request) => {
+                // A refinement may lead to other finalists.
+                let latest_first = self.amendments.iter().rev();
+                let mut since = latest_first.take_while(|one| !matches!(one, Amendment::Confirm(_)));
+                self.confirmation() == Some(request)
+                    && !since.any(|one| matches!(one, Amendment::Refine { .. }))
+            }
+            Amendment::Slots { slots, .. } => {
+                let now = self.search_slots().map(|slots| slots.now());
+                now == Some(usize::from(*slots))
+            }
+        }
+    }
+
+    /// Adds an amendment. Returns false if earlier requests already cover it.
+    pub fn amend(&mut self, amendment: &Amendment) -> bool {
+        let is_covered = self.covers(amendment);
+        if !is_covered {
+            self.amendments.push(amendment.clone());
+        }
+        !is_covered
+    }
+}
+
+impl Amendment {
+    /// Whether release af1066c7 cannot read it.
+    pub fn has_later_inputs(&self) -> bool {
+        matches!(
+            self,
+            Amendment::Confirm(_) | Amendment::Deploy { train: Some(_), .. }
+        )
+    }
+
+    /// Whether this refinement already includes another one.
+    fn covers(&self, other: &Amendment) -> bool {
+        match (self, other) {
+            (
+                Amendment::Refine { bucket, formats },
+                Amendment::Refine {
+                    bucket: wanted_bucket,
+                    formats: wanted,
+                },
+            ) => {
+                let all = |formats: &Option<u16>| formats.unwrap_or(u16::MAX);
+                bucket == wanted_bucket && all(formats) >= all(wanted)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl std::fmt::Display for Amendment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Amendment::Refine {
+                bucket,
+                formats: None,
+            } => write!(f, "all formats of bucket {bucket}"),
+            Amendment::Refine {
+                bucket,
+                formats: Some(count),
+            } => write!(f, "{count} of the formats of bucket {bucket}"),
+            Amendment::Budget(budget) => write!(f, "a budget of {budget}"),
+            Amendment::Slots { slots, .. } => write!(f, "{slots} trials at once"),
+            Amendment::Deploy { format, .. } => write!(f, "the final training of {format}"),
+            Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The candidates of a search, cheapest first, and what the failure of one implies for the others.
+
+use super::Goal;
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+
+/// The sizes of ordinary files, as a fraction of each side.
+const SCALES: [(u8, u8); 9] = [
+    (1, 1),
+    (3, 4),
+    (5, 8),
+    (1, 2),
+    (3, 8),
+    (5, 16),
+    (1, 4),
+    (3, 16),
+    (1, 8),
+];
+const WEBP_QUALITIES: [u8; 8] = [0, 10, 20, 35, 50, 75, 85, 95];
+const JPEG_QUALITIES: [u8; 6] = [10, 25, 50, 75, 85, 95];
+/// Formats whose estimate is this much further below the best one than the allowed loss are not tried.
+const HOPELESS: f64 = 0.1;
+/// Maximum number of formats from the front.
+const FRONT_MAX: usize = 24;
+/// Number of formats beyond the front. The estimates may be wrong about them, since the chain trains dense formats least.
+const BEYOND: usize = 3;
+
+/// A set of candidates: bit i stands for the one at place i.
+pub type Set = u128;
+
+/// A way to store images, with what is known about it before the confirmation trains on it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Candidate {
+    pub storage: Storage,
+    /// Area of the net's input, as a share of the image's.
+    pub area: f64,
+    /// Bytes per image.
+    pub bytes: f64,
+    /// Inference time in µs, if it was measured.
+    pub time_us: Option<f64>,
+}
+
+/// How the cost of candidates is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ranking {
+    pub goal: Goal,
+    /// Whether reading and decoding take a notable part of the time. Otherwise inputs of the same size count as
+    /// equally fast, because their measured times differ only by chance.
+    pub access_matters: bool,
+}
+
+/// At most 128 candidates, cheapest first.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Field {
+    pub candidates: Vec<Candidate>,
+    /// For each candidate, those that are taken to be no more accurate, including itself.
+    pub below: Vec<Set>,
+}
+
+impl Ranking {
+    /// Compares two candidates by cost.
+    pub fn order(self, a: &Candidate, b: &Candidate) -> std::cmp::Ordering {
+        let cost = |one: &Candidate| match (self.goal, self.access_matters, one.time_us) {
+            (Goal::Bytes, ..) => [0.0, 0.0],
+            (Goal::Time, false, _) => [one.area, 0.0],
+            (Goal::Time, true, Some(time_us)) => [time_us, 0.0],
+            // JPEG decodes faster than WebP.
+            (Goal::Time, true, None) => [one.area, f64::from(matches!(codec(one), Some(Codec::Webp(_))))],
+        };
+        let ([a_first, a_second], [b_first, b_second]) = (cost(a), cost(b));
+        let order = a_first.total_cmp(&b_first).then(a_second.total_cmp(&b_second));
+        order
+            .then(a.bytes.total_cmp(&b.bytes))
+            .then(a.storage.cmp(&b.storage))
+    }
+}
+
+/// JPEG and WebP files of every quality, in one list for each size.
+pub fn ordinary_files() -> impl Iterator<Item = Vec<Encoding>> {
+    SCALES.into_iter().map(|(multiplier, divisor)| {
+        let codecs = WEBP_QUALITIES
+            .map(Codec::Webp)
+            .into_iter()
+            .chain(JPEG_QUALITIES.map(Codec::Jpeg));
+        let encoding = |codec| Encoding {
+            divisor,
+            multiplier,
+            codec,
+        };
+        codecs.map(encoding).collect()
+    })
+}
+
+impl Field {
+    /// The field of some of the [`ordinary_files`].
+    pub fn of_files(mut candidates: Vec<Candidate>, ranking: Ranking) -> Field {
+        candidates.sort_by(|a, b| ranking.order(a, b));
+        let plainly = |above: &Candidate, one: &Candidate| match (codec(above), codec(one)) {
+            (Some(Codec::Webp(most)), Some(Codec::Webp(quality)))
+            | (Some(Codec::Jpeg(most)), Some(Codec::Jpeg(quality))) => {
+                quality <= most && one.area <= above.area
+            }
+            _ => false,
+        };
+        let below = |above: &Candidate| {
+            let direct: Vec<&Candidate> = candidates.iter().filter(|one| plainly(above, one)).collect();
+            // With the same bytes and size, WebP keeps at least as much as JPEG.
+            let by_webp = |one: &Candidate| {
+                let is_matched = |webp: &&Candidate| webp.area == one.area && webp.bytes >= one.bytes;
+                matches!(
+                    (codec(above), codec(one)),
+                    (Some(Codec::Webp(_)), Some(Codec::Jpeg(_)))
+                ) && direct.iter().any(is_matched)
+            };
+            let places = candidates.iter().enumerate();
+            let places = places.filter(|(_, one)| plainly(above, one) || by_webp(one));
+            places.fold(0, |set, (at, _)| set | 1 << at)
+        };
+        let below = candidates.iter().map(below).collect();
+        Field { candidates, below }
+    }
+
+    /// A ladder of formats on which each is estimated to be more accurate than the cheaper ones. `formats` have their
+    /// estimated accuracies, if there are any; otherwise more bytes are taken to be better.
+    pub fn of_formats(mut formats: Vec<(Candidate, Option<f64>)>, ranking: Ranking, lose: f64) -> Field {
+        formats.sort_by(|a, b| ranking.order(&a.0, &b.0));
+        let best = formats
+            .iter()
+            .filter_map(|(_, estimate)| *estimate)
+            .fold(0.0, f64::max);
+        let (mut front, mut reached, mut after) = (Vec::new(), f64::NEG_INFINITY, 0);
+        for (at, (candidate, estimate)) in formats.iter().enumerate() {
+            let value = estimate.unwrap_or(candidate.bytes);
+            if value > reached && estimate.is_none_or(|estimate| estimate >= best - lose - HOPELESS) {
+                front.push(*candidate);
+                (reached, after) = (value, at + 1);
+            }
+        }
+        let is_safer = |one: &Candidate| {
+            front
+                .last()
+                .is_some_and(|top| one.area >= top.area && one.bytes >= top.bytes)
+        };
+        let beyond = formats[after..].iter().map(|(candidate, _)| *candidate);
+        let beyond: Vec<Candidate> = beyond.filter(is_safer).collect();
+        let candidates = [evenly(&front, FRONT_MAX), evenly(&beyond, BEYOND)].concat();
+        let below = (0..candidates.len()).map(|at| (2 << at) - 1).collect();
+        Field { candidates, below }
+    }
+}
+
+impl Candidate {
+    pub fn of_format(format: Format, area: f64, bytes: f64, time_us: f64) -> Candidate {
+        Candidate {
+            storage: Storage::Format(format),
+            area,
+            bytes,
+            time_us: Some(time_us),
+        }
+    }
+
+    pub fn of_files(encoding: Encoding, bytes: f64) -> Candidate {
+        Candidate {
+            storage: Storage::Files(Files::Encoded(encoding)),
+            area: encoding.area_share(),
+            bytes,
+            time_us: None,
+        }
+    }
+}
+
+fn codec(candidate: &Candidate) -> Option<Codec> {
+    match candidate.storage {
+        Storage::Files(Files::Encoded(encoding)) => Some(encoding.codec),
+        Storage::Files(_) | Storage::Format(_) => None,
+    }
+}
+
+/// At most `count` evenly spaced candidates, ending with the last.
+fn evenly(all: &[Candidate], count: usize) -> Vec<Candidate> {
+    let count = count.min(all.len());
+    (1..=count).map(|nth| all[nth * all.len() / count - 1]).collect()
+}

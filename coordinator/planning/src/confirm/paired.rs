@@ -1,0 +1,361 @@
+//! The difference in accuracy between two nets that were evaluated on the same images, with one-sided 95 % bounds.
+//!
+//! | what | method |
+//! |---|---|
+//! | accuracy | Tango's score bound ("Equivalence test and confidence interval for the difference in proportions for the paired-sample design", Statistics in Medicine 17, 1998) |
+//! | balanced accuracy | that bound for each class, combined by the method of variance estimates recovery (MOVER) |
+//! | mAP | percentiles of a paired bootstrap over the images |
+//! | several seeds | the counts of all seeds, divided by their design effect; the margin of Student's t over the seeds is added in quadrature |
+
+use imgcalc_shared::detection::GUESSED_MAP;
+use imgcalc_shared::task::Answers;
+use imgcalc_shared::training::Measure;
+
+/// The 95 % quantile of the normal distribution.
+pub const Z: f64 = 1.644_853_627;
+/// The same plus the 80 % quantile: a bound this wide is met in four of five repetitions.
+pub const Z_WITH_POWER: f64 = Z + 0.841_621_234;
+/// Maximum number of seeds.
+pub const SEEDS_MAX: u16 = 10;
+/// The 95 % quantiles of Student's t with 1, 2, … degrees of freedom.
+const STUDENT: [f64; SEEDS_MAX as usize - 1] =
+    [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895, 1.860, 1.833];
+/// [`Paired::images_needed`] looks no further.
+const NEEDED_MAX: f64 = 1e7;
+
+/// The accuracy of nets that differ only in their seed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Score {
+    /// The mean over the seeds, 0 to 1.
+    pub accuracy: f64,
+    /// The same for each class; `None` for a class without images.
+    pub classes: Vec<Option<f64>>,
+    /// What guessing would score.
+    pub guessing: f64,
+}
+
+/// The accuracy of some nets minus that of the reference's nets, seed by seed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Paired {
+    /// The mean over the seeds; negative for a loss.
+    pub difference: f64,
+    images: u32,
+    spread: Spread,
+    /// What the spread between the seeds adds to each side.
+    seeds_margin: f64,
+}
+
+/// How the difference varies with the images.
+#[derive(Clone, Debug, PartialEq)]
+enum Spread {
+    /// Groups of images that have the same weight in the measure.
+    Counted(Vec<Counts>),
+    /// The distances of the 5th and 95th percentile from the estimate.
+    Resampled([f64; 2]),
+}
+
+/// Images that only our net gets right, that only the reference gets right, and all images.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Counts {
+    better: f64,
+    worse: f64,
+    images: f64,
+}
+
+impl Score {
+    /// `seeds` must not be empty.
+    pub fn of(seeds: &[&Answers], measure: Measure) -> Score {
+        let each: Vec<Score> = seeds
+            .iter()
+            .map(|answers| Score::of_one(answers, measure))
+            .collect();
+        let of_class = |class: usize| {
+            let all: Option<Vec<f64>> = each.iter().map(|score| *score.classes.get(class)?).collect();
+            Some(mean(all?.into_iter()))
+        };
+        Score {
+            accuracy: mean(each.iter().map(|score| score.accuracy)),
+            classes: (0..each[0].classes.len()).map(of_class).collect(),
+            guessing: each[0].guessing,
+        }
+    }
+
+    fn of_one(answers: &Answers, measure: Measure) -> Score {
+        match answers {
+            Answers::Classes { sizes, right } => {
+                let mut bits = right.iter();
+                let count = |&size: &u32| bits.by_ref().take(size as usize).map(u32::from).sum();
+                let right: Vec<u32> = sizes.iter().map(count).collect();
+                let share =
+                    |(&right, &size): (&u32, &u32)| (size > 0).then(|| f64::from(right) / f64::from(size));
+                Score {
+                    accuracy: measure.of(&right, sizes),
+                    classes: right.iter().zip(sizes).map(share).collect(),
+                    guessing: measure.guessing(sizes),
+                }
+            }
+            Answers::Objects {
+                accuracy, classes, ..
+            } => Score {
+                accuracy: *accuracy,
+                classes: classes.clone(),
+                guessing: GUESSED_MAP,
+            },
+        }
+    }
+}
+
+impl Paired {
+    /// Compares two lists of 1 to [`SEEDS_MAX`] nets, of the same seeds, on the same `images` images.
+    pub fn of(own: &[&Answers], reference: &[&Answers], measure: Measure, images: u32) -> Paired {
+        let accuracy = |answers: &Answers| Score::of_one(answers, measure).accuracy;
+        let pairs = || own.iter().zip(reference);
+        let each: Vec<f64> = pairs()
+            .map(|(own, other)| accuracy(own) - accuracy(other))
+            .collect();
+        let (difference, seeds) = (mean(each.iter().copied()), each.len());
+        let seeds_margin = seeds.checked_sub(2).map_or(0.0, |at| {
+            let squares: f64 = each.iter().map(|one| (one - difference).powi(2)).sum();
+            STUDENT[at] * (squares / (seeds * (seeds - 1)) as f64).sqrt()
+        });
+        let spread = match own[0] {
+            Answers::Classes { .. } if measure.is_plain() => counted(own, reference, &[images]),
+            Answers::Classes { sizes, .. } => counted(own, reference, sizes),
+            Answers::Objects { .. } => resampled(own, reference, difference),
+        };
+        Paired {
+            difference,
+            images,
+            spread,
+            seeds_margin,
+        }
+    }
+
+    /// The lower and the upper bound. Each is wrong in 5 % of comparisons.
+    pub fn bounds(&self) -> [f64; 2] {
+        self.bounds_at(Z, 1.0)
+    }
+
+    /// How many images would put a bound on the far side of `-lose` in four of five comparisons, if the difference
+    /// is what it seems. `None` if no number would, or only more than ten million.
+    pub fn images_needed(&self, lose: f64) -> Option<u64> {
+        let images = f64::from(self.images);
+        let decides = |wanted: &f64| {
+            let [low, high] = self.bounds_at(Z_WITH_POWER, wanted / images);
+            low > -lose || high < -lose
+        };
+        let growing = std::iter::successors(Some(images), |images| Some(images * 1.02));
+        let needed = growing.take_while(|images| *images <= NEEDED_MAX).find(decides)?;
+        // Two digits are more than the estimate has.
+        let unit = 10_f64.powf((needed.log10().floor() - 1.0).max(0.0));
+        Some(((needed / unit).ceil() * unit) as u64)
+    }
+
+    /// The bounds at `z` standard deviations, if there were `times` as many images of the same kind.
+    fn bounds_at(&self, z: f64, times: f64) -> [f64; 2] {
+        let [below, above] = match &self.spread {
+            Spread::Counted(groups) => [1.0, -1.0].map(|side| {
+                let squares = groups.iter().map(|counts| counts.margin(side, z, times).powi(2));
+                squares.sum::<f64>().sqrt() / groups.len() as f64
+            }),
+            Spread::Resampled(margins) => margins.map(|margin| margin * z / Z / times.sqrt()),
+        };
+        let whole = |margin: f64| margin.hypot(self.seeds_margin);
+        [self.difference - whole(below), self.difference + whole(above)].map(|bound| bound.clamp(-1.0, 1.0))
+    }
+}
+
+impl Counts {
+    /// The distance from the estimate to Tango's lower bound, or to the upper one if `side` is negative.
+    fn margin(self, side: f64, z: f64, times: f64) -> f64 {
+        let (b, c) = if side > 0.0 {
+            (self.better, self.worse)
+        } else {
+            (self.worse, self.better)
+        };
+        let (b, c, n) = (b * times, c * times, self.images * times);
+        let is_rejected = |difference: f64| {
+            // The most likely share of images that only the reference gets right, given this difference.
+            let linear = (2.0 * n - b + c) * difference - b - c;
+            let discriminant = linear * linear + 8.0 * n * c * difference * (1.0 - difference);
+            let worse = (discriminant.max(0.0).sqrt() - linear) / (4.0 * n);
+            let variance = n * (2.0 * worse + difference * (1.0 - difference));
+            b - c - n * difference > z * variance.max(0.0).sqrt()
+        };
+        let estimate = (b - c) / n;
+        let (mut low, mut high) = (-1.0, estimate);
+        for _ in 0..40 {
+            let middle = (low + high) / 2.0;
+            *(if is_rejected(middle) { &mut low } else { &mut high }) = middle;
+        }
+        estimate - low
+    }
+}
+
+/// The counts for consecutive groups of images of these sizes.
+fn counted(own: &[&Answers], reference: &[&Answers], sizes: &[u32]) -> Spread {
+    // For each image, the number of seeds in which only our net is right, and only the reference.
+    let mut images = vec![[0.0_f64; 2]; sizes.iter().sum::<u32>() as usize];
+    for pair in own.iter().zip(reference) {
+        if let (Answers::Classes { right: own, .. }, Answers::Classes { right: other, .. }) = pair {
+            for (image, (own, other)) in images.iter_mut().zip(own.iter().zip(other.iter())) {
+                image[usize::from(other)] += f64::from(own != other);
+            }
+        }
+    }
+    let (seeds, mut rest) = (own.len() as f64, images.as_slice());
+    let of_group = |&size: &u32| {
+        let group = rest
+            .split_off(..size as usize)
+            .filter(|group| !group.is_empty())?;
+        let sum = |of: fn(&[f64; 2]) -> f64| group.iter().map(of).sum::<f64>();
+        let (better, worse) = (sum(|image| image[0]), sum(|image| image[1]));
+        // Seeds tend to fail on the same images. Two made-up images, on which all seeds agree, keep this
+        // estimate cautious while there are few real ones.
+        let together = sum(|image| (image[0] - image[1]).powi(2)) + 2.0 * seeds * seeds;
+        let effect = (together / (better + worse + 2.0 * seeds)).clamp(1.0, seeds);
+        Some(Counts {
+            better: better / effect,
+            worse: worse / effect,
+            images: f64::from(size) * seeds / effect,
+        })
+    };
+    Spread::Counted(sizes.iter().filter_map(of_group).collect())
+}
+
+fn resampled(own: &[&Answers], reference: &[&Answers], difference: f64) -> Spread {
+    let mut samples = Vec::new();
+    for pair in own.iter().zip(reference) {
+        if let (Answers::Objects { resampled: ours, .. }, Answers::Objects { resampled: other, .. }) = pair {
+            samples.resize(ours.len(), 0.0);
+            for (sample, (ours, other)) in samples.iter_mut().zip(ours.iter().zip(other)) {
+                *sample += (ours - other) / own.len() as f64;
+            }
+        }
+    }
+    samples.sort_by(f64::total_cmp);
+    let outside = samples.len() / 20;
+    let (low, high) = (samples[outside - 1], samples[samples.len() - outside]);
+    Spread::Resampled([difference - low, high - difference].map(|margin| margin.max(0.0)))
+}
+
+fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = values.len();
+    values.sum::<f64>() / count as f64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_shared::task::Bits;
+
+    /// Our answers and the reference's, from the counts (better, worse, images) of each class.
+    fn answers(classes: &[(u32, u32, u32)]) -> [Answers; 2] {
+        [true, false].map(|is_own| {
+            let bits = classes.iter().flat_map(|&(better, worse, images)| {
+                (0..images).map(move |image| image >= better + worse || (image < better) == is_own)
+            });
+            Answers::Classes {
+                sizes: classes.iter().map(|class| class.2).collect(),
+                right: Bits::of(&Vec::from_iter(bits)),
+            }
+        })
+    }
+
+    fn paired(classes: &[(u32, u32, u32)], measure: Measure) -> Paired {
+        let [own, reference] = answers(classes);
+        Paired::of(
+            &[&own],
+            &[&reference],
+            measure,
+            classes.iter().map(|class| class.2).sum(),
+        )
+    }
+
+    fn assert_near(found: [f64; 2], expected: [f64; 2]) {
+        let is_near = found
+            .iter()
+            .zip(expected)
+            .all(|(found, expected)| (found - expected).abs() < 1e-5);
+        assert!(is_near, "{found:?}, not {expected:?}");
+    }
+
+    /// The values are from `scoreci.mp` in R's package PropCIs 0.3. The first two cases are the data of Bentur et al. (2009) and
+    /// Cavo et al. (2012), the usual examples of this interval.
+    #[test]
+    fn the_bounds_agree_with_published_values() {
+        let two_sided = 1.959_963_985;
+        for (counts, z, expected) in [
+            ((1, 7, 21), two_sided, [-0.51723, -0.02600]),
+            ((6, 16, 161), two_sided, [-0.12402, -0.00543]),
+            ((40, 20, 160), two_sided, [0.03086, 0.21806]),
+            ((86, 150, 1600), two_sided, [-0.05900, -0.02136]),
+            ((40, 60, 2000), Z, [-0.01842, -0.00180]),
+            ((0, 0, 120), Z, [-0.02205, 0.02205]),
+            ((0, 6, 120), Z, [-0.09377, -0.02607]),
+        ] {
+            assert_near(paired(&[counts], Measure::Accuracy).bounds_at(z, 1.0), expected);
+        }
+    }
+
+    #[test]
+    fn a_small_class_widens_the_bounds_only_of_balanced_accuracy() {
+        let classes = [(0, 0, 114), (0, 0, 0), (0, 0, 6)];
+        assert_near(paired(&classes, Measure::Accuracy).bounds(), [-0.02205, 0.02205]);
+        // Without disagreements, the margin of n images is z² ÷ (n + z²).
+        let margin = (Z * Z / (114.0 + Z * Z)).hypot(Z * Z / (6.0 + Z * Z)) / 2.0;
+        assert_near(
+            paired(&classes, Measure::BalancedAccuracy).bounds(),
+            [-margin, margin],
+        );
+        let blind = paired(&[(0, 0, 114), (0, 6, 6)], Measure::BalancedAccuracy);
+        assert!(blind.difference == -0.5 && blind.bounds()[1] < -0.15, "{blind:?}");
+    }
+
+    #[test]
+    fn seeds_that_agree_add_nothing_and_those_that_differ_widen_the_bounds() {
+        let ([own, reference], [worse, _]) = (answers(&[(40, 60, 2000)]), answers(&[(40, 100, 2000)]));
+        let bounds = |own: &[&Answers]| Paired::of(own, &[&reference; 3], Measure::Accuracy, 2000).bounds();
+        assert_near(bounds(&[&own; 3]), [-0.01842, -0.00180]);
+        // The differences are −1, −1 and −3 points, and Student's margin is 1.95.
+        let [low, high] = bounds(&[&own, &own, &worse]);
+        assert!((-0.0385..-0.0362).contains(&low) && high > 0.0028, "{low} {high}");
+    }
+
+    #[test]
+    fn the_images_that_would_decide_follow_the_textbook_formula() {
+        // 6.18 × disagreement ÷ (allowed loss − loss)² gives 3,090 and 12,400.
+        let needed = |better, worse| paired(&[(better, worse, 400)], Measure::Accuracy).images_needed(0.01);
+        assert!(
+            (3000..=3400).contains(&needed(10, 10).unwrap()),
+            "{:?}",
+            needed(10, 10)
+        );
+        assert!(
+            (12_000..=13_000).contains(&needed(9, 11).unwrap()),
+            "{:?}",
+            needed(9, 11)
+        );
+        assert_eq!(needed(8, 12), None);
+    }
+
+    #[test]
+    fn detectors_are_compared_sample_by_sample() {
+        let detector = |accuracy: f64, spread: f64| {
+            let sample = |at: u32| accuracy + spread * (f64::from(at * 7 % 1000) / 999.0 - 0.5);
+            Answers::Objects {
+                accuracy,
+                classes: vec![Some(accuracy)],
+                resampled: (0..1000).map(sample).collect(),
+            }
+        };
+        // Most of the spread is common to both, and cancels out.
+        let found = Paired::of(
+            &[&detector(0.5, 0.22)],
+            &[&detector(0.51, 0.2)],
+            Measure::Accuracy,
+            100,
+        );
+        assert_near(found.bounds(), [-0.01902, -0.00098]);
+    }
+}

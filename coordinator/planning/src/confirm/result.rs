@@ -1,0 +1,296 @@
+//! The result of a confirmation: a decision on each finalist, and what to use. The field names are part of the public
+//! interface.
+
+use super::paired::{Paired, Score};
+use super::search::Tried;
+use super::{Confirm, Goal};
+use crate::performance::measured;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::profile::InferenceTime;
+use imgcalc_shared::task::{Answers, ImageBytes, Storage, TaskId};
+use imgcalc_shared::training::Measure;
+use serde::{Deserialize, Serialize};
+
+/// Times within this factor of each other count as equal.
+const EQUALLY_FAST: f64 = 1.05;
+
+/// Whether a finalist loses at most what is allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Decision {
+    /// It does, with 95 % certainty.
+    Holds,
+    /// It loses more, with 95 % certainty.
+    Fails,
+    /// The images cannot tell.
+    Undecided,
+}
+
+/// The cheapest of the reference and the finalists that hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Winner {
+    Format,
+    Rival,
+    Reference,
+}
+
+/// The slowest stage of a pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Bottleneck {
+    Link,
+    /// Reading and decoding.
+    Cores,
+    /// Transfer and the net.
+    Device,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Confirmation {
+    /// That of `format`.
+    #[serde(flatten)]
+    pub comparison: Comparison,
+    #[serde(rename = "use")]
+    pub winner: Winner,
+    /// Number of images on which the nets were compared.
+    pub images: u32,
+    /// Whether those played no part in any choice. If they did, all accuracies are estimates.
+    pub unseen: bool,
+    /// The cheapest format that holds, or else the safest finalist.
+    pub format: Contender,
+    pub reference: Contender,
+    /// The same among ordinary files; `None` if no net could be trained on any.
+    pub rival: Option<Contender>,
+    /// All finalists: formats and then ordinary files, each with the safest first.
+    pub finalists: Vec<Contender>,
+    /// The trainings of both searches.
+    pub searched: Vec<Tried>,
+    pub lose: f64,
+    #[serde(rename = "for")]
+    pub goal: Goal,
+    /// What the accuracies measure, in words.
+    pub measure: String,
+    /// What guessing would score.
+    pub guessing: f64,
+    /// Whether the classes are so unequal that balanced accuracy would be the better measure.
+    pub unequal_classes: bool,
+    pub seeds: u16,
+    /// Epochs and training images of every net.
+    pub epochs: u32,
+    pub train_images: u32,
+    /// Size of the dataset's images in pixels.
+    pub size: Size,
+    /// Hardware class and batch size of the times.
+    pub hardware: String,
+    pub batch: u32,
+    pub cores: u16,
+    pub link_gbit: f64,
+}
+
+/// The reference or a finalist.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Contender {
+    pub name: Storage,
+    /// The mean over the seeds, 0 to 1.
+    pub accuracy: f64,
+    pub beats_guessing: bool,
+    /// `None` for the reference.
+    #[serde(flatten)]
+    pub comparison: Option<Comparison>,
+    /// Bytes per image in a dataset, and in a file of its own.
+    pub bytes: f64,
+    pub file_bytes: f64,
+    #[serde(flatten)]
+    pub speed: Speed,
+    /// The training of the first seed.
+    pub task: TaskId,
+    /// The accuracy of that training's net alone.
+    pub task_accuracy: f64,
+}
+
+/// A finalist's accuracy minus the reference's. All values are shares, and losses are negative.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Comparison {
+    pub decision: Decision,
+    pub difference: f64,
+    /// One-sided 95 % bounds.
+    pub difference_low: f64,
+    pub difference_high: f64,
+    /// If it is undecided, about how many images would decide it; `None` if none would.
+    pub images_needed: Option<u64>,
+    /// The class that loses most; `None` if none loses anything.
+    pub worst_class: Option<ClassLoss>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ClassLoss {
+    pub name: String,
+    pub accuracy: f64,
+    pub reference_accuracy: f64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Speed {
+    /// Inference time per image in batches: the median over the rounds.
+    pub time_us: f64,
+    /// The reference's time divided by this one's in the same round: the median, the least and the most.
+    pub speedup: f64,
+    pub speedup_low: f64,
+    pub speedup_high: f64,
+    /// The rate of one device when all stages work at the same time.
+    pub images_per_second: f64,
+    pub limited_by: Bottleneck,
+}
+
+/// Compares finalists with the reference. Each has one set of answers per seed. `names` are those of the classes.
+///
+/// Finalists come in a fixed order, the safest first, and one can hold only if all before it do. A finalist that loses too much
+/// therefore holds in at most 5 % of confirmations, however many there are.
+pub fn compare(
+    finalists: &[Vec<&Answers>],
+    reference: &[&Answers],
+    names: &[String],
+    request: &Confirm,
+) -> Vec<Comparison> {
+    let (measure, lose) = (request.measure, request.lose);
+    let theirs = Score::of(reference, measure);
+    let mut all_held = true;
+    let one = |own: &Vec<&Answers>| {
+        let paired = Paired::of(own, reference, measure, request.images.total());
+        let [low, high] = paired.bounds();
+        all_held &= low > -lose;
+        let decision = match (all_held, high < -lose) {
+            (true, _) => Decision::Holds,
+            (false, true) => Decision::Fails,
+            (false, false) => Decision::Undecided,
+        };
+        let is_open = decision == Decision::Undecided && low <= -lose;
+        Comparison {
+            decision,
+            difference: paired.difference,
+            difference_low: low,
+            difference_high: high,
+            images_needed: is_open.then(|| paired.images_needed(lose)).flatten(),
+            worst_class: worst_class(&Score::of(own, measure), &theirs, names),
+        }
+    };
+    finalists.iter().map(one).collect()
+}
+
+fn worst_class(own: &Score, reference: &Score, names: &[String]) -> Option<ClassLoss> {
+    let classes = own.classes.iter().zip(&reference.classes).enumerate();
+    let classes = classes.filter_map(|(class, (own, other))| Some((class, (*own)?, (*other)?)));
+    let losing = classes.filter(|(_, own, other)| own < other);
+    let (class, accuracy, reference_accuracy) = losing.min_by(|a, b| (a.1 - a.2).total_cmp(&(b.1 - b.2)))?;
+    Some(ClassLoss {
+        name: names
+            .get(class)
+            .cloned()
+            .unwrap_or_else(|| format!("number {class}")),
+        accuracy,
+        reference_accuracy,
+    })
+}
+
+/// Whether the whole 95 % interval of these nets' accuracy on `images` images is above that of guessing.
+pub fn beats_guessing(seeds: &[&Answers], measure: Measure, images: u32) -> bool {
+    let score = Score::of(seeds, measure);
+    let images = match seeds[0] {
+        Answers::Classes { sizes, .. } => measure.effective_images(sizes),
+        Answers::Objects { .. } => images,
+    };
+    measured(score.accuracy, images).low > score.guessing
+}
+
+impl Speed {
+    /// From the times of a storage and of the reference in the same rounds.
+    pub fn of(
+        own: &[InferenceTime],
+        reference: &[InferenceTime],
+        bytes: ImageBytes,
+        request: &Confirm,
+    ) -> Speed {
+        let sorted = |mut values: Vec<f64>| {
+            values.sort_by(f64::total_cmp);
+            values
+        };
+        let median = |of: fn(&InferenceTime) -> f64| sorted(own.iter().map(of).collect())[own.len() / 2];
+        let ratios = own
+            .iter()
+            .zip(reference)
+            .map(|(own, other)| other.total_us() / own.total_us());
+        let ratios = sorted(ratios.collect());
+        let stages_us = [
+            (
+                Bottleneck::Link,
+                8.0 * bytes.in_dataset / (1e3 * request.link_gbit),
+            ),
+            (
+                Bottleneck::Cores,
+                median(|time| time.read_us + time.decode_us) / f64::from(request.cores),
+            ),
+            (
+                Bottleneck::Device,
+                median(|time| time.transfer_us + time.execute_us),
+            ),
+        ];
+        let slower =
+            |one: (Bottleneck, f64), other: (Bottleneck, f64)| if other.1 > one.1 { other } else { one };
+        let (limited_by, slowest_us) = stages_us.into_iter().fold(stages_us[0], slower);
+        Speed {
+            time_us: median(InferenceTime::total_us),
+            speedup: ratios[ratios.len() / 2],
+            speedup_low: ratios[0],
+            speedup_high: ratios[ratios.len() - 1],
+            images_per_second: 1e6 / slowest_us,
+            limited_by,
+        }
+    }
+}
+
+impl Contender {
+    /// Whether it is a finalist that holds, and whose net has learned something.
+    pub fn is_usable(&self) -> bool {
+        let decision = self.comparison.as_ref().map(|own| own.decision);
+        decision == Some(Decision::Holds) && self.beats_guessing
+    }
+
+    pub fn is_cheaper_than(&self, other: &Contender, goal: Goal) -> bool {
+        let faster = self.speed.speedup / other.speed.speedup;
+        if goal == Goal::Time && !(1.0 / EQUALLY_FAST..=EQUALLY_FAST).contains(&faster) {
+            return faster > 1.0;
+        }
+        self.bytes < other.bytes
+    }
+
+    /// The finalist that stands for a search: the cheapest that holds, or else the safest.
+    pub fn chosen(finalists: &[Contender], goal: Goal) -> Option<&Contender> {
+        let holding = finalists.iter().filter(|one| one.is_usable());
+        // Later finalists cost less by the profile, and only clearly different times overrule that.
+        let cheapest = holding.reduce(|best, one| {
+            if best.is_cheaper_than(one, goal) {
+                best
+            } else {
+                one
+            }
+        });
+        cheapest.or(finalists.first())
+    }
+}
+
+impl Winner {
+    /// A format has to be cheaper than all ordinary files that hold.
+    pub fn among(format: &Contender, rival: Option<&Contender>, reference: &Contender, goal: Goal) -> Winner {
+        let mut best = (Winner::Reference, reference);
+        for (winner, one) in [(Winner::Rival, rival), (Winner::Format, Some(format))] {
+            if let Some(one) = one
+                .filter(|one| one.is_usable())
+                .filter(|one| one.is_cheaper_than(best.1, goal))
+            {
+                best = (winner, one);
+            }
+        }
+        best.0
+    }
+}

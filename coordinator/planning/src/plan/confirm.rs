@@ -1,0 +1,256 @@
+//! The tasks of a confirmation. Only the latest request of a build is planned; earlier results are reused.
+//!
+//! The reference and the search among ordinary files start after the profile. The search among formats also waits for the
+//! rounds of the chain that came before the request. Finalists are timed last, because that needs a machine to itself.
+
+mod fields;
+mod judge;
+
+use super::draft::Draft;
+use super::{Stage, training};
+use crate::confirm::paired::Score;
+use crate::confirm::result::beats_guessing;
+use crate::confirm::search::{Searched, Tried, search};
+use crate::confirm::{Confirm, FINALISTS_MAX};
+use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::task::{Answers, ColumnsTask, EvaluateTask, Evaluated, Outcome, Storage, Task, TaskId};
+
+/// How far a confirmation has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct ConfirmProgress {
+    /// Whether it needs no more tasks.
+    pub is_over: bool,
+    /// The most that its trainings not yet planned can cost, in trainings on images of full size.
+    pub trainings_unknown: usize,
+}
+
+/// Why a step has no result.
+enum Lacking {
+    /// Its tasks have not ended.
+    Waits,
+    /// This was abandoned.
+    Missing(String),
+}
+
+/// The nets of a finalist or of the reference, one per seed.
+struct Nets<'a> {
+    storage: Storage,
+    /// The training of the first seed.
+    task: TaskId,
+    evaluated: Vec<&'a Evaluated>,
+}
+
+struct Confirming<'d, 'a> {
+    draft: &'d mut Draft<'a>,
+    request: &'a Confirm,
+    unknown: usize,
+}
+
+/// Plans the confirmation, if the build has one. `is_profiled` says whether the profile is complete.
+pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
+    let Some(request) = draft.build.confirmation() else {
+        return ConfirmProgress {
+            is_over: true,
+            trainings_unknown: 0,
+        };
+    };
+    let mut confirming = Confirming {
+        draft,
+        request,
+        unknown: request.trainings_max(),
+    };
+    let found = if is_profiled {
+        confirming.run()
+    } else {
+        Err(Lacking::Waits)
+    };
+    let (is_over, unknown) = (!matches!(found, Err(Lacking::Waits)), confirming.unknown);
+    match found {
+        Err(Lacking::Missing(what)) => draft
+            .findings
+            .missing
+            .push(format!("the confirmation, for lack of {what}")),
+        Err(Lacking::Waits) | Ok(()) => {}
+    }
+    ConfirmProgress {
+        is_over,
+        trainings_unknown: if is_over { 0 } else { unknown },
+    }
+}
+
+/// All results, or the most serious reason why not. Unlike `collect`, it plans the steps after one that waits.
+fn all<T>(steps: impl Iterator<Item = Result<T, Lacking>>) -> Result<Vec<T>, Lacking> {
+    let mut steps: Vec<_> = steps.collect();
+    steps.sort_by_key(|step| !matches!(step, Err(Lacking::Missing(_))));
+    steps.into_iter().collect()
+}
+
+impl<'a> Confirming<'_, 'a> {
+    fn run(&mut self) -> Result<(), Lacking> {
+        let reference = Storage::Files(self.draft.build.reference());
+        let steps = (
+            self.evaluate(reference, 0, self.request.search_images, false),
+            self.nets(reference, true),
+        );
+        let reference = match steps {
+            (Err(missing @ Lacking::Missing(_)), _) | (_, Err(missing @ Lacking::Missing(_))) => {
+                return Err(missing);
+            }
+            (_, nets) => nets,
+        };
+        self.unknown = 0;
+        let searches = [self.formats(), self.rivals()];
+        let sides = all(searches.into_iter().map(|searched| self.finalists(searched)));
+        let (sides, reference) = (sides?, reference?);
+        self.draft.findings.confirmation = Some(self.judge(&reference, &sides)?);
+        Ok(())
+    }
+
+    fn formats(&mut self) -> Result<Searched, Lacking> {
+        if !self.request.formats.is_empty() {
+            let finalists = Some(self.named());
+            return Ok(Searched {
+                finalists,
+                ..Searched::default()
+            });
+        }
+        let field = self.field_of_formats()?;
+        Ok(search(&field, self.request.trainings, &[], |name| {
+            self.tried(name)
+        }))
+    }
+
+    fn rivals(&mut self) -> Result<Searched, Lacking> {
+        let (build, field) = (self.draft.build, self.field_of_files()?);
+        let is_trained = |files: &_| build.baseline_input(*files) == files.input();
+        let free = build.baselines.iter().copied().filter(is_trained);
+        let free = Vec::from_iter(free.map(Storage::Files));
+        Ok(search(&field, self.request.trainings, &free, |name| {
+            self.tried(name)
+        }))
+    }
+
+    /// The trainings of a search, and the nets of its finalists.
+    fn finalists(
+        &mut self,
+        searched: Result<Searched, Lacking>,
+    ) -> Result<(Vec<Tried>, Vec<Nets<'a>>), Lacking> {
+        let left = searched
+            .as_ref()
+            .map_or(self.request.trainings.into(), |searched| searched.left);
+        let Some(finalists) = searched
+            .as_ref()
+            .ok()
+            .and_then(|searched| searched.finalists.clone())
+        else {
+            let again = self.request.compared_seeds().filter(|seed| *seed > 0).count();
+            self.unknown += left.ceil() as usize + again * FINALISTS_MAX;
+            return Err(searched.err().unwrap_or(Lacking::Waits));
+        };
+        let nets = all(finalists.into_iter().map(|storage| self.nets(storage, false)))?;
+        Ok((searched?.tried, nets))
+    }
+
+    /// Trains and scores a candidate of a search. `None` until both its result and the reference's are known.
+    fn tried(&mut self, name: Storage) -> Option<Tried> {
+        let (request, reference) = (self.request, Storage::Files(self.draft.build.reference()));
+        let (measure, images) = (request.measure, request.search_images);
+        let [own, reference] =
+            [name, reference].map(|storage| match self.evaluate(storage, 0, images, false) {
+                Ok((_, evaluated)) => Some(Some([&evaluated.answers])),
+                Err(Lacking::Missing(_)) => Some(None),
+                Err(Lacking::Waits) => None,
+            });
+        let (own, reference) = (own?, reference?);
+        let accuracy = |answers: [&Answers; 1]| Score::of(&answers, measure).accuracy;
+        let qualifies = own.zip(reference).is_some_and(|(own, reference)| {
+            // Accuracies are quotients of counts, so a candidate can lose exactly what is allowed.
+            let is_close = accuracy(own) >= accuracy(reference) - request.search_loss() - 1e-9;
+            // A net that only guesses is close if the other classes are rare, or if the reference has learned nothing either.
+            is_close && beats_guessing(&own, measure, images.total())
+        });
+        Some(Tried {
+            name,
+            accuracy: own.map(accuracy),
+            qualifies,
+        })
+    }
+
+    /// Plans an equal training, with the build's seed increased by `seed`. Fails if it was abandoned.
+    fn train(&mut self, storage: Storage, seed: u64) -> Result<TaskId, Lacking> {
+        let draft = &mut *self.draft;
+        let missing = || Lacking::Missing(format!("the training on {storage}"));
+        let columns = storage.format().map(|format| draft.columns(format.family()));
+        if columns.is_some_and(|columns| columns.is_abandoned()) {
+            return Err(missing());
+        }
+        let mut task = training(draft.build, storage.input(), None, draft.findings.batch);
+        if let Task::Train(task) = &mut task {
+            task.hyper.seed = task.hyper.seed.wrapping_add(seed);
+        }
+        let wanted = draft.want(task, Stage::Confirm);
+        if wanted.is_abandoned() {
+            Err(missing())
+        } else {
+            Ok(wanted.id)
+        }
+    }
+
+    /// The nets that are compared on the unseen images.
+    fn nets(&mut self, storage: Storage, is_reference: bool) -> Result<Nets<'a>, Lacking> {
+        let (seeds, images) = (self.request.compared_seeds(), self.request.images);
+        let first = *seeds.start();
+        let each =
+            all(seeds.map(|seed| self.evaluate(storage, seed, images, is_reference && seed == first)))?;
+        Ok(Nets {
+            storage,
+            task: each[0].0,
+            evaluated: each.into_iter().map(|(_, evaluated)| evaluated).collect(),
+        })
+    }
+
+    /// Trains a net and runs it on these images. Also returns the id of the training.
+    fn evaluate(
+        &mut self,
+        storage: Storage,
+        seed: u64,
+        images: Subset,
+        names: bool,
+    ) -> Result<(TaskId, &'a Evaluated), Lacking> {
+        let (build, weights) = (self.draft.build, self.train(storage, seed)?);
+        let columns = storage.format().map(|format| {
+            let task = ColumnsTask {
+                dataset: build.dataset,
+                formats: vec![format],
+                images,
+            };
+            self.draft.want(Task::Columns(task), Stage::Columns)
+        });
+        if columns.is_some_and(|columns| columns.is_abandoned()) {
+            return Err(Lacking::Missing(format!("the columns of {storage}")));
+        }
+        let task = Task::Evaluate(EvaluateTask {
+            dataset: build.dataset,
+            images,
+            input: storage.input(),
+            net: build.net.clone(),
+            weights,
+            threads: build.threads,
+            names,
+        });
+        match self.outcome(columns.map(|columns| columns.id), task)? {
+            Outcome::Evaluate(evaluated) => Ok((weights, evaluated)),
+            _ => Err(Lacking::Waits),
+        }
+    }
+
+    /// Plans a task, and returns its outcome. It reads the columns that the task `columns` makes.
+    fn outcome(&mut self, columns: Option<TaskId>, task: Task) -> Result<&'a Outcome, Lacking> {
+        let what = task.to_string();
+        let wanted = self.draft.want_after(columns, task, Stage::Confirm);
+        if wanted.is_abandoned() {
+            return Err(Lacking::Missing(format!("the task “{what}”")));
+        }
+        wanted.outcome.ok_or(Lacking::Waits)
+    }
+}

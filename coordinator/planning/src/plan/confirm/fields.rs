@@ -1,0 +1,133 @@
+//! The formats and the ordinary files that the confirmation of a build chooses from.
+
+use super::{Confirming, Lacking, all};
+use crate::confirm::field::{Candidate, Field, Ranking, ordinary_files};
+use crate::performance::PerformanceModel;
+use imgcalc_shared::format::Format;
+use imgcalc_shared::net::side_min;
+use imgcalc_shared::profile::AccessProfile;
+use imgcalc_shared::task::{Encoding, Files, ImageBytes, Outcome, SizesTask, Storage, Task};
+use imgcalc_shared::training::Net;
+
+/// Number of images on which all ordinary files are measured, to put them in order.
+const ORDERING_IMAGES: u32 = 128;
+/// Maximum size of the pixels that are in memory while bytes are counted.
+const PIXEL_BYTES_MAX: usize = 256 << 20;
+/// Reading and decoding matter from this share of a format's inference time.
+const ACCESS_SHARE: f64 = 0.1;
+
+impl<'a> Confirming<'_, 'a> {
+    /// The ladder of formats, by the estimates that the build had when the confirmation was requested.
+    pub(super) fn field_of_formats(&self) -> Result<Field, Lacking> {
+        let (build, findings) = (self.draft.build, &self.draft.findings);
+        let next_round = self.draft.confirmed_before.ok_or(Lacking::Waits)?;
+        let links = findings.chain.iter().filter(|link| link.round < next_round);
+        let trained = Vec::from_iter(links.map(|link| (link.link.format, link.trained.accuracy)));
+        let model = PerformanceModel::fit(&trained, build.images.validation);
+        let estimated = |&format: &Format| {
+            let measured = trained
+                .iter()
+                .find(|(one, _)| *one == format)
+                .map(|(_, accuracy)| *accuracy);
+            let estimate = measured.or_else(|| Some(model.as_ref()?.predict(format).accuracy));
+            Some((self.candidate(format)?, estimate))
+        };
+        let formats = self.draft.feasible.iter().filter_map(estimated).collect();
+        Ok(Field::of_formats(formats, self.ranking(), self.request.lose))
+    }
+
+    /// The formats that the user has named, the most expensive first.
+    pub(super) fn named(&self) -> Vec<Storage> {
+        let mut named = Vec::from_iter(
+            self.request
+                .formats
+                .iter()
+                .filter_map(|&format| self.candidate(format)),
+        );
+        let ranking = self.ranking();
+        named.sort_by(|a, b| ranking.order(b, a));
+        named.dedup();
+        named.into_iter().map(|candidate| candidate.storage).collect()
+    }
+
+    /// JPEG and WebP files of all sizes that the net can be trained on.
+    pub(super) fn field_of_files(&mut self) -> Result<Field, Lacking> {
+        let reference = self.draft.build.reference();
+        let sizes = Vec::from_iter(ordinary_files().filter(|encodings| self.fits(encodings[0])));
+        let measured = all(sizes.into_iter().map(|mut encodings| {
+            encodings.retain(|&encoding| Files::Encoded(encoding) != reference);
+            let storages = encodings
+                .iter()
+                .map(|&encoding| Storage::Files(Files::Encoded(encoding)));
+            let rows = self.bytes(storages.collect(), ORDERING_IMAGES)?;
+            let candidate =
+                |(encoding, row): (Encoding, &ImageBytes)| Candidate::of_files(encoding, row.as_file);
+            Ok(Vec::from_iter(encodings.into_iter().zip(rows).map(candidate)))
+        }))?;
+        Ok(Field::of_files(measured.concat(), self.ranking()))
+    }
+
+    /// The bytes per image of each storage, counted on up to this many images.
+    pub(super) fn bytes(&mut self, storages: Vec<Storage>, images: u32) -> Result<&'a [ImageBytes], Lacking> {
+        let build = self.draft.build;
+        let fitting = (PIXEL_BYTES_MAX / build.pixel_shape().values()).max(1);
+        let task = Task::Sizes(SizesTask {
+            dataset: build.dataset,
+            storages,
+            images: images.min(u32::try_from(fitting).unwrap_or(images)),
+        });
+        match self.outcome(None, task)? {
+            Outcome::Sizes { rows } => Ok(rows),
+            _ => Err(Lacking::Waits),
+        }
+    }
+
+    fn candidate(&self, format: Format) -> Option<Candidate> {
+        let (build, findings) = (self.draft.build, &self.draft.findings);
+        let (bytes, time_us) = (
+            findings.access.get(&format)?.batch.bytes,
+            findings.time_us(build, format)?,
+        );
+        Some(Candidate::of_format(
+            format,
+            format.area_share(build.size),
+            bytes,
+            time_us,
+        ))
+    }
+
+    /// Access matters if it is a notable part of the time of the format with the largest input.
+    fn ranking(&self) -> Ranking {
+        let (build, findings) = (self.draft.build, &self.draft.findings);
+        let share = |(&format, access): (&Format, &AccessProfile)| {
+            let access_us = access.batch.read.median_us + access.batch.decode.median_us;
+            Some((
+                build.shape(format).values(),
+                access_us / findings.time_us(build, format)?,
+            ))
+        };
+        let largest = findings
+            .access
+            .iter()
+            .filter_map(share)
+            .max_by_key(|(values, _)| *values);
+        Ranking {
+            goal: self.request.goal,
+            access_matters: largest.is_some_and(|(_, share)| share >= ACCESS_SHARE),
+        }
+    }
+
+    /// Whether the net and the augmentation work on images of these files' size.
+    fn fits(&self, encoding: Encoding) -> bool {
+        let build = self.draft.build;
+        let Some(size) = encoding.scaled(build.size) else {
+            return false;
+        };
+        let shape = build.files_shape(Files::Encoded(encoding));
+        // What a script takes is not known here, except that it has run on the shapes of the profile.
+        let is_taken = self.draft.findings.execute.contains_key(&shape)
+            || !matches!(build.net, Net::Torchscript { .. })
+                && side_min(&build.net).is_ok_and(|side| shape.height.min(shape.width) >= side);
+        is_taken && build.scratch.augment.check_pixels(size, build.channels).is_ok()
+    }
+}

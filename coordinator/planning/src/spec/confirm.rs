@@ -1,0 +1,176 @@
+//! `[confirm]`, which is also what `imgcalc confirm` and the page ask for.
+
+use super::DatasetFacts;
+use crate::build::Build;
+use crate::confirm::{Confirm, Goal};
+use crate::time_budget::number_and_unit;
+use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::field::{FieldError, ensure};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::EvaluateTask;
+use imgcalc_shared::training::Measure;
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of validation images of the searches. Differences are then known to about a quarter of a point.
+const SEARCH_IMAGES_MAX: u32 = 10_000;
+
+/// The fields are those of [`Confirm`]. Omitted ones keep their values from the build's last confirmation, or get defaults.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ConfirmSpec {
+    pub lose: Option<Share>,
+    #[serde(rename = "for")]
+    pub goal: Option<Goal>,
+    pub measure: Option<Measure>,
+    pub seeds: Option<u16>,
+    pub trainings: Option<u16>,
+    /// They are not kept from an earlier confirmation.
+    pub formats: Vec<Format>,
+    /// Maximum number of unseen images. Default: all, up to [`EvaluateTask::IMAGES_MAX`].
+    pub images: Option<u32>,
+    pub cores: Option<u16>,
+    pub link_gbit: Option<f64>,
+}
+
+/// A share as a user writes it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a share such as 0.01 or \"1%\"")]
+pub enum Share {
+    Number(f64),
+    Text(String),
+}
+
+impl Share {
+    fn value(&self) -> Result<f64, FieldError> {
+        match self {
+            Share::Number(share) => Ok(*share),
+            Share::Text(text) => match number_and_unit(text) {
+                Some((percent, "%")) => Ok(percent / 100.0),
+                Some((share, "")) => Ok(share),
+                _ => Err(FieldError::new(
+                    "lose",
+                    format!("{text:?}"),
+                    "write a share such as 0.01 or \"1%\"",
+                )),
+            },
+        }
+    }
+}
+
+impl ConfirmSpec {
+    /// Checks the fields, as far as possible without a build.
+    pub(super) fn check(&self) -> Result<(), FieldError> {
+        let any = Subset::first(0, 0, self.images.unwrap_or(1));
+        self.over(&defaults([Subset::first(0, 1, 0), any], Measure::default(), ""))?
+            .check()
+    }
+
+    /// The confirmation of a build on this dataset.
+    pub fn resolve(&self, build: &Build, dataset: &DatasetFacts) -> Result<Confirm, FieldError> {
+        self.check()?;
+        let unseen = unseen(
+            build.images,
+            dataset,
+            self.images.unwrap_or(EvaluateTask::IMAGES_MAX),
+        );
+        let before = build.confirmation().cloned();
+        let before = before.unwrap_or_else(|| {
+            defaults(
+                [searched(build.images, dataset), unseen],
+                build.scratch.measure,
+                &build.hardware,
+            )
+        });
+        let mut request = self.over(&before)?;
+        if self.images.is_some() {
+            request.images = unseen;
+        }
+        build.check_confirmation(&request)?;
+        Ok(request)
+    }
+
+    fn over(&self, before: &Confirm) -> Result<Confirm, FieldError> {
+        Ok(Confirm {
+            lose: self.lose.as_ref().map_or(Ok(before.lose), Share::value)?,
+            goal: self.goal.unwrap_or(before.goal),
+            measure: self.measure.unwrap_or(before.measure),
+            seeds: self.seeds.unwrap_or(before.seeds),
+            trainings: self.trainings.unwrap_or(before.trainings),
+            formats: self.formats.clone(),
+            search_images: before.search_images,
+            images: before.images,
+            cores: self.cores.unwrap_or(before.cores),
+            link_gbit: self.link_gbit.unwrap_or(before.link_gbit),
+            hardware: before.hardware.clone(),
+        })
+    }
+}
+
+fn defaults([search_images, images]: [Subset; 2], measure: Measure, hardware: &str) -> Confirm {
+    Confirm {
+        lose: 0.01,
+        goal: Goal::default(),
+        measure,
+        seeds: 1,
+        trainings: 6,
+        formats: Vec::new(),
+        search_images,
+        images,
+        cores: 8,
+        link_gbit: 10.0,
+        hardware: hardware.into(),
+    }
+}
+
+/// The validation images of the searches. A build often takes only a few, because it scores them after every epoch. The
+/// searches score them once, so they take more, unless the others have to stay unseen.
+fn searched(used: Subset, dataset: &DatasetFacts) -> Subset {
+    let splits = dataset.splits;
+    let (from, available) = if splits.test > 0 {
+        (0, splits.validation)
+    } else {
+        (used.validation_from, used.validation)
+    };
+    let (validation, start) = (available.min(SEARCH_IMAGES_MAX), splits.train + from);
+    Subset {
+        validation_from: from + dataset.sample_start(start..start + available, validation),
+        ..Subset::first(0, validation, 0)
+    }
+}
+
+/// At most `most` images for the comparison: test images, or else validation images that are not among those `used` by
+/// the build. If there are none of either, it has to be the used ones.
+fn unseen(used: Subset, dataset: &DatasetFacts, most: u32) -> Subset {
+    let splits = dataset.splits;
+    if splits.test > 0 {
+        let test = splits.test.min(most);
+        let start = splits.train + splits.validation;
+        return Subset {
+            test_from: dataset.sample_start(start..start + splits.test, test),
+            ..Subset::first(0, 0, test)
+        };
+    }
+    let used = used.validation_from..used.validation_from + used.validation;
+    let rests = [0..used.start, used.end..splits.validation].into_iter();
+    let rest = rests
+        .filter(|rest| !rest.is_empty())
+        .max_by_key(ExactSizeIterator::len);
+    let rest = rest.unwrap_or(used);
+    let validation = most.min(rest.end - rest.start);
+    let within = dataset.sample_start(splits.train + rest.start..splits.train + rest.end, validation);
+    Subset {
+        validation_from: rest.start + within,
+        ..Subset::first(0, validation, 0)
+    }
+}
+
+/// The number of validation images of a build that is to be confirmed without test images. The others stay unseen.
+pub(super) fn held_back(requested: Option<u32>, available: u32) -> Result<u32, FieldError> {
+    let used = requested.unwrap_or(available.div_ceil(2));
+    let allowed = format!(
+        "the dataset has no test images, so [confirm] needs some of its {available} validation images for itself; use \
+         fewer, or import the dataset with test images, for example --split 70/15/15"
+    );
+    ensure(used < available, "training.validation_images", used, allowed)?;
+    Ok(used)
+}

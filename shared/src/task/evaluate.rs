@@ -1,0 +1,198 @@
+//! Running a trained net on images, and keeping enough of its answers to compare it with another net in pairs.
+
+use super::kind::{Facts, Kind, is_share};
+use super::{Guess, Input, Outcome, Start, TaskId};
+use crate::dataset::Subset;
+use crate::detection::RESAMPLES;
+use crate::digest::Digest;
+use crate::format::Size;
+use crate::training::Net;
+use serde::{Deserialize, Serialize};
+
+/// Run the net of a finished training on some images.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EvaluateTask {
+    /// Digest of the dataset's contents.
+    pub dataset: Digest,
+    /// The images, at most [`EvaluateTask::IMAGES_MAX`].
+    pub images: Subset,
+    /// What the net was trained on.
+    pub input: Input,
+    /// The net that was trained.
+    pub net: Net,
+    /// The training.
+    pub weights: TaskId,
+    /// CPU threads. They affect floating-point sums.
+    pub threads: u16,
+    /// Whether the outcome is to name the classes. Coordinators do not read the dataset.
+    pub names: bool,
+}
+
+/// The outcome of an [`EvaluateTask`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Evaluated {
+    /// What the net got right.
+    pub answers: Answers,
+    /// The names of the classes, shortened. Empty if they were not asked for, or if there are too many.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
+}
+
+/// What a net got right, in a form that is small enough for the replicated log.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Answers {
+    /// Those of a classifier.
+    Classes {
+        /// Number of images in each class.
+        sizes: Vec<u32>,
+        /// For each image, whether its class was found. Images are sorted by class, and then by their number.
+        right: Bits,
+    },
+    /// Those of a detector. All values are mAP@50, of masks if there are any.
+    Objects {
+        /// On all images.
+        accuracy: f64,
+        /// For each class; `None` if the images show none of its objects.
+        classes: Vec<Option<f64>>,
+        /// On each bootstrap sample of the images. Every net gets the same samples.
+        resampled: Vec<f64>,
+    },
+}
+
+/// Bits as hexadecimal digits, the first bit lowest. The last digit is filled with zeros.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Bits(String);
+
+impl EvaluateTask {
+    /// Maximum number of images. An outcome then takes about 25 kB.
+    pub const IMAGES_MAX: u32 = 100_000;
+    /// Maximum number of classes that an outcome names.
+    pub const NAMES_MAX: usize = 4096;
+    /// Maximum number of characters in each name.
+    pub const NAME_CHARS_MAX: usize = 64;
+}
+
+impl Bits {
+    /// Packs bits.
+    pub fn of(bits: &[bool]) -> Bits {
+        let digit = |four: &[bool]| {
+            four.iter()
+                .rev()
+                .fold(0, |digit, &bit| 2 * digit + u32::from(bit))
+        };
+        let digits = bits
+            .chunks(4)
+            .filter_map(|four| char::from_digit(digit(four), 16));
+        Bits(digits.collect())
+    }
+
+    /// All bits, including those that fill the last digit.
+    pub fn iter(&self) -> impl Iterator<Item = bool> {
+        let digits = self.0.chars().map(|digit| digit.to_digit(16).unwrap_or(0));
+        digits.flat_map(|digit| [1, 2, 4, 8].map(|bit| digit & bit != 0))
+    }
+
+    fn holds(&self, bits: u32) -> bool {
+        self.0.len() == bits.div_ceil(4) as usize && self.0.bytes().all(|digit| digit.is_ascii_hexdigit())
+    }
+}
+
+impl Kind for EvaluateTask {
+    fn facts(&self) -> Facts<'_> {
+        Facts {
+            dataset: Some(self.dataset),
+            family: self.input.family(),
+            hardware: None,
+            start: Start::Weights(self.weights),
+            has_checkpoints: false,
+        }
+    }
+
+    fn cost(&self, size: Size) -> f64 {
+        // An epoch has a backward pass too, and usually more images.
+        self.input.area_share(size) / 3.0
+    }
+
+    fn accepts(&self, outcome: &Outcome) -> bool {
+        let Outcome::Evaluate(Evaluated { answers, names }) = outcome else {
+            return false;
+        };
+        let images = self.images.total();
+        let is_possible = match (answers, self.net.detector()) {
+            (Answers::Classes { sizes, right }, None) => {
+                sizes.iter().map(|&size| u64::from(size)).sum::<u64>() == u64::from(images)
+                    && right.holds(images)
+            }
+            (
+                Answers::Objects {
+                    accuracy,
+                    classes,
+                    resampled,
+                },
+                Some(_),
+            ) => {
+                let mut all = classes.iter().flatten().chain(resampled).chain([accuracy]);
+                resampled.len() == RESAMPLES && all.all(|share| is_share(*share))
+            }
+            _ => false,
+        };
+        is_possible && names.len() <= EvaluateTask::NAMES_MAX
+    }
+
+    fn guess(&self, guess: &Guess) -> Outcome {
+        let images = self.images.total();
+        let is_right = |image: u32| f64::from(image) < guess.accuracy * f64::from(images);
+        let answers = match self.net.detector() {
+            None => Answers::Classes {
+                sizes: vec![images / 2, images - images / 2],
+                right: Bits::of(&Vec::from_iter((0..images).map(is_right))),
+            },
+            Some(_) => Answers::Objects {
+                accuracy: guess.accuracy,
+                classes: vec![Some(guess.accuracy)],
+                resampled: vec![guess.accuracy; RESAMPLES],
+            },
+        };
+        let names = Vec::new();
+        Outcome::Evaluate(Evaluated { answers, names })
+    }
+}
+
+impl std::fmt::Display for EvaluateTask {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "evaluate {} on {} images", self.input, self.images.total())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outcome_needs_one_bit_for_each_image() {
+        let task = EvaluateTask {
+            dataset: Digest::of(b"d"),
+            images: Subset::first(0, 0, 5),
+            input: Input::Pixels,
+            net: Net::Resnet18 {},
+            weights: TaskId(Digest::of(b"t")),
+            threads: 1,
+            names: false,
+        };
+        let bits = [true, true, false, true, true];
+        assert_eq!(Bits::of(&bits).0, "b1");
+        assert!(Bits::of(&bits).iter().take(5).eq(bits));
+        let accepts = |sizes: &[u32], digits: &str| {
+            let (sizes, right, names) = (sizes.to_vec(), Bits(digits.into()), Vec::new());
+            let answers = Answers::Classes { sizes, right };
+            task.accepts(&Outcome::Evaluate(Evaluated { answers, names }))
+        };
+        assert!(accepts(&[2, 0, 3], "b1"));
+        assert!(!accepts(&[2, 2], "b1") && !accepts(&[u32::MAX, 6], "b1"));
+        assert!(!accepts(&[5], "b") && !accepts(&[5], "bx"));
+    }
+}

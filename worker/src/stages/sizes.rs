@@ -1,0 +1,67 @@
+//! Counts the bytes that a sample takes in formats and as ordinary files, by really encoding it.
+
+use super::access::FormatSample;
+use super::{Observer, files, stop_if_asked};
+use imgcalc_codec::{Picture, encoded};
+use imgcalc_data::{Base, baseline, dataset};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::{Failure, Files, ImageBytes, Outcome, SizesTask, Storage};
+use imgcalc_shared::training::Representation;
+use rayon::prelude::*;
+use std::slice;
+
+pub(super) fn run(base: &Base, task: &SizesTask, observer: &dyn Observer) -> Result<Outcome, Failure> {
+    let manifest = dataset::load_manifest(base, &task.dataset)?;
+    let pictures = dataset::load_pictures(base, &manifest, 0..task.images.min(manifest.splits.train))?;
+    let of_files = |bytes: f64| ImageBytes {
+        in_dataset: bytes,
+        as_file: bytes,
+    };
+    let row = |storage: &Storage| {
+        stop_if_asked(observer)?;
+        match *storage {
+            Storage::Format(format) => of_format(&pictures, format),
+            // Migrated datasets do not know the size of their source.
+            Storage::Files(source @ (Files::Source | Files::SourceScaled)) if manifest.source_bytes == 0 => {
+                let (kept, _) = files::made(base, &manifest, source, task.images)?;
+                Ok(of_files(kept.concat().len() as f64 / kept.len() as f64))
+            }
+            Storage::Files(Files::Source | Files::SourceScaled) => Ok(of_files(
+                manifest.source_bytes as f64 / f64::from(manifest.splits.total()),
+            )),
+            Storage::Files(Files::Encoded(encoding)) => {
+                let file =
+                    |picture: &Picture| Ok(baseline::encode(slice::from_ref(picture), encoding)?.concat());
+                mean_bytes(&pictures, file).map(of_files)
+            }
+        }
+    };
+    let rows = task.storages.iter().map(row).collect::<Result<_, _>>()?;
+    Ok(Outcome::Sizes { rows })
+}
+
+fn of_format(pictures: &[Picture], format: Format) -> Result<ImageBytes, Failure> {
+    let sample = FormatSample::new(
+        pictures.to_vec(),
+        format.family(),
+        format.keep(),
+        Representation::default(),
+    )?;
+    let failed = |error| Failure::application(format!("{format} cannot be measured: {error}"));
+    Ok(ImageBytes {
+        in_dataset: sample.columns(format)?.len() as f64 / pictures.len() as f64,
+        as_file: mean_bytes(pictures, |picture| {
+            encoded::encode(picture, format).map_err(failed)
+        })?,
+    })
+}
+
+fn mean_bytes(
+    pictures: &[Picture],
+    file: impl Fn(&Picture) -> Result<Vec<u8>, Failure> + Sync,
+) -> Result<f64, Failure> {
+    let lengths = pictures
+        .par_iter()
+        .map(|picture| file(picture).map(|file| file.len()));
+    Ok(lengths.sum::<Result<usize, Failure>>()? as f64 / pictures.len().max(1) as f64)
+}
