@@ -1,12 +1,13 @@
 //! One storage format: sampling × block size × keep × quantisation factor, written `1x1-b32-k3-q50`.
 //!
 //! A format can also have a shape other than the triangle, a keep and a factor for each channel, factors that grow with
-//! frequency, and a dead zone: `1x1-b16-square-k8.4.4-q50.80.80-g200-z30`.
+//! frequency, and a dead zone: `1x1-b16-square-k8.4.4-q50.80.80-g200-z30`. A learned [`Table`] comes last.
 
 mod features;
 mod parse;
 mod quantisation;
 mod shape;
+mod table;
 
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -17,6 +18,7 @@ pub use parse::BadFormat;
 pub(crate) use parse::serialize_as_text;
 pub use quantisation::{DEAD_ZONE_MAX, GROWTH_MAX, QUANT_MAX, Quantisation, Step};
 pub use shape::BlockShape;
+pub use table::Table;
 
 /// Minimum side of a block in pixels.
 pub const BLOCK_MIN: u16 = 2;
@@ -172,6 +174,11 @@ impl Format {
     /// How the rounded coefficients become the stored values.
     pub fn quant(self) -> Quantisation {
         self.quant
+    }
+
+    /// Whether its factors are changed by a table.
+    pub fn has_table(self) -> bool {
+        self.quant.has_table()
     }
 
     /// The format whose values are the first `keep` rings of this one's; `None` unless `keep` is from 1 to this

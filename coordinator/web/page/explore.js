@@ -23,7 +23,7 @@ function admitted(formats, limits) {
 
 /** Axes for the primitives, costs and accuracy of formats such as `1x1-b32-k3-q50`. */
 function axes(formats) {
-  const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)(?:-([a-z-]+))?-k([\d.]+)-q([\d.]+)(?:-g(\d+))?(?:-z(\d+))?$/));
+  const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)(?:-([a-z-]+))?-k([\d.]+)-q([\d.]+)(?:-g(\d+))?(?:-z(\d+))?(?:-t([\w.]+))?$/));
   const part = at => parts.map(all => Number(all[at] ?? 0));
   const channels = at => parts.map(all => all[at].split('.').map(Number));
   const [block, keeps, factors] = [part(2), channels(4), channels(5)];
@@ -36,6 +36,7 @@ function axes(formats) {
     { name: 'chroma factor', values: factors.map(all => chroma(all) / all[0]), text: percent },
     { name: 'growth', values: part(6) },
     { name: 'dead zone', values: part(7) },
+    { name: 'table', values: parts.map(all => (all[8] ? 'learned' : 'none')) },
   ].filter(({ values }) => values.some(value => value !== values[0]));
   return [
     { name: 'sampling', values: parts.map(all => all[1]) },

@@ -4,7 +4,7 @@
 //! ```text
 //! head      "imgcalc-batch\0" u16 version                        16 bytes
 //! layout    codec::Layout of every image                         16
-//! fields    quantisation, u16 from, u16 keep, u16 images          8 or 24
+//! fields    quantisation, u16 from, u16 keep, u16 images          8, 24 or 48
 //! values    one coded run (module coding): for each image, the    …
 //!           anti-diagonals d with from ≤ d < keep, in storage order
 //! checksum  u64 xxh3-64 of everything before it                   8
@@ -18,7 +18,7 @@ use imgcalc_shared::format::Format;
 
 const MAGIC: Magic = Magic {
     name: "imgcalc-batch\0",
-    version: 1,
+    version: 2,
 };
 
 /// A received batch. Its values are decoded only on demand.
@@ -50,7 +50,7 @@ pub fn encode(images: &[&[i16]], layout: Layout, format: Format, from: u16) -> R
         let part = image.get(start..end);
         values.extend_from_slice(part.ok_or(CodecError::Count { expected, found })?);
     }
-    let mut bytes = MAGIC.to_bytes();
+    let mut bytes = MAGIC.holding(format.quant());
     bytes.extend_from_slice(&layout.to_bytes());
     bytes.extend(quantiser::to_bytes(format.quant()));
     for field in [from, format.keep(), count] {

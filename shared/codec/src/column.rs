@@ -12,12 +12,12 @@ mod key;
 mod write;
 
 use crate::coding::{self, CodingError};
-use crate::quantiser::EXTENSION_BYTES;
+use crate::quantiser::{self, EXTENSION_BYTES};
 use crate::sealed::{BadBytes, Fields, Magic};
 use crate::{CodecError, Layout};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::envelope::newer;
-use imgcalc_shared::format::{Family, Format, Quantisation, Size};
+use imgcalc_shared::format::{Family, Format, Quantisation, Size, Table};
 use std::ops::Range;
 
 pub use choice::Choice;
@@ -35,7 +35,7 @@ pub const OBJECT_BYTES_MAX: u64 =
     2 * OBJECT_VALUES_MAX + (CHUNKS_MAX * coding::run_bytes_max(1)) as u64 + Magic::BYTES as u64 + TAIL_BYTES;
 /// Number of bytes at the end of an object that always contain its footer. If the header is known,
 /// [`Header::tail_bytes`] are enough.
-pub const TAIL_BYTES: u64 = tail_bytes(CHUNKS_MAX) + EXTENSION_BYTES as u64;
+pub const TAIL_BYTES: u64 = tail_bytes(CHUNKS_MAX) + (EXTENSION_BYTES + Table::BYTES) as u64;
 
 /// Number of chunks for three channels at block size 256.
 const CHUNKS_MAX: usize = 1533;
@@ -43,7 +43,7 @@ const CHUNKS_MAX: usize = 1533;
 /// Stored at both ends of the object.
 const MAGIC: Magic = Magic {
     name: "imgcalc-column",
-    version: 1,
+    version: 2,
 };
 /// Size of the footer before the chunk table, in bytes, if the quantisation is a single factor.
 const FOOTER_HEAD_BYTES: usize = 32;
@@ -184,9 +184,10 @@ impl ColumnError {
 
 /// Checks the start of an object whose trailer has a version that this program reads. Both state the same version, so a
 /// higher one is damage here.
-fn check_head(object: &[u8]) -> Result<(), BadBytes> {
+fn check_head(object: &[u8], quant: Quantisation) -> Result<(), BadBytes> {
     match MAGIC.check(&mut Fields(object)) {
         Err(BadBytes::Newer { .. }) => Err(BadBytes::Version),
+        Ok(()) if !object.starts_with(&MAGIC.holding(quant)) => Err(BadBytes::Version),
         checked => checked,
     }
 }
@@ -213,7 +214,7 @@ impl Header {
     /// Size in bytes of the object's tail, which describes the rest. It is known before anything is read, because
     /// an object's key contains its keep.
     pub fn tail_bytes(&self) -> u64 {
-        let extension = if self.quant.is_plain() { 0 } else { EXTENSION_BYTES };
+        let extension = quantiser::to_bytes(self.quant).len() - size_of::<u16>();
         tail_bytes(usize::from(self.keep) * usize::from(self.channels)) + extension as u64
     }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! head      "imgcalc-image\0" u16 version                        16 bytes
 //! layout    codec::Layout of the stored image                    16
-//! fields    u16 keep, quantisation, u32 height, u32 width        12 or 28 (of the image before padding)
+//! fields    u16 keep, quantisation, u32 height, u32 width        12, 28 or 52 (of the image before padding)
 //! values    one coded run (module coding), storage order          …
 //! checksum  u64 xxh3-64 of everything before it                   8
 //! ```
@@ -24,7 +24,7 @@ pub use planes::{Planes, PlanesDecoder};
 
 const MAGIC: Magic = Magic {
     name: "imgcalc-image\0",
-    version: 1,
+    version: 2,
 };
 
 /// The values of one image with everything needed to interpret them.
@@ -107,7 +107,7 @@ pub fn encode(picture: &Picture, format: Format) -> Result<Vec<u8>, EncodedError
     } else {
         transform.values(&resized(picture, stored_size), format)?
     };
-    let mut bytes = MAGIC.to_bytes();
+    let mut bytes = MAGIC.holding(format.quant());
     bytes.extend_from_slice(&transform.layout().to_bytes());
     bytes.extend_from_slice(&format.keep().to_le_bytes());
     bytes.extend(quantiser::to_bytes(format.quant()));

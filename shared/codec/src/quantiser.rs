@@ -3,19 +3,22 @@
 //! ```text
 //! u16 factor                        if it is the same for all coefficients and there is nothing else to say
 //!
-//! u16 0                             otherwise
+//! u16 0, or 65,535 with a table     otherwise
 //! 3 × u16 factors of Y, Cb and Cr
 //! u16 growth, u16 dead zone
 //! 3 × u16 limits of Y, Cb and Cr
+//! 24 × u8 digits                    if there is a table
 //! ```
 
 use super::Layout;
-use super::sealed::{BadBytes, Fields};
-use imgcalc_shared::format::{Quantisation, Step};
+use super::sealed::{BadBytes, Fields, Magic};
+use imgcalc_shared::format::{Quantisation, Step, Table};
 use multiversion::multiversion;
 
 /// Number of bytes that follow the 0 in the long form.
 pub(crate) const EXTENSION_BYTES: usize = 16;
+/// Takes the place of the 0 if a table follows the long form.
+const WITH_TABLE: u16 = u16::MAX;
 
 /// Turns runs of rounded coefficients into stored values.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +43,7 @@ impl Quantiser {
             return;
         }
         let step = |cell| self.quant.step(family, channel, cell);
-        if (self.quant.growth, self.quant.dead_zone) == (0, 0) {
+        if (self.quant.growth, self.quant.dead_zone) == (0, 0) && !self.quant.has_table() {
             return divide(values, step((0, 0)));
         }
         let steps: Vec<Step> = family.cells(diagonal).map(step).collect();
@@ -68,21 +71,30 @@ pub(crate) fn to_bytes(quant: Quantisation) -> Vec<u8> {
     let fields = match quant.is_plain() {
         true => vec![quant.factor()],
         false => [
-            &[0][..],
+            &[if quant.has_table() { WITH_TABLE } else { 0 }][..],
             &quant.factors[..],
             &[quant.growth, quant.dead_zone][..],
             &quant.limits[..],
         ]
         .concat(),
     };
-    fields.into_iter().flat_map(u16::to_le_bytes).collect()
+    let table = quant.table.as_bytes().iter().copied().filter(|_| quant.has_table());
+    fields.into_iter().flat_map(u16::to_le_bytes).chain(table).collect()
+}
+
+impl Magic {
+    /// The head of an object with this quantisation. Only a table needs version 2.
+    pub(crate) fn holding(self, quant: Quantisation) -> Vec<u8> {
+        let version = if quant.has_table() { 2 } else { 1 };
+        Magic { version, ..self }.to_bytes()
+    }
 }
 
 impl Fields<'_> {
-    /// Takes a quantisation in either form. Its values are checked when it becomes part of a format.
+    /// Takes a quantisation in any form. Its values are checked when it becomes part of a format.
     pub fn quantisation(&mut self) -> Result<Quantisation, BadBytes> {
         let factor = self.u16()?;
-        if factor > 0 {
+        if factor > 0 && factor != WITH_TABLE {
             return Ok(Quantisation::by(factor));
         }
         let quant = Quantisation {
@@ -90,9 +102,13 @@ impl Fields<'_> {
             growth: self.u16()?,
             dead_zone: self.u16()?,
             limits: [self.u16()?, self.u16()?, self.u16()?],
+            table: match factor {
+                WITH_TABLE => Table::from_bytes(self.array()?).ok_or(BadBytes::Table)?,
+                _ => Table::FLAT,
+            },
         };
         // The length of a header must follow from its contents.
-        match quant.is_plain() {
+        match quant.is_plain() || quant.has_table() != (factor == WITH_TABLE) {
             true => Err(BadBytes::Length),
             false => Ok(quant),
         }

@@ -32,6 +32,9 @@ pub enum BadBytes {
     /// Bytes are missing or left over.
     #[error("it is shorter or longer than it should be")]
     Length,
+    /// A quantisation table has a digit that is not allowed.
+    #[error("its quantisation table is not valid")]
+    Table,
     /// The bytes do not match their stored checksum.
     #[error("its checksum does not match: it is truncated or altered")]
     Checksum,

@@ -2,7 +2,7 @@
 
 use super::{
     BLOCK_MAX, BLOCK_MIN, BlockShape, DEAD_ZONE_MAX, Family, Format, GROWTH_MAX, QUANT_MAX, Quantisation,
-    Sampling,
+    Sampling, Table,
 };
 use std::fmt;
 use std::str::FromStr;
@@ -78,6 +78,16 @@ pub enum BadFormat {
         /// The rejected dead zone, in percent.
         dead_zone: u16,
     },
+    /// The text after `-t` is not a table.
+    #[error(
+        "{text:?} is not a table: that is {} digits or lower-case letters, once or three times with dots between them; copy \
+         the whole name of the format",
+        Table::KNOTS
+    )]
+    Table {
+        /// The rejected text, truncated to 80 characters.
+        text: String,
+    },
     /// All three channels have a smaller keep than the format.
     #[error("no channel has keep {keep}; the keep of a format is the largest keep of its channels")]
     Limits {
@@ -86,7 +96,7 @@ pub enum BadFormat {
     },
 }
 
-fn clipped(text: &str) -> String {
+pub(super) fn clipped(text: &str) -> String {
     text.chars().take(80).collect()
 }
 
@@ -149,6 +159,9 @@ impl fmt::Display for Quantisation {
             if number > 0 {
                 text += &format!("-{letter}{number}");
             }
+        }
+        if self.has_table() {
+            text += &format!("-t{}", self.table);
         }
         f.pad(&text)
     }
@@ -243,7 +256,12 @@ impl FromStr for Format {
     type Err = BadFormat;
 
     fn from_str(text: &str) -> Result<Self, BadFormat> {
-        let (rest, dead_zone) = take_number(text, 'z').unwrap_or((text, 0));
+        // Of the other parts only a shape starts with `t`, and it comes before the factor.
+        let (rest, table) = match text.rsplit_once("-t") {
+            Some((rest, table)) if rest.contains("-q") => (rest, table.parse()?),
+            _ => (text, Table::FLAT),
+        };
+        let (rest, dead_zone) = take_number(rest, 'z').unwrap_or((rest, 0));
         let (rest, growth) = take_number(rest, 'g').unwrap_or((rest, 0));
         let parts = || {
             let (rest, factors) = take_by_channel(rest, 'q')?;
@@ -261,6 +279,7 @@ impl FromStr for Format {
             factors,
             growth,
             dead_zone,
+            table,
             ..Quantisation::NONE
         };
         let format = family.format_by_channel(keeps, quant)?;

@@ -1,6 +1,6 @@
 //! How rounded coefficients become stored values.
 
-use super::{BadFormat, Family};
+use super::{BadFormat, Family, Table};
 use serde::{Deserialize, Serialize};
 
 /// Maximum quantisation factor.
@@ -28,6 +28,8 @@ pub struct Quantisation {
     pub dead_zone: u16,
     /// For Y, Cb and Cr, the ring from which only zeros are stored; `u16::MAX` if there is none.
     pub limits: [u16; 3],
+    /// What the factors are multiplied by, for each channel and frequency.
+    pub table: Table,
 }
 
 /// The division of one coefficient: its magnitude becomes (magnitude + `offset`) / `factor`, rounded down.
@@ -44,6 +46,7 @@ pub struct Step {
 enum Persisted {
     Factor(u16),
     Whole([u16; 3], u16, u16, [u16; 3]),
+    WithTable([u16; 3], u16, u16, [u16; 3], Table),
 }
 
 impl Quantisation {
@@ -57,10 +60,11 @@ impl Quantisation {
             growth: 0,
             dead_zone: 0,
             limits: [UNLIMITED; 3],
+            table: Table::FLAT,
         }
     }
 
-    /// The factor of luma at frequency (0, 0).
+    /// The factor of luma at frequency (0, 0), before the table is applied.
     pub fn factor(self) -> u16 {
         self.factors[0]
     }
@@ -70,14 +74,19 @@ impl Quantisation {
         self == Quantisation::by(self.factor())
     }
 
+    /// Whether the table changes any factor.
+    pub fn has_table(self) -> bool {
+        self.table != Table::FLAT
+    }
+
     /// Whether all coefficients have the same factor.
     pub fn is_uniform(self) -> bool {
-        self.factors == [self.factor(); 3] && self.growth == 0
+        self.factors == [self.factor(); 3] && self.growth == 0 && !self.has_table()
     }
 
     /// Whether the channels are treated differently, which requires colour images.
     pub fn is_by_channel(self) -> bool {
-        self.factors != [self.factor(); 3] || self != self.division()
+        self.factors != [self.factor(); 3] || self != self.division() || self.table.is_by_channel()
     }
 
     /// The same without limits.
@@ -94,12 +103,14 @@ impl Quantisation {
     }
 
     /// How the coefficient in a cell of this channel is divided, provided that it is within the channel's limit. The
-    /// factor is round(q · (1 + growth/100 · (sum of the frequencies)/B)), but at most [`QUANT_MAX`].
+    /// factor is round(q · (1 + growth/100 · (sum of the frequencies)/B) · the table's multiplier), from 1 to [`QUANT_MAX`].
     pub fn step(self, family: Family, channel: usize, cell: (u16, u16)) -> Step {
         let (vertical, horizontal) = family.frequencies(cell);
         let (sum, whole) = (u64::from(vertical + horizontal), 100 * u64::from(family.block));
         let grown = u64::from(self.factors[channel]) * (whole + u64::from(self.growth) * sum);
-        let factor = ((grown + whole / 2) / whole).min(QUANT_MAX.into());
+        let multiplier = self.table.multiplier(channel, family.block, (vertical, horizontal));
+        let whole = whole * Table::ONE;
+        let factor = ((grown * multiplier + whole / 2) / whole).clamp(1, QUANT_MAX.into());
         let dead_zone = if sum == 0 { 0 } else { u64::from(self.dead_zone) };
         Step {
             factor: factor as u16,
@@ -114,8 +125,8 @@ impl Quantisation {
             limit if limit < self.limits[channel] => limit,
             _ => UNLIMITED,
         });
-        let agrees =
-            |channel: usize| wanted.limits[channel] == 0 || self.factors[channel] == wanted.factors[channel];
+        let of = |quant: Quantisation, channel: usize| (quant.factors[channel], quant.table.0[channel]);
+        let agrees = |channel: usize| wanted.limits[channel] == 0 || of(self, channel) == of(wanted, channel);
         let is_done =
             (0..3).all(agrees) && (self.growth, self.dead_zone) == (wanted.growth, wanted.dead_zone);
         let division = match self.division() {
@@ -127,7 +138,7 @@ impl Quantisation {
     }
 
     /// Checks all fields and returns the one form that a format with this keep uses: a limit that removes nothing
-    /// is dropped, and a channel without any values takes the factor of the first channel that has some.
+    /// is dropped, and a channel without any values takes the factor and the table of the first channel that has some.
     pub(super) fn checked(mut self, keep: u16) -> Result<Quantisation, BadFormat> {
         if let Some(quant) = self
             .factors
@@ -148,8 +159,9 @@ impl Quantisation {
             return Err(BadFormat::Limits { keep });
         }
         let first = self.limits.iter().position(|&limit| limit > 0).unwrap_or(0);
-        self.factors = [0, 1, 2]
-            .map(|channel: usize| self.factors[if self.limits[channel] > 0 { channel } else { first }]);
+        let like = [0, 1, 2].map(|channel: usize| if self.limits[channel] > 0 { channel } else { first });
+        self.factors = like.map(|channel| self.factors[channel]);
+        self.table = Table(like.map(|channel| self.table.0[channel]));
         self.limits = self
             .limits
             .map(|limit| if limit < keep { limit } else { UNLIMITED });
@@ -172,6 +184,11 @@ impl From<Persisted> for Quantisation {
                 growth,
                 dead_zone,
                 limits,
+                table: Table::FLAT,
+            },
+            Persisted::WithTable(factors, growth, dead_zone, limits, table) => Quantisation {
+                table,
+                ..Persisted::Whole(factors, growth, dead_zone, limits).into()
             },
         }
     }
@@ -181,6 +198,9 @@ impl From<Quantisation> for Persisted {
     fn from(quant: Quantisation) -> Self {
         match quant.is_plain() {
             true => Persisted::Factor(quant.factor()),
+            false if quant.has_table() => {
+                Persisted::WithTable(quant.factors, quant.growth, quant.dead_zone, quant.limits, quant.table)
+            }
             false => Persisted::Whole(quant.factors, quant.growth, quant.dead_zone, quant.limits),
         }
     }

@@ -8,7 +8,8 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &str = "imgcalc-package";
-const VERSION: u32 = 1;
+/// Only a package whose format has a table needs version 2.
+const VERSION: u32 = 2;
 const KEY: &str = "imgcalc";
 
 /// Why a file cannot be used as a package.
@@ -53,7 +54,7 @@ impl Seal {
 pub(super) fn file(package: &Package, graph: Vec<u8>) -> Vec<u8> {
     let seal = Seal {
         magic: MAGIC.into(),
-        version: VERSION,
+        version: if package.format.has_table() { VERSION } else { 1 },
         checksum: checksum(&graph, &json(package)),
         package: package.clone(),
     };

@@ -6,7 +6,7 @@ use image::{DynamicImage, ImageEncoder, ImageFormat, Rgba, RgbaImage};
 use imgcalc_codec::{encoded, place};
 use imgcalc_data::import::Options;
 use imgcalc_data::{Base, columns};
-use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size};
+use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size, Table};
 use imgcalc_tests::dice::Dice;
 use std::collections::BTreeSet;
 use std::io::Cursor;
@@ -40,6 +40,10 @@ impl Stored {
         let keep = 1 + dice.below(family.rings().into()) as u16;
         if is_custom && channels == 3 {
             (quant.factors[1], quant.limits[2]) = (2 * quant.factor(), keep / 2);
+        }
+        if dice.below(2) == 0 {
+            let curve = |_| std::array::from_fn(|_| 4.0 * dice.share() - 2.5);
+            quant.table = Table::nearest(&Vec::from_iter((0..channels).map(curve)));
         }
         let mut side = |step: u32| step * block as u32 * (1 + dice.below((64 / block).max(1)) as u32);
         let size = Size {

@@ -111,7 +111,7 @@ impl Blocks {
     }
 
     /// The sampling has no bearing on a block.
-    fn family(self) -> Family {
+    pub(crate) fn family(self) -> Family {
         Family {
             sampling: Sampling::Full,
             block: self.block,

@@ -183,6 +183,7 @@ for name in sys.argv[1:]:
         }
         for format in [
             "1x1-b12-square-k6.3.3-q50.80.80-g200-z30",
+            "1x1-b12-square-k6-q50-z30-tkiihhfgj.jijhefjk.7bcbijjk",
             "1x1-b16-k8-q50-g200",
             "1x1-b16-k4-q50",
         ] {

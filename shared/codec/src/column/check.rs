@@ -12,7 +12,7 @@ impl Footer {
     /// in prefix order. The list is empty if the object is intact.
     pub fn faults(&self, object: &[u8]) -> Vec<ColumnError> {
         let mut faults = Vec::new();
-        faults.extend(check_head(object).err().map(ColumnError::from));
+        faults.extend(check_head(object, self.header.quant).err().map(ColumnError::from));
         let mut workspace = Workspace::default();
         let mut values = vec![0; AT_ONCE];
         let runs = self.layout.runs(self.header.keep);

@@ -198,7 +198,7 @@ impl Footer {
                 found: prefix.len() as u64,
             });
         }
-        check_head(prefix)?;
+        check_head(prefix, self.header.quant)?;
         let chunks = self
             .layout
             .runs(keep)

@@ -1,6 +1,6 @@
 //! Parses the end of a column object without doing I/O.
 
-use super::{ColumnError, ENTRY_BYTES, Header, MAGIC, TRAILER_BYTES};
+use super::{ColumnError, ENTRY_BYTES, Header, MAGIC, TRAILER_BYTES, check_head};
 use crate::Layout;
 use crate::coding;
 use crate::sealed::{BadBytes, Fields, Magic, checksum};
@@ -44,7 +44,9 @@ impl Footer {
         if checksum(footer) != stated {
             return Err(BadBytes::Checksum.into());
         }
-        Footer::parse(Fields(footer), object_length)
+        let footer = Footer::parse(Fields(footer), object_length)?;
+        check_head(magic, footer.header.quant)?;
+        Ok(footer)
     }
 
     /// Description of the contents. It was checked when the footer was parsed.

@@ -52,7 +52,7 @@ fn write_runs(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Resu
         let found = image.len();
         return Err(CodecError::Count { expected, found }.into());
     }
-    let mut object = MAGIC.to_bytes();
+    let mut object = MAGIC.holding(header.quant);
     let mut table = Vec::new();
     for (diagonal, channel) in layout.runs(header.keep) {
         let (start, length) = (layout.run_start(diagonal, channel), layout.run_values(diagonal));
@@ -81,6 +81,6 @@ fn write_runs(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Resu
     object.extend_from_slice(&footer);
     object.extend((footer.len() as u32).to_le_bytes());
     object.extend(checksum(&footer).to_le_bytes());
-    object.extend(MAGIC.to_bytes());
+    object.extend(MAGIC.holding(header.quant));
     Ok(object)
 }

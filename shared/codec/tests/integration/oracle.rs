@@ -120,6 +120,7 @@ fn planes_of_every_shape_and_quantisation_match_scipy() {
     let picture = common::picture(side, side, 3, 6);
     for text in [
         "1x1-b16-square-k8.4.4-q50.80.80-g200-z30",
+        "1x1-b16-square-k16-q20-z30-tkiihhfgj.0zgkfqic.7bcbijjk",
         "1x1-b12-wide-k7-q3-g150",
         "1x1-b8-tall-k8.0.3-q2-z100",
         "1x1-b6-upper-right-k9-q3-g300-z50",

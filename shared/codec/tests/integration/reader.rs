@@ -92,6 +92,7 @@ fn columns_of_every_family_match_the_format_description() {
         ("1x1-b64-k40-q20", 1, 40),
         ("1x1-b16-square-k8.4.0-q20.40.20-g200-z30", 3, 6),
         ("4x4-b4-tall-k3-q5", 1, 6),
+        ("1x1-b16-square-k12-q20-z30-tkiihhfgj.jijhefjk.7bcbijjk", 3, 6),
     ] {
         let format: Format = format.parse().unwrap();
         let (family, keep, quant) = (format.family(), format.keep(), format.quant());
@@ -153,6 +154,7 @@ fn single_images_match_the_format_description() {
         ("4x4-b32-k5-q100", 64, 128),
         ("1x1-b14-wide-k7.3.3-q20-z30", 30, 42),
         ("1x1-b8-lower-right-k11-q2", 16, 16),
+        ("1x1-b8-k9-q20-t0zgkfqic", 16, 24),
     ] {
         let format: Format = text.parse().unwrap();
         let file = encoded::encode(&picture(height, width, 3, 5), format).unwrap();

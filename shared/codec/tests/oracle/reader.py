@@ -186,7 +186,9 @@ def layout(bytes_):
 
 def quantisation(bytes_):
     (factor,) = bytes_.fields("H")
-    return factor or bytes_.fields("8H")
+    if factor in (0, 65535):
+        bytes_.fields("8H24B" if factor else "8H")
+    return 2 if factor == 65535 else 1
 
 
 def ring_length(family, ring):
@@ -202,12 +204,11 @@ def ring_length(family, ring):
 
 # Section 3
 def column(data):
-    magic = b"imgcalc-column" + struct.pack("<H", 1)
-    assert data[:16] == magic and data[-16:] == magic
     length, checksum = struct.unpack("<IQ", data[-28:-16])
     footer = Bytes(checked(data[-28 - length : -28], checksum))
     family, channels, rows, columns = layout(footer)
-    quantisation(footer)
+    magic = b"imgcalc-column" + struct.pack("<H", quantisation(footer))
+    assert data[:16] == magic and data[-16:] == magic
     keep, _, images, chunks = footer.fields("H3I")
     assert chunks == keep * channels
     body, values = Bytes(data[16 : -28 - length]), []
@@ -222,10 +223,10 @@ def column(data):
 # Section 4
 def image(data):
     bytes_ = Bytes(checked(data[:-8], struct.unpack("<Q", data[-8:])[0]))
-    assert bytes_.take(16) == b"imgcalc-image\0" + struct.pack("<H", 1)
+    head = bytes_.take(16)
     family, channels, rows, columns = layout(bytes_)
     (keep,) = bytes_.fields("H")
-    quantisation(bytes_)
+    assert head == b"imgcalc-image\0" + struct.pack("<H", quantisation(bytes_))
     bytes_.fields("2I")
     kept = sum(ring_length(family, ring) for ring in range(keep))
     return run(bytes_.take(len(bytes_.data) - bytes_.at), channels * rows * columns * kept, 1, 1)

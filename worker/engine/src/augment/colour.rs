@@ -66,7 +66,7 @@ impl Colour {
         let scale = match kind.quant.keeps(kind.keep) {
             // A format without luma cannot show brightness.
             [0, ..] => 0.0,
-            _ => f64::from(kind.block) / f64::from(kind.quant.factor()),
+            _ => f64::from(kind.block) / f64::from(kind.quant.step(kind.family(), 0, (0, 0)).factor),
         };
         let shift = self.upload(1, draws.iter().map(|draw| draw.brightness * scale))?;
         let addend = mean.f_mul(&rest.f_view([-1, 1, 1])?)?;

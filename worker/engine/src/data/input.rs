@@ -277,6 +277,7 @@ mod tests {
             ("1x1-b16-k1-q20", 1),
             ("1x1-b16-square-k4.3.3-q1.3.2-g400-z10", 3),
             ("1x1-b4-square-k4-q1-g50", 1),
+            ("1x1-b16-square-k4-q2-tkiihhfgj.cijhefjk.gbcbijjk", 3),
         ] {
             let (small, pixels) = both(format, channels);
             let furthest = (&small - &pixels).abs().max().double_value(&[]);

@@ -262,6 +262,7 @@ mod tests {
         };
         for formats in [
             ["square-k12-q1", "square-k8.4.0-q5.8.5-g200-z30"],
+            ["square-k12-q1", "square-k9-q5-z30-tkiihhfgj.jijhefjk.7bcbijjk"],
             ["wide-k9.9.5-q5-g100", "wide-k9.3.3-q5-g100"],
             ["tall-k9-q5.8.8", "tall-k0.6.0-q8"],
             ["lower-right-k23-q1", "lower-right-k14-q3-z60"],
