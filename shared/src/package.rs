@@ -9,10 +9,12 @@
 //! ```
 
 mod graph;
+mod hex;
 mod net;
 mod onnx;
 mod seal;
 
+pub use hex::Hex;
 pub use seal::BadPackage;
 
 use crate::dataset::SIDE_MAX;
@@ -50,6 +52,9 @@ pub struct Package {
     /// The package that answers first, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<First>,
+    /// The codebook for small files. The codec reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub codebook: Option<Hex>,
 }
 
 /// A net that reads only the first anti-diagonals. Clients send these first, and the rest only if its answer is uncertain.
@@ -181,6 +186,7 @@ mod tests {
                 keep: 1,
                 threshold: 0.9,
             }),
+            codebook: Some(Hex(vec![0, 15, 255])),
         }
     }
 

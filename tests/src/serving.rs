@@ -59,6 +59,7 @@ pub fn package(
         images: 2,
         dataset: Digest::of(b"dataset"),
         task: TaskId(Digest::of(b"task")),
+        codebook: None,
         first: first.map(|(model, keep, threshold)| First {
             model: model.into(),
             keep,

@@ -53,6 +53,11 @@ fn a_c_program_gives_exactly_the_integers_in_the_columns() {
         if let Err(error) = stored.check(&found, &files) {
             panic!("seed {}: {error:#}", dice.seed);
         }
+
+        let codebook = stored.codebook();
+        std::fs::write(path("net.codebook"), codebook.to_bytes()).unwrap();
+        run(&["0.ppm", "net.codebook", "-", "0.ic"].map(String::from)).ok();
+        assert!(read(0) != found[0] && codebook.expand(read(0)).unwrap() == found[0], "seed {}", dice.seed);
     }
 
     for (image, format, shape, reason) in [
@@ -66,6 +71,7 @@ fn a_c_program_gives_exactly_the_integers_in_the_columns() {
             "must be from 1 to 4096",
         ),
         ("0.ppm", "1x1-b8-k8-q50", "8x8x2", "cannot have 2 channels"),
+        ("0.ppm", "0.ppm", "-", "the codebook cannot be read"),
         ("none.ppm", "1x1-b8-k8-q50", "8x8x3", "cannot be read"),
     ] {
         let printed = run(&[image, format, shape, "none.ic"].map(String::from));

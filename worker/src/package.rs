@@ -2,13 +2,19 @@
 //! the engine.
 
 use anyhow::Context;
+use imgcalc_codec::Layout;
+use imgcalc_codec::codebook::Codebook;
 use imgcalc_data::{Base, columns, dataset, local_files};
 use imgcalc_engine::{Blocks, Planes};
 use imgcalc_shared::dataset::{ObjectRef, Subset};
-use imgcalc_shared::package::Package;
+use imgcalc_shared::package::{Hex, Package};
 use imgcalc_shared::training::Net;
 use serde::Serialize;
 use std::path::PathBuf;
+
+/// Maximum number of training images that a codebook is fitted to, and of their pixel values.
+const CODEBOOK_IMAGES: u32 = 512;
+const CODEBOOK_VALUES: u64 = 1 << 27;
 
 /// Arguments that `imgcalc deploy` passes on.
 #[derive(Debug, clap::Args)]
@@ -33,6 +39,7 @@ pub struct Args {
 #[derive(Debug, Serialize)]
 pub struct Written {
     bytes: usize,
+    codebook: Hex,
     /// For each test image, whether the net is right, and its largest probability.
     answers: Vec<(bool, f32)>,
 }
@@ -40,15 +47,27 @@ pub struct Written {
 pub fn write(args: &Args) -> anyhow::Result<Written> {
     let weights: ObjectRef = serde_json::from_str(&args.weights).context("--weights")?;
     let net: Net = serde_json::from_str(&args.net).context("--net")?;
-    let package: Package = serde_json::from_str(&args.package).context("--package")?;
+    let mut package: Package = serde_json::from_str(&args.package).context("--package")?;
     let base = Base::open_existing(&args.base)?;
     let weights = base.get_verified(&weights)?;
+    let codebook = Hex(codebook(&base, &package)?.to_bytes());
+    package.codebook = Some(codebook.clone());
     let bytes = imgcalc_engine::package(&package, &net, &weights)?;
     local_files::write(&args.file, &bytes)?;
     Ok(Written {
         bytes: bytes.len(),
+        codebook,
         answers: answers(&base, &package, &net, &weights, args.test)?,
     })
+}
+
+fn codebook(base: &Base, package: &Package) -> anyhow::Result<Codebook> {
+    let (manifest, size) = (dataset::load_manifest(base, &package.dataset)?, package.size);
+    let fitting = CODEBOOK_VALUES / (u64::from(size.height * size.width) * u64::from(package.channels));
+    let images = CODEBOOK_IMAGES.min(fitting as u32).min(manifest.splits.train);
+    let pictures = dataset::load_pictures(base, &manifest, 0..images)?;
+    let layout = Layout::new(package.format.family(), size, package.channels)?;
+    Ok(Codebook::of_pictures(layout, package.format, &pictures)?)
 }
 
 fn answers(

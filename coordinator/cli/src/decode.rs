@@ -3,6 +3,7 @@
 use super::encode;
 use super::output::{self, Output};
 use imgcalc_data::decode::Decoded;
+use imgcalc_data::encode::read_codebook;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
@@ -12,12 +13,16 @@ pub(super) struct Args {
     /// PNG file to write; if the input is a folder, the folder to write to.
     #[arg(long, value_name = "PATH")]
     out: PathBuf,
+    /// The codebook that small files were written with: a .codebook file or a package.
+    #[arg(long, value_name = "FILE")]
+    codebook: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
 }
 
 pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
-    let results = imgcalc_data::decode(&arguments.input, &arguments.out)?;
+    let codebook = arguments.codebook.as_deref().map(read_codebook).transpose()?;
+    let results = imgcalc_data::decode(&arguments.input, &arguments.out, codebook.as_ref())?;
     encode::print(results, &arguments.out, arguments.output, |rows| {
         let row = |row: &Decoded| {
             [

@@ -9,13 +9,13 @@ use imgcalc_client::limits::LimitArgs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
-use imgcalc_data::{Base, dataset};
+use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::explore::{Answer, Candidate};
 use imgcalc_program::note;
 use imgcalc_shared::cascade::{self, Effect, Judged};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::package::{First, Package};
+use imgcalc_shared::package::{First, Hex, Package};
 use net::TrainedNet;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -61,6 +61,7 @@ const SENT_SHARE_MAX: f64 = 0.9;
 #[derive(Deserialize)]
 struct Written {
     bytes: u64,
+    codebook: Hex,
     answers: Vec<(bool, f32)>,
 }
 
@@ -70,6 +71,8 @@ struct File {
     file: PathBuf,
     bytes: u64,
     package: Package,
+    /// The file with the package's codebook; `None` if the package was written to a pipe or a device.
+    codebook: Option<PathBuf>,
     #[serde(skip)]
     answers: Vec<(bool, f32)>,
 }
@@ -292,6 +295,15 @@ impl Args {
     }
 }
 
+/// The file for the codebook of a package: `net.codebook` for `net.onnx`.
+fn codebook_of(package: &Path) -> PathBuf {
+    if package.extension().is_some_and(|extension| extension == "onnx") {
+        package.with_extension("codebook")
+    } else {
+        package.with_added_extension("codebook")
+    }
+}
+
 /// What goes into a package.
 struct Packing<'a> {
     view: &'a BuildView,
@@ -317,6 +329,7 @@ impl Packing<'_> {
             dataset: build.dataset,
             task: self.deployed.task,
             first,
+            codebook: None,
         };
         let options = [
             ("base", build.base.clone()),
@@ -325,11 +338,16 @@ impl Packing<'_> {
             ("package", serde_json::to_string(&package)?),
             ("test", self.test.to_string()),
         ];
-        let Written { bytes, answers } = block_in_place(|| worker_program::ask("package", options, out))?;
+        let Written { bytes, codebook, answers } = block_in_place(|| worker_program::ask("package", options, out))?;
+        let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
+        if let Some(beside) = &beside {
+            local_files::write(beside, &codebook.0)?;
+        }
         Ok(File {
             file: out.to_path_buf(),
             bytes,
             package,
+            codebook: beside,
             answers,
         })
     }
@@ -355,6 +373,8 @@ impl Shown {
             ("trained on", trained),
             ("size", units::bytes(*bytes as f64)),
         ];
+        let for_cameras = |file: &PathBuf| ("codebook", format!("{}, for small files", file.display()));
+        facts.extend(self.last.codebook.as_ref().map(for_cameras));
         if let Some(both) = &self.incremental {
             let first = &both.first;
             let sure = format!(

@@ -4,7 +4,7 @@ use super::output::{self, Output};
 use anyhow::bail;
 use comfy_table::Table;
 use imgcalc_client::units::parse_size;
-use imgcalc_data::encode::Encoded;
+use imgcalc_data::encode::{Encoded, Form, read_codebook};
 use imgcalc_data::local_files;
 use imgcalc_program::note;
 use imgcalc_shared::format::{Format, Size};
@@ -16,8 +16,12 @@ pub(super) struct Args {
     /// An image file (JPEG, PNG, WebP, BMP, GIF or TIFF), or a folder of them.
     input: PathBuf,
     /// Storage format, SAMPLING-bBLOCK-kKEEP-qQUANT, for example 1x1-b32-k3-q50.
-    #[arg(long)]
-    format: Format,
+    #[arg(long, required_unless_present = "codebook")]
+    format: Option<Format>,
+    /// Write small files, which can be read only with this codebook: a .codebook file or a package from `imgcalc deploy`.
+    /// It sets the format and the size.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["format", "size"])]
+    codebook: Option<PathBuf>,
     /// The .ic file to write; if the input is a folder, the folder to write to.
     #[arg(long, value_name = "PATH")]
     out: PathBuf,
@@ -29,10 +33,14 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
-    let Args {
-        input, out, format, ..
-    } = arguments;
-    let results = imgcalc_data::encode(input, out, *format, arguments.size)?;
+    let (input, out) = (&arguments.input, &arguments.out);
+    let codebook = arguments.codebook.as_deref().map(read_codebook).transpose()?;
+    let form = match (&codebook, arguments.format) {
+        (Some(codebook), _) => Form::Small(codebook),
+        (None, Some(format)) => Form::SelfContained(format, arguments.size),
+        (None, None) => bail!("give --format or --codebook"),
+    };
+    let results = imgcalc_data::encode(input, out, form)?;
     print(results, out, arguments.output, |rows| {
         let row = |row: &Encoded| {
             [

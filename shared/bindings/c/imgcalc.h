@@ -32,6 +32,16 @@ typedef struct imgcalc_file {
  * such as "1x1-b32-k8-q50". The image is not modified, and is not used after the call. */
 imgcalc_file imgcalc_encode(imgcalc_image image, const char *format, size_t rows, size_t columns, size_t channels);
 
+/* The contents of a `.codebook` file, which `imgcalc deploy` writes next to the package. */
+typedef struct imgcalc_codebook {
+    const uint8_t *bytes;
+    size_t length;
+} imgcalc_codebook;
+
+/* Like imgcalc_encode(), but writes a small file that can be read only with the same codebook. The codebook sets the format,
+ * the size and the channels. */
+imgcalc_file imgcalc_encode_small(imgcalc_image image, imgcalc_codebook codebook);
+
 /* Frees the memory of a file. Call it once for each file. */
 void imgcalc_free(imgcalc_file file);
 

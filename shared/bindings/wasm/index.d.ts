@@ -16,6 +16,12 @@ export interface Target {
  */
 export function encode(image: Image, target: Target): Promise<Uint8Array>;
 
+/**
+ * Encodes an image as a small file, which can be read only with the same codebook. `codebook` is the contents of the
+ * `.codebook` file that `imgcalc deploy` writes; it sets the format, the size and the channels.
+ */
+export function encodeSmall(image: Image, codebook: Uint8Array | ArrayBuffer): Promise<Uint8Array>;
+
 export interface Answer {
     /** The most probable class. */
     class: string;

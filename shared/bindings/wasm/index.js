@@ -4,19 +4,30 @@ const MEMORY_BYTES_MAX = 64 << 20;
 let compiled, idle;
 
 export async function encode(image, { format, size, channels = 3 }) {
-    const isFile = image instanceof Blob;
-    if (!isFile && !(image?.data instanceof Uint8ClampedArray)) {
-        throw new TypeError("the image must be a File, a Blob, or ImageData with 8 bits per channel");
-    }
     const { height, width } = typeof size === "number" ? { height: size, width: size } : (size ?? {});
     for (const [name, value] of Object.entries({ height, width, channels })) {
         if (value >>> 0 !== value) {
             throw new TypeError(`${name} = ${value}: must be a whole number; size is { height, width } or one number for both`);
         }
     }
+    return run(image, new TextEncoder().encode(format), (codec, ...source) => codec.encode(...source, height, width, channels));
+}
+
+export async function encodeSmall(image, codebook) {
+    if (!(codebook instanceof Uint8Array || codebook instanceof ArrayBuffer)) {
+        throw new TypeError("the codebook must be the contents of a .codebook file, as a Uint8Array or an ArrayBuffer");
+    }
+    return run(image, new Uint8Array(codebook), (codec, ...source) => codec.encode_small(...source));
+}
+
+/** Puts the image and `settings` into the codec's buffer, and returns the file that `call` leaves there. */
+async function run(image, settings, call) {
+    const isFile = image instanceof Blob;
+    if (!isFile && !(image?.data instanceof Uint8ClampedArray)) {
+        throw new TypeError("the image must be a File, a Blob, or ImageData with 8 bits per channel");
+    }
     const bytes = isFile ? new Uint8Array(await image.arrayBuffer()) : image.data;
     const from = isFile ? [0, 0] : [image.height, image.width];
-    const name = new TextEncoder().encode(format);
 
     const module = await load();
     const codec = idle ?? (await WebAssembly.instantiate(module)).exports;
@@ -25,10 +36,10 @@ export async function encode(image, { format, size, channels = 3 }) {
     const buffer = () => new Uint8Array(codec.memory.buffer, codec.address() >>> 0, codec.length() >>> 0);
     let isEncoded;
     try {
-        codec.resize(bytes.length + name.length);
+        codec.resize(bytes.length + settings.length);
         buffer().set(bytes);
-        buffer().set(name, bytes.length);
-        isEncoded = codec.encode(bytes.length, ...from, height, width, channels);
+        buffer().set(settings, bytes.length);
+        isEncoded = call(codec, bytes.length, ...from);
     } catch (cause) {
         throw new Error("the image cannot be encoded: the decoder crashed", { cause });
     }
@@ -114,7 +125,9 @@ export class Host {
     }
 
     async #infer(net, image) {
-        return this.#ask(`${path(net.name)}/classify`, { method: "POST", body: await encode(image, net) });
+        const codebook = net.codebook && Uint8Array.from(net.codebook.match(/../g), (digits) => parseInt(digits, 16));
+        const body = await (codebook ? encodeSmall(image, codebook) : encode(image, net));
+        return this.#ask(`${path(net.name)}/classify`, { method: "POST", body });
     }
 
     async #ask(path, request) {

@@ -16,7 +16,7 @@ mod planes;
 
 use crate::coding::{self, CodingError, RUN_VALUES_MAX, Shape};
 use crate::sealed::{BadBytes, Magic, seal};
-use crate::{CodecError, Layout, Picture, Transform, quantiser};
+use crate::{CodecError, Layout, Picture, Transform, codebook, quantiser};
 use imgcalc_shared::envelope::newer;
 use imgcalc_shared::format::{Family, Format, Size};
 
@@ -60,6 +60,17 @@ pub enum EncodedError {
     /// The checksum of the file matches, and its values have a coding of a newer release.
     #[error("{}", newer(format_args!("it has the unknown coding {}", .0)))]
     NewerCoding(u8),
+    /// A small file was given to a reader that has no codebook for it.
+    #[error(
+        "it is a small file, and can be read only with the codebook that it was written with; `imgcalc deploy` writes that \
+         next to the package"
+    )]
+    NoCodebook,
+    /// A small file names another codebook than the one that it is read with.
+    #[error(
+        "it was written with another codebook; use the one from the same `imgcalc deploy`, or encode the image again"
+    )]
+    OtherCodebook,
     /// A batch must have 1 to 65,535 images and at least one anti-diagonal.
     #[error(
         "a batch must have 1 to 65535 images and from < keep, but it has {images} images, from = {from} and keep = {keep}"
@@ -107,20 +118,25 @@ pub fn encode(picture: &Picture, format: Format) -> Result<Vec<u8>, EncodedError
     } else {
         transform.values(&resized(picture, stored_size), format)?
     };
+    write(transform.layout(), format, picture.size, &values)
+}
+
+/// The file with these values. `size` is that of the image before padding.
+pub(crate) fn write(layout: Layout, format: Format, size: Size, values: &[i16]) -> Result<Vec<u8>, EncodedError> {
     let mut bytes = MAGIC.holding(format.quant());
-    bytes.extend_from_slice(&transform.layout().to_bytes());
+    bytes.extend_from_slice(&layout.to_bytes());
     bytes.extend_from_slice(&format.keep().to_le_bytes());
     bytes.extend(quantiser::to_bytes(format.quant()));
-    bytes.extend_from_slice(&picture.size.height.to_le_bytes());
-    bytes.extend_from_slice(&picture.size.width.to_le_bytes());
-    bytes.extend_from_slice(&coding::encode(&values, Shape::FLAT)?);
+    bytes.extend_from_slice(&size.height.to_le_bytes());
+    bytes.extend_from_slice(&size.width.to_le_bytes());
+    bytes.extend_from_slice(&coding::encode(values, Shape::FLAT)?);
     seal(&mut bytes);
     Ok(bytes)
 }
 
-/// Whether these bytes start like a file written by [`encode`].
+/// Whether these bytes start like an `.ic` file, self-contained or small.
 pub fn is_encoded(bytes: &[u8]) -> bool {
-    bytes.starts_with(MAGIC.name.as_bytes())
+    MAGIC.names(bytes) || codebook::is_small(bytes)
 }
 
 /// Decodes the contents of an `.ic` file to quantised values, without transforming them back to pixels.
@@ -149,6 +165,9 @@ pub struct Head<'a> {
 impl Head<'_> {
     /// Checks everything except the values.
     pub fn open(bytes: &[u8]) -> Result<Head<'_>, EncodedError> {
+        if codebook::is_small(bytes) {
+            return Err(EncodedError::NoCodebook);
+        }
         let mut fields = MAGIC.open(bytes)?;
         let layout = Layout::from_bytes(fields.array()?)?;
         let format = layout.format(fields.u16()?, fields.quantisation()?)?;

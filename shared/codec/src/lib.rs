@@ -12,6 +12,7 @@
 #![warn(missing_docs)]
 
 pub mod batch;
+pub mod codebook;
 pub mod coding;
 pub mod column;
 pub mod encoded;

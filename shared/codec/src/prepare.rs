@@ -1,15 +1,20 @@
 //! Turns an image file into the stored integers that a package's net expects, using the same code that imports
 //! images and makes columns. Used by hosts, and by clients that send only these integers.
 
+use crate::codebook::{self, Codebook};
 use crate::encoded::{self, EncodedError, Head};
 use crate::{Layout, Transform, batch, image_file};
 use imgcalc_shared::package::Package;
 use std::ops::Range;
 
 /// The stored integers of an image, in storage order. Accepts every image file that can be imported, and `.ic` files in the
-/// package's format. The error explains why a file cannot be used.
+/// package's format or written with its codebook. The error explains why a file cannot be used.
 pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     let (format, size, channels) = (package.format, package.size, package.channels);
+    if codebook::is_small(file) {
+        let values = Codebook::of_package(package).and_then(|codebook| codebook.read(file));
+        return values.map_err(|error| error.to_string());
+    }
     if encoded::is_encoded(file) {
         let file = Head::open(file).map_err(|error| error.to_string())?;
         let found = file.layout.channels();

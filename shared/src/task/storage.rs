@@ -37,6 +37,8 @@ pub struct ImageBytes {
     pub in_dataset: f64,
     /// When each image has a file of its own.
     pub as_file: f64,
+    /// The same if writer and reader share a codebook. Ordinary files have none.
+    pub as_small_file: f64,
 }
 
 impl Storage {
@@ -76,7 +78,7 @@ impl Kind for SizesTask {
         let Outcome::Sizes { rows } = outcome else {
             return false;
         };
-        let mut all = rows.iter().flat_map(|row| [row.in_dataset, row.as_file]);
+        let mut all = rows.iter().flat_map(|row| [row.in_dataset, row.as_file, row.as_small_file]);
         rows.len() == self.storages.len() && all.all(|bytes| bytes.is_finite() && bytes >= 0.0)
     }
 
@@ -86,6 +88,7 @@ impl Kind for SizesTask {
             ImageBytes {
                 in_dataset: bytes,
                 as_file: bytes,
+ as_small_file: bytes,
             }
         };
         let rows = self.storages.iter().map(row).collect();

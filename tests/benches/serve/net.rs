@@ -24,6 +24,7 @@ pub fn package(picture: &Picture, format: Format) -> anyhow::Result<Vec<u8>> {
         images: 0,
         dataset: Digest::of(b"none"),
         task: TaskId(Digest::of(b"none")),
+        codebook: None,
         first: None,
     };
     let net = Net::SmallResnet {

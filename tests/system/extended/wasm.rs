@@ -25,16 +25,17 @@ const PHOTO: Size = Size {
     width: 4000,
 };
 
-/// Encodes the images in a file, and returns the results, each as its bytes separated by commas.
+/// Encodes the images in a file, and returns the results, each as its bytes separated by commas. Every other one is small.
 const ENCODE: &str = "
-const [name, images, target, done] = arguments;
+const [name, images, target, codebook, done] = arguments;
 const encodeAll = async () => {
-    const { encode } = await import('/imgcalc/index.js');
+    const { encode, encodeSmall } = await import('/imgcalc/index.js');
     const all = await (await fetch(name)).arrayBuffer();
     const files = [];
     for (const { start, end, width } of images) {
         const bytes = new Uint8ClampedArray(all.slice(start, end));
-        files.push((await encode(width ? new ImageData(bytes, width) : new Blob([bytes]), target)).join());
+        const image = width ? new ImageData(bytes, width) : new Blob([bytes]);
+        files.push((await (files.length % 2 ? encodeSmall(image, new Uint8Array(codebook)) : encode(image, target))).join());
     }
     return files;
 };
@@ -143,12 +144,15 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
         let target =
             json!({ "format": stored.format.to_string(), "size": stored.size, "channels": stored.channels });
         let found = browser
-            .execute_async(ENCODE, vec![json!(name), json!(images), target])
+            .execute_async(ENCODE, vec![json!(name), json!(images), target, json!(stored.codebook().to_bytes())])
             .await?;
         let found: Vec<String> = serde_json::from_value(found.json().clone())
             .with_context(|| format!("the page returned {}", found.json()))?;
         let found = found.iter().map(|file| file.split(',').map(str::parse).collect());
         let found = found.collect::<Result<Vec<Vec<u8>>, _>>()?;
+        anyhow::ensure!(imgcalc_codec::codebook::is_small(&found[1]));
+        let found = found.into_iter().map(|file| stored.codebook().expand(file));
+        let found = found.collect::<Result<Vec<_>, _>>()?;
         let checked = tokio::task::block_in_place(|| stored.check(&found, &files));
         checked.with_context(|| format!("seed {}", dice.seed))?;
     }

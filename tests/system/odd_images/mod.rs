@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use image::codecs::jpeg::JpegEncoder;
 use image::{DynamicImage, ImageEncoder, ImageFormat, Rgba, RgbaImage};
+use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{encoded, place};
 use imgcalc_data::import::Options;
 use imgcalc_data::{Base, columns};
@@ -55,6 +56,12 @@ impl Stored {
             size,
             channels,
         }
+    }
+
+    /// A codebook that is fitted to no images.
+    pub fn codebook(self) -> Codebook {
+        let layout = imgcalc_codec::Layout::new(self.format.family(), self.size, self.channels).unwrap();
+        Codebook::fit(layout, self.format, &[]).unwrap()
     }
 
     /// Checks that a client's `.ic` files contain exactly the integers that importing these image files gives.

@@ -2,10 +2,11 @@
 
 use super::access::FormatSample;
 use super::{Observer, files, stop_if_asked};
-use imgcalc_codec::{Picture, encoded};
+use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::{Layout, Picture, encoded};
 use imgcalc_data::{Base, baseline, dataset};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Failure, Files, ImageBytes, Outcome, SizesTask, Storage};
+use imgcalc_shared::task::{Encoding, Failure, Files, ImageBytes, Outcome, SizesTask, Storage};
 use imgcalc_shared::training::Representation;
 use rayon::prelude::*;
 use std::slice;
@@ -16,6 +17,7 @@ pub(super) fn run(base: &Base, task: &SizesTask, observer: &dyn Observer) -> Res
     let of_files = |bytes: f64| ImageBytes {
         in_dataset: bytes,
         as_file: bytes,
+ as_small_file: bytes,
     };
     let row = |storage: &Storage| {
         stop_if_asked(observer)?;
@@ -29,11 +31,7 @@ pub(super) fn run(base: &Base, task: &SizesTask, observer: &dyn Observer) -> Res
             Storage::Files(Files::Source | Files::SourceScaled) => Ok(of_files(
                 manifest.source_bytes as f64 / f64::from(manifest.splits.total()),
             )),
-            Storage::Files(Files::Encoded(encoding)) => {
-                let file =
-                    |picture: &Picture| Ok(baseline::encode(slice::from_ref(picture), encoding)?.concat());
-                mean_bytes(&pictures, file).map(of_files)
-            }
+            Storage::Files(Files::Encoded(encoding)) => in_files(&pictures, encoding).map(of_files),
         }
     };
     let rows = task.storages.iter().map(row).collect::<Result<_, _>>()?;
@@ -41,19 +39,32 @@ pub(super) fn run(base: &Base, task: &SizesTask, observer: &dyn Observer) -> Res
 }
 
 fn of_format(pictures: &[Picture], format: Format) -> Result<ImageBytes, Failure> {
-    let sample = FormatSample::new(
-        pictures.to_vec(),
-        format.family(),
-        format.keep(),
-        Representation::default(),
-    )?;
+    let in_dataset = in_columns(pictures, format)?;
     let failed = |error| Failure::application(format!("{format} cannot be measured: {error}"));
+    // Each half is coded with the codebook of the other, so that no image is coded with one that was fitted to it.
+    let small = |fitted: &[Picture], coded: &[Picture]| {
+        let layout = Layout::new(format.family(), pictures[0].size, pictures[0].channels);
+        let codebook = layout.map_err(Into::into).and_then(|layout| Codebook::of_pictures(layout, format, fitted));
+        let codebook = codebook.map_err(failed)?;
+        let mean = mean_bytes(coded, |picture| codebook.encode(picture.clone()).map_err(failed))?;
+        Ok::<_, Failure>(mean * coded.len() as f64 / pictures.len() as f64)
+    };
+    let (first, second) = pictures.split_at(pictures.len() / 2);
     Ok(ImageBytes {
-        in_dataset: sample.columns(format)?.len() as f64 / pictures.len() as f64,
-        as_file: mean_bytes(pictures, |picture| {
-            encoded::encode(picture, format).map_err(failed)
-        })?,
+        in_dataset,
+        as_file: mean_bytes(pictures, |picture| encoded::encode(picture, format).map_err(failed))?,
+        as_small_file: small(first, second)? + small(second, first)?,
     })
+}
+
+/// Bytes per image in one object of columns. Fails if there are no pictures.
+pub(super) fn in_columns(pictures: &[Picture], format: Format) -> Result<f64, Failure> {
+    let sample = FormatSample::new(pictures.to_vec(), format.family(), format.keep(), Representation::default())?;
+    Ok(sample.columns(format)?.len() as f64 / pictures.len() as f64)
+}
+
+pub(super) fn in_files(pictures: &[Picture], encoding: Encoding) -> Result<f64, Failure> {
+    mean_bytes(pictures, |picture| Ok(baseline::encode(slice::from_ref(picture), encoding)?.concat()))
 }
 
 fn mean_bytes(

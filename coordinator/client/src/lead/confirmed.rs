@@ -21,6 +21,7 @@ pub(super) fn lead(found: &Confirmation) -> Lead {
         ">images/s",
         ">bytes in a dataset",
         ">as a file",
+        ">small file",
     ];
     let mut rows = Vec::from_iter(shown(found).map(row));
     let mut guessing = vec!["guessing".into(), percent(Some(found.guessing))];
@@ -175,6 +176,7 @@ fn row(one: &Contender) -> Vec<String> {
         grouped(speed.images_per_second.round() as u64),
         grouped(one.bytes.round() as u64),
         grouped(one.file_bytes.round() as u64),
+        one.name.format().map_or(String::new(), |_| grouped(one.small_file_bytes.round() as u64)),
     ]
 }
 
@@ -209,12 +211,13 @@ fn notes(found: &Confirmation) -> Vec<String> {
             "the safest ordinary files found"
         };
         format!(
-            "{} is {}: {which}. Against them, the format is {}, {} in a dataset and {} as a file.",
+            "{} is {}: {which}. Against them, the format is {}, {} in a dataset, {} as a file, and {} as a small file that shares a codebook with its reader.",
             rival.name,
             described(rival.name, found.size),
             compared(rival.speed.speedup, format.speed.speedup, SPEED),
             compared(format.bytes, rival.bytes, SIZE),
-            compared(format.file_bytes, rival.file_bytes, SIZE)
+            compared(format.file_bytes, rival.file_bytes, SIZE),
+ compared(format.small_file_bytes, rival.file_bytes, SIZE)
         )
     });
     let winner = found

@@ -101,6 +101,8 @@ pub struct Contender {
     /// Bytes per image in a dataset, and in a file of its own.
     pub bytes: f64,
     pub file_bytes: f64,
+    /// The same in a file that shares a codebook with its reader.
+    pub small_file_bytes: f64,
     #[serde(flatten)]
     pub speed: Speed,
     /// The training of the first seed.

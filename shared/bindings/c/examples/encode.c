@@ -2,10 +2,15 @@
  *
  *     encode photo.ppm 1x1-b32-k8-q50 256x256x3 photo.ic
  *
+ * For a small file, give the net's codebook and a dash instead:
+ *
+ *     encode photo.ppm net.codebook - photo.ic
+ *
  * More photos can follow, each with its own four arguments. */
 #include "imgcalc.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* Reads a binary PPM (colour) or PGM (grey) file without comments. If that fails, `pixels` is NULL. */
 static imgcalc_image read_image(const char *path) {
@@ -28,6 +33,17 @@ static imgcalc_image read_image(const char *path) {
     return image;
 }
 
+static imgcalc_file encode_small(imgcalc_image image, const char *path) {
+    static uint8_t bytes[8192]; /* A codebook takes about 3,300. */
+    imgcalc_codebook codebook = {bytes, 0};
+    FILE *file = fopen(path, "rb");
+    if (file) {
+        codebook.length = fread(bytes, 1, sizeof bytes, file);
+        fclose(file);
+    }
+    return imgcalc_encode_small(image, codebook);
+}
+
 int main(int count, char **arguments) {
     int failed = 0;
     if (count < 5 || count % 4 != 1) {
@@ -43,7 +59,8 @@ int main(int count, char **arguments) {
             failed = 1;
             continue;
         }
-        imgcalc_file encoded = imgcalc_encode(image, photo[1], rows, columns, channels);
+        imgcalc_file encoded = strcmp(photo[2], "-") == 0 ? encode_small(image, photo[1])
+                                                          : imgcalc_encode(image, photo[1], rows, columns, channels);
         FILE *out = encoded.error ? NULL : fopen(photo[3], "wb");
         int written = out && fwrite(encoded.bytes, 1, encoded.length, out) == encoded.length;
         if (out && fclose(out) != 0)

@@ -1,6 +1,7 @@
 //! The functions that `imgcalc.h` declares and documents.
 
 use imgcalc_codec::Picture;
+use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::encoded::{self, EncodedError};
 use imgcalc_shared::format::{Format, Size};
 use safer_ffi::prelude::*;
@@ -31,7 +32,16 @@ fn imgcalc_encode(
     columns: usize,
     channels: usize,
 ) -> File {
-    match encode(image, format, [rows, columns, channels]) {
+    file(encode(image, format, [rows, columns, channels]))
+}
+
+#[ffi_export]
+fn imgcalc_encode_small(image: Image<'_>, codebook: Option<c_slice::Ref<'_, u8>>) -> File {
+    file(encode_small(image, codebook))
+}
+
+fn file(encoded: Result<Vec<u8>, String>) -> File {
+    match encoded {
         Ok(bytes) => File {
             bytes: Some(bytes.into_boxed_slice().into()),
             error: None,
@@ -49,24 +59,14 @@ fn imgcalc_free(file: File) {
 }
 
 fn encode(image: Image<'_>, format: Option<char_p::Ref<'_>>, to: [usize; 3]) -> Result<Vec<u8>, String> {
-    let pixels = image.pixels.ok_or("the pointer to the pixels is NULL")?;
+    let picture = picture(image)?;
     let format = format.ok_or("the pointer to the format is NULL")?;
     // C strings are not guaranteed to be UTF-8.
     let format: Format = String::from_utf8_lossy(format.to_bytes())
         .parse()
         .map_err(|error| format!("{error}"))?;
-    // Numbers that do not fit are clamped to the maximum, which is rejected.
-    let size = |rows, columns| Size {
-        height: u32::try_from(rows).unwrap_or(u32::MAX),
-        width: u32::try_from(columns).unwrap_or(u32::MAX),
-    };
     let [rows, columns, channels] = to;
     let encode = || -> Result<Vec<u8>, EncodedError> {
-        let picture = Picture {
-            size: size(image.rows, image.columns),
-            channels: narrow(image.channels),
-            samples: pixels.to_vec(),
-        };
         // Scales first and then converts the channels, as hosts and imports do. The other order would round differently.
         let picture = picture
             .scaled(size(rows, columns))?
@@ -74,6 +74,28 @@ fn encode(image: Image<'_>, format: Option<char_p::Ref<'_>>, to: [usize; 3]) -> 
         encoded::encode(&picture, format)
     };
     encode().map_err(|error| error.to_string())
+}
+
+fn encode_small(image: Image<'_>, codebook: Option<c_slice::Ref<'_, u8>>) -> Result<Vec<u8>, String> {
+    let codebook = codebook.ok_or("the pointer to the codebook is NULL")?;
+    let codebook = Codebook::from_bytes(&codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
+    codebook.encode(picture(image)?).map_err(|error| error.to_string())
+}
+
+fn picture(image: Image<'_>) -> Result<Picture, String> {
+    Ok(Picture {
+        size: size(image.rows, image.columns),
+        channels: narrow(image.channels),
+        samples: image.pixels.ok_or("the pointer to the pixels is NULL")?.to_vec(),
+    })
+}
+
+/// Numbers that do not fit are clamped to the maximum, which is rejected.
+fn size(rows: usize, columns: usize) -> Size {
+    Size {
+        height: u32::try_from(rows).unwrap_or(u32::MAX),
+        width: u32::try_from(columns).unwrap_or(u32::MAX),
+    }
 }
 
 fn narrow(channels: usize) -> u16 {

@@ -130,7 +130,7 @@ fn pixels(py: Python<'_>, picture: Picture) -> PyResult<Bound<'_, PyArray3<u8>>>
     PyArray1::from_vec(py, picture.samples).reshape(shape)
 }
 
-fn picture(image: &PyReadonlyArray3<'_, u8>) -> PyResult<Picture> {
+pub fn picture(image: &PyReadonlyArray3<'_, u8>) -> PyResult<Picture> {
     let (height, width, channels) = image.as_array().dim();
     // Numbers that do not fit are clamped to the maximum, which is rejected as too large.
     let side = |pixels: usize| u32::try_from(pixels).unwrap_or(u32::MAX);

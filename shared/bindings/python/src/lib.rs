@@ -3,6 +3,7 @@
 //!
 //! An error in the data becomes an `imgcalc.DataError` with the same message. Other Python threads can run during decoding.
 
+mod codebook;
 mod columns;
 mod format;
 mod image;
@@ -29,6 +30,8 @@ fn data_error(error: impl std::fmt::Display) -> PyErr {
 mod _imgcalc {
     #[pymodule_export]
     use super::DataError;
+    #[pymodule_export]
+    use super::codebook::{PyCodebook, fit_codebook};
     #[pymodule_export]
     use super::columns::PyFooter;
     #[pymodule_export]

@@ -5,7 +5,8 @@
 
 #![expect(unsafe_code, reason = "JavaScript needs unmangled function names")]
 
-use imgcalc_codec::{encoded, image_file};
+use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::{Picture, encoded, image_file};
 use imgcalc_shared::format::{Format, Size};
 use std::sync::{Mutex, MutexGuard};
 
@@ -60,16 +61,36 @@ pub extern "C" fn encode(
     is_file
 }
 
+/// Like [`encode`], but a codebook follows the image, and the result is a small file.
+#[unsafe(no_mangle)]
+pub extern "C" fn encode_small(bytes: usize, height: u32, width: u32) -> bool {
+    let mut buffer = buffer();
+    let (image, codebook) = buffer.split_at(bytes);
+    let result = encoded_small(image, Size { height, width }, codebook);
+    let is_file = result.is_ok();
+    *buffer = result.unwrap_or_else(String::into_bytes);
+    is_file
+}
+
+fn encoded_small(image: &[u8], from: Size, codebook: &[u8]) -> Result<Vec<u8>, String> {
+    let codebook = Codebook::from_bytes(codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
+    let picture = picture(image, from, codebook.layout().size(), codebook.layout().channels())?;
+    codebook.encode(picture).map_err(|error| error.to_string())
+}
+
 fn encoded_as(image: &[u8], from: Size, format: &[u8], to: Size, channels: u16) -> Result<Vec<u8>, String> {
     let format = String::from_utf8_lossy(format);
     let format: Format = format.parse().map_err(|error| format!("{error}"))?;
-    let picture = if from.height > 0 {
+    encoded::encode(&picture(image, from, to, channels)?, format).map_err(|error| error.to_string())
+}
+
+fn picture(image: &[u8], from: Size, to: Size, channels: u16) -> Result<Picture, String> {
+    if from.height > 0 {
         // Scales first and then converts the channels, as hosts and imports do. The other order would round differently.
         let scaled = image_file::opaque(image, from).scaled(to);
         let picture = scaled.and_then(|scaled| scaled.with_channels(channels));
-        picture.map_err(|error| error.to_string())?
+        picture.map_err(|error| error.to_string())
     } else {
-        image_file::decode(image, Some(to), Some(channels))?.picture
-    };
-    encoded::encode(&picture, format).map_err(|error| error.to_string())
+        Ok(image_file::decode(image, Some(to), Some(channels))?.picture)
+    }
 }

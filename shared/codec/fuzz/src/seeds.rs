@@ -266,6 +266,7 @@ pub fn packages() -> Vec<Vec<u8>> {
         images: 9,
         dataset: Digest::of(b"d"),
         task: TaskId(Digest::of(b"t")),
+        codebook: None,
         first: Some(First {
             model: "first".into(),
             keep: 1,

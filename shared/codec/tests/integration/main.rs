@@ -1,6 +1,7 @@
 //! The integration tests of this crate. They are one program, because each program is linked separately.
 
 mod batch;
+mod codebook;
 mod coding;
 mod column;
 mod common;

@@ -163,5 +163,11 @@ fn single_images_match_the_format_description() {
             encoded::decode_values(&file).unwrap().values,
             "{text}"
         );
+        let image = encoded::decode_values(&file).unwrap();
+        let layout = imgcalc_codec::Layout::new(format.family(), image.stored_size, 3).unwrap();
+        let fitted = pictures(image.stored_size, 3, 4);
+        let codebook = imgcalc_codec::codebook::Codebook::of_pictures(layout, format, &fitted).unwrap();
+        let both = [codebook.to_bytes(), codebook.write(image.values.clone()).unwrap()];
+        assert_eq!(theirs(&both.concat()), image.values, "{text}, as a small file");
     }
 }

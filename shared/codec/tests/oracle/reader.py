@@ -1,9 +1,10 @@
 """A slow and simple reader, written from FORMAT.md alone. It shares no code with the program.
 
-Reads a column object or an .ic file from stdin and writes its values to stdout as little-endian i16: in chunk order
-for a column, in storage order for an image.
+Reads a column object, an .ic file, or a codebook and a small file from stdin. Writes the values to stdout as little-endian
+i16: in chunk order for a column, in storage order for an image.
 """
 
+import collections
 import struct
 import sys
 
@@ -191,15 +192,15 @@ def quantisation(bytes_):
     return 2 if factor == 65535 else 1
 
 
+def ring_of(shape, i, j):
+    return {1: max(i, j), 2: max(2 * i, j), 3: max(i, 2 * j)}.get(shape, i + j)
+
+
 def ring_length(family, ring):
     block, shape = family
     assert shape <= 6
-
-    def ring_of(i, j):
-        return {1: max(i, j), 2: max(2 * i, j), 3: max(i, 2 * j)}.get(shape, i + j)
-
     cells = range(min(block, ring + 1))
-    return sum(ring_of(i, j) == ring for i in cells for j in cells)
+    return sum(ring_of(shape, i, j) == ring for i in cells for j in cells)
 
 
 # Section 3
@@ -232,6 +233,72 @@ def image(data):
     return run(bytes_.take(len(bytes_.data) - bytes_.at), channels * rows * columns * kept, 1, 1)
 
 
+# Section 10
+class Bits:
+    def __init__(self, data, probabilities):
+        self.data, self.probabilities, self.at, self.low, self.high = data + bytes(3), probabilities, 0, 0, 2**32 - 1
+
+    def bit(self, context=None):
+        chance = 256 if context is None else 2 * self.probabilities[context] + 1
+        middle = self.low + (self.high - self.low) * chance // 512
+        bit = int.from_bytes(self.data[self.at : self.at + 4], "big") <= middle
+        self.low, self.high = (self.low, middle) if bit else (middle + 1, self.high)
+        while self.low >> 24 == self.high >> 24:
+            self.low, self.high, self.at = self.low * 256 % 2**32, self.high * 256 % 2**32 + 255, self.at + 1
+        return bit
+
+    def value(self, channel, band, level):
+        length = 0
+        while length < 16 and self.bit(((13 * channel + band) * 10 + level) * 8 + min(length, 7)):
+            length += 1
+        magnitude = min(length, 1)
+        for _ in range(length - 1):
+            magnitude = 2 * magnitude + self.bit()
+        return -magnitude if length and self.bit() else magnitude
+
+
+def small(data):
+    bytes_ = Bytes(data)
+    assert bytes_.take(16) == b"imgcalc-codes\0" + struct.pack("<H", 1)
+    (block, shape), channels, rows, columns = layout(bytes_)
+    (keep,) = bytes_.fields("H")
+    quantisation(bytes_)
+    means, probabilities = bytes_.fields("3h"), bytes_.take(3237)
+    (checksum,) = bytes_.fields("Q")
+    checked(data[: bytes_.at - 8], checksum)
+    file = data[bytes_.at :]
+    assert file[:5] == b"\xf1\xc5\x01" + struct.pack("<H", checksum % 2**16)
+    assert file[-4:] == struct.pack("<I", xxhash.xxh3_64_intdigest(file[:-4], checksum) % 2**32)
+
+    def band(number):
+        return sum(end < number for end in (0, 1, 2, 3, 4, 5, 7, 9, 12, 16, 23, 35))
+
+    def level(number):
+        return sum(end < number for end in (0, 1, 2, 4, 7, 12, 24, 64, 256))
+
+    rings = [[(i, j) for i in range(block) for j in range(block) if ring_of(shape, i, j) == ring] for ring in range(keep)]
+    blocks = [(row, column) for row in range(rows) for column in range(columns)]
+    bits, found = Bits(file[5:-4], probabilities), collections.defaultdict(int)
+    for c in range(channels):
+        differences, last = {}, {}
+        for b in blocks:
+            near = [other for other in ((b[0], b[1] - 1), (b[0] - 1, b[1])) if min(other) >= 0]
+            differences[b] = bits.value(c, 0, level(sum(abs(differences[other]) for other in near)) if near else 9)
+            found[c, b, (0, 0)] = (found[c, near[0], (0, 0)] if near else means[c]) + differences[b]
+            last[b] = 0
+            for d in range(1, keep):
+                is_asked = d == 1 or any(found[c, b, cell] for cell in rings[d - 1])
+                if is_asked and not bits.bit(3120 + (13 * c + band(d)) * 3 + sum(last[other] >= d for other in near)):
+                    break
+                last[b] = d
+                for i, j in rings[d]:
+                    inside = [abs(found[c, b, cell]) for cell in ((i - 1, j), (i, j - 1)) if min(cell) >= 0 and cell != (0, 0)]
+                    around = sum(abs(found[c, other, (i, j)]) for other in near)
+                    found[c, b, (i, j)] = bits.value(c, band(i + j), level((4 if len(inside) == 1 else 2) * sum(inside) + around))
+    assert bits.at + 4 == len(bits.data)
+    return [found[c, b, cell] for ring in rings for c in range(channels) for cell in ring for b in blocks]
+
+
 data = sys.stdin.buffer.read()
-values = column(data) if data.startswith(b"imgcalc-column") else image(data)
+values = {b"imgcalc-column": column, b"imgcalc-codes\0": small}.get(data[:14], image)(data)
 sys.stdout.buffer.write(struct.pack(f"<{len(values)}h", *values))

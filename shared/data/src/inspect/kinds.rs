@@ -6,6 +6,7 @@ use crate::encode::bits_per_pixel;
 use crate::unreadable::{self, Refusal};
 use crate::{files, pixels};
 use anyhow::{Context, anyhow, bail};
+use imgcalc_codec::codebook::{self, Codebook};
 use imgcalc_codec::encoded::{self, Encoded};
 use imgcalc_shared::dataset::open_instances;
 use imgcalc_shared::digest::Digest;
@@ -26,6 +27,10 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
         columns::report(name, bytes).map_err(|error| refused(name, &error))
     } else if starts("imgcalc-image") {
         image(name, bytes).map_err(|error| refused(name, &error))
+    } else if codebook::is_codebook(bytes) {
+        codebook(name, bytes).map_err(|error| refused(name, &error))
+    } else if codebook::is_small(bytes) {
+        bail!("{name} is a small .ic file, which only its codebook can check; use `imgcalc decode --codebook`")
     } else if pixels::MAGIC.names(bytes) {
         pixel_report(name, bytes)
     } else if files::MAGIC.names(bytes) {
@@ -75,6 +80,17 @@ fn image(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
         .fact("values", values.len())
         .fact("zeros", zeros)
         .fact("bits/pixel", bits_per_pixel(bytes.len(), size))
+        .fact("intact", true);
+    Ok(report)
+}
+
+fn codebook(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
+    let codebook = Codebook::from_bytes(bytes)?;
+    let (mut report, size) = (Report::new(name, "codebook", bytes.len()), codebook.layout().size());
+    report
+        .fact("format", codebook.format())
+        .fact("size", format!("{}x{}", size.height, size.width))
+        .fact("channels", codebook.layout().channels())
         .fact("intact", true);
     Ok(report)
 }

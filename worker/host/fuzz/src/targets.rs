@@ -149,6 +149,7 @@ fn package() -> Package {
         images: 0,
         dataset: Digest::of(b""),
         task: TaskId(Digest::of(b"")),
+        codebook: None,
         first: None,
     }
 }

@@ -63,6 +63,7 @@ impl Confirming<'_, '_> {
                 comparison,
                 bytes: bytes[at].in_dataset,
                 file_bytes: bytes[at].as_file,
+ small_file_bytes: bytes[at].as_small_file,
                 speed: Speed::of(&times[at], &times[0], bytes[at], request),
                 task: nets.task,
                 task_accuracy: Score::of(&answers[..1], request.measure).accuracy,

@@ -7,6 +7,7 @@ the format keeps. The channels are Y, Cb and Cr, or just grey. :meth:`Format.sha
 from ._imgcalc import DataError, Format
 from .base import Base, StorageError, open_base
 from .client import Build, BuildError, Client, Report
+from .codebook import Codebook
 from .dataset import Dataset
 from .host import Classified, Host, HostError
 from .image import Image, decode, decode_image, encode
@@ -18,6 +19,7 @@ __all__ = [
     "BuildError",
     "Classified",
     "Client",
+    "Codebook",
     "DataError",
     "Dataset",
     "Format",

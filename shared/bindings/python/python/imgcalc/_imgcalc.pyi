@@ -141,6 +141,18 @@ def decode(bytes: npt.NDArray[np.uint8]) -> tuple[npt.NDArray[np.int16], Format,
 def decode_image(bytes: npt.NDArray[np.uint8]) -> npt.NDArray[np.uint8]:
     """Decodes an `.ic` file to pixels for display: rows x columns x channels."""
 
+@final
+class Codebook:
+    """What the writers and the readers of small files share."""
+
+    def __new__(cls, data: bytes) -> Codebook: ...
+    def images(self) -> tuple[Format, tuple[int, int], int]: ...
+    def encode(self, image: npt.NDArray[np.uint8]) -> bytes: ...
+    def expand(self, file: bytes) -> bytes: ...
+
+def fit_codebook(values: npt.NDArray[np.int16], format: Format, size: tuple[int, int], channels: int) -> bytes:
+    """The bytes of the codebook that suits images with these values."""
+
 def is_encoded(file: bytes) -> bool:
     """Whether this is an `.ic` file."""
 

@@ -40,6 +40,7 @@ pub fn package(name: &str, format: &str, first: Option<First>) -> Package {
         images: 9,
         dataset: Digest::of(b"d"),
         task: TaskId(Digest::of(b"t")),
+        codebook: None,
         first,
     }
 }

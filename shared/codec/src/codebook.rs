@@ -1,0 +1,219 @@
+//! Small files. A camera and a host share a codebook: the format, the size, and the probabilities of the entropy coder.
+//! A file then holds only its values and nine more bytes.
+//!
+//! ```text
+//! codebook     "imgcalc-codes\0" u16 version │ layout │ u16 keep │ quantisation │ 3 × i16 means │ probabilities │ checksum
+//! small file   F1 C5 │ u8 version │ u16 tag of the codebook │ values │ u32 check
+//! ```
+
+mod binary;
+mod model;
+
+use crate::encoded::{self, EncodedError};
+use crate::sealed::{BadBytes, Magic, checksum, seal};
+use crate::{CodecError, Layout, Picture, Transform, quantiser};
+use binary::{Counter, Decoder, Encoder};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::package::Package;
+use model::{CONTEXTS, Model};
+use twox_hash::XxHash3_64;
+
+const MAGIC: Magic = Magic {
+    name: "imgcalc-codes\0",
+    version: 1,
+};
+/// The start of a small file. No text in UTF-8 and no common image file starts like this.
+const SMALL: [u8; 2] = [0xf1, 0xc5];
+const SMALL_VERSION: u8 = 1;
+
+/// What the writers and the readers of small files share.
+#[derive(Clone, Debug)]
+pub struct Codebook {
+    layout: Layout,
+    format: Format,
+    model: Model,
+    probabilities: Vec<u8>,
+    /// The checksum of its bytes.
+    id: u64,
+}
+
+/// Whether these bytes start like a small file.
+pub fn is_small(bytes: &[u8]) -> bool {
+    bytes.starts_with(&SMALL)
+}
+
+/// Whether these bytes start like a codebook.
+pub fn is_codebook(bytes: &[u8]) -> bool {
+    MAGIC.names(bytes)
+}
+
+impl Codebook {
+    /// The codebook that suits images like these, given as their values in storage order. A few hundred are enough.
+    /// It can code any other image too.
+    pub fn fit(layout: Layout, format: Format, images: &[Vec<i16>]) -> Result<Codebook, EncodedError> {
+        let format = of_layout(layout, format)?;
+        for image in images {
+            check_count(layout, format, image)?;
+        }
+        let mean = |channel: u16| {
+            let firsts = images.iter().map(|image| image[layout.run_start(0, channel % layout.channels())]);
+            (firsts.map(i64::from).sum::<i64>() / images.len().max(1) as i64) as i16
+        };
+        let model = Model::new(layout, format.keep(), [0, 1, 2].map(mean));
+        let mut counter = Counter::new(CONTEXTS);
+        for image in images {
+            model.walk(&mut counter, &mut image.clone());
+        }
+        Ok(Codebook::new(layout, format, model, counter.probabilities()))
+    }
+
+    /// The codebook that suits pictures like these. They must have the size and channels of the layout.
+    pub fn of_pictures(layout: Layout, format: Format, pictures: &[Picture]) -> Result<Codebook, EncodedError> {
+        let mut transform = Transform::new(layout.family(), layout.size(), layout.channels())?;
+        let values = pictures.iter().map(|picture| transform.values(picture, format));
+        Codebook::fit(layout, format, &values.collect::<Result<Vec<_>, _>>()?)
+    }
+
+    /// Reads and checks the result of [`Codebook::to_bytes`].
+    pub fn from_bytes(bytes: &[u8]) -> Result<Codebook, EncodedError> {
+        let mut fields = MAGIC.open(bytes)?;
+        let layout = Layout::from_bytes(fields.array()?)?;
+        let format = layout.format(fields.u16()?, fields.quantisation()?)?;
+        let means = [fields.u16()?, fields.u16()?, fields.u16()?].map(u16::cast_signed);
+        if fields.0.len() != CONTEXTS {
+            return Err(BadBytes::Length.into());
+        }
+        let model = Model::new(layout, format.keep(), means);
+        Ok(Codebook {
+            id: checksum(&bytes[..bytes.len() - size_of::<u64>()]),
+            ..Codebook::new(layout, format, model, fields.0.to_vec())
+        })
+    }
+
+    /// The codebook in a package.
+    pub fn of_package(package: &Package) -> Result<Codebook, EncodedError> {
+        let bytes = package.codebook.as_ref().ok_or(EncodedError::NoCodebook)?;
+        let codebook = Codebook::from_bytes(&bytes.0)?;
+        let own = (codebook.format, codebook.layout.size(), codebook.layout.channels());
+        if own != (package.format, package.size, package.channels) {
+            return Err(EncodedError::NoCodebook);
+        }
+        Ok(codebook)
+    }
+
+    fn new(layout: Layout, format: Format, model: Model, probabilities: Vec<u8>) -> Codebook {
+        let mut codebook = Codebook {
+            layout,
+            format,
+            model,
+            probabilities,
+            id: 0,
+        };
+        codebook.id = checksum(&codebook.unsealed());
+        codebook
+    }
+
+    /// The contents of a `.codebook` file.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = self.unsealed();
+        seal(&mut bytes);
+        bytes
+    }
+
+    fn unsealed(&self) -> Vec<u8> {
+        let mut bytes = MAGIC.to_bytes();
+        bytes.extend(self.layout.to_bytes());
+        bytes.extend(self.format.keep().to_le_bytes());
+        bytes.extend(quantiser::to_bytes(self.format.quant()));
+        bytes.extend(self.model.means.into_iter().flat_map(i16::to_le_bytes));
+        bytes.extend(&self.probabilities);
+        bytes
+    }
+
+    /// The size and channels of its images, and the positions of their values.
+    pub fn layout(&self) -> Layout {
+        self.layout
+    }
+
+    /// The format of its images.
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Encodes a picture of any size as a small file. It is scaled and converted as an import would do it.
+    pub fn encode(&self, picture: Picture) -> Result<Vec<u8>, EncodedError> {
+        let (size, channels) = (self.layout.size(), self.layout.channels());
+        let picture = picture.scaled(size)?.with_channels(channels)?;
+        let mut transform = Transform::new(self.format.family(), size, channels)?;
+        self.write(transform.values(&picture, self.format)?)
+    }
+
+    /// The small file of an image with these values, in storage order.
+    pub fn write(&self, mut values: Vec<i16>) -> Result<Vec<u8>, EncodedError> {
+        check_count(self.layout, self.format, &values)?;
+        let head = [&SMALL[..], &[SMALL_VERSION], &self.tag()].concat();
+        let mut encoder = Encoder::new(&self.probabilities, head);
+        self.model.walk(&mut encoder, &mut values);
+        let mut file = encoder.finish();
+        file.extend(self.check(&file));
+        Ok(file)
+    }
+
+    /// The values in a small file, in storage order. A file that was written with another codebook is refused.
+    pub fn read(&self, file: &[u8]) -> Result<Vec<i16>, EncodedError> {
+        let rest = file.strip_prefix(&SMALL).ok_or(BadBytes::Magic("imgcalc small"))?;
+        let (&[version, tag @ ..], rest) = rest.split_first_chunk::<3>().ok_or(BadBytes::Length)?;
+        let (coded, &stated) = rest.split_last_chunk::<4>().ok_or(BadBytes::Length)?;
+        // Each field is checked in a file whose other fields are as they should be, to tell damage from the other causes.
+        let is_own = self.check(&[&SMALL[..], &[SMALL_VERSION], &self.tag(), coded].concat()) == stated;
+        match (is_own, version, tag == self.tag()) {
+            (true, SMALL_VERSION, true) => {}
+            (false, 2.., _) => {
+                let (found, known) = (version.into(), SMALL_VERSION.into());
+                return Err(BadBytes::Newer { found, known }.into());
+            }
+            (false, _, false) => return Err(EncodedError::OtherCodebook),
+            _ => return Err(BadBytes::Checksum.into()),
+        }
+        let mut values = vec![0; self.layout.values(self.format.keep())];
+        let mut decoder = Decoder::new(&self.probabilities, coded);
+        self.model.walk(&mut decoder, &mut values);
+        if !decoder.is_at_end() {
+            return Err(BadBytes::Length.into());
+        }
+        Ok(values)
+    }
+
+    /// The self-contained file with the same values as a small one. Other files are returned as they are.
+    pub fn expand(&self, file: Vec<u8>) -> Result<Vec<u8>, EncodedError> {
+        if !is_small(&file) {
+            return Ok(file);
+        }
+        encoded::write(self.layout, self.format, self.layout.size(), &self.read(&file)?)
+    }
+
+    fn tag(&self) -> [u8; 2] {
+        (self.id as u16).to_le_bytes()
+    }
+
+    /// It depends on the codebook, so a file whose tag agrees by chance is still refused.
+    fn check(&self, bytes: &[u8]) -> [u8; 4] {
+        (XxHash3_64::oneshot_with_seed(self.id, bytes) as u32).to_le_bytes()
+    }
+}
+
+fn of_layout(layout: Layout, format: Format) -> Result<Format, CodecError> {
+    let (expected, found) = (layout.family(), format.family());
+    if expected != found {
+        return Err(CodecError::Family { expected, found });
+    }
+    layout.format(format.keep(), format.quant())
+}
+
+fn check_count(layout: Layout, format: Format, values: &[i16]) -> Result<(), CodecError> {
+    let (expected, found) = (layout.values(format.keep()), values.len());
+    if expected != found {
+        return Err(CodecError::Count { expected, found });
+    }
+    Ok(())
+}
