@@ -3,7 +3,7 @@
 DEMO := target/demo
 
 .PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
-	lint bench-accuracy bench-segments clean-demo simulate simulate-days
+	lint find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
@@ -84,7 +84,7 @@ lint: setup-lint
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
-BENCHES := cluster codec engine jpeg ledger log papers plan search serve storage web
+BENCHES := cluster codec design engine jpeg ledger log papers plan search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
 	$(KEEP_MEMORY) cargo bench --workspace --bench $* -- $(SECTIONS)
@@ -99,12 +99,17 @@ bench-ledger: set-up-etcd
 bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
 bench-serve: set-up-servers
 bench-jpeg: set-up-turbo
+bench-design: find-for-bench
 bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
 bench-engine bench-storage: $(if $(PHOTOS),,set-up-photos)
 # Makes the allocator reuse freed memory, in our programs and the baselines, so that page faults do not dominate the times.
 bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476736
+
+find-for-bench: build
+	@test -n "$(PHOTOS)" || { echo "give the datasets as PHOTOS='folder …'" >&2; exit 2; }
+	for photos in $(PHOTOS); do target/release/imgcalc --data-dir target/bench/design find "$$photos" --size 64 || exit; done
 
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats

@@ -9,6 +9,7 @@
 
 mod alternating;
 mod columns;
+mod design;
 mod display;
 mod embed;
 mod evaluate;
@@ -27,6 +28,7 @@ mod versions;
 
 pub use alternating::AlternatingTask;
 pub use columns::{ColumnsMade, ColumnsTask};
+pub use design::{ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
 pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
 pub use failure::{Failure, FailureClass};
@@ -41,7 +43,7 @@ pub use versions::Versions;
 
 use crate::dataset::{ObjectRef, Subset};
 use crate::digest::Digest;
-use crate::format::{Family, Size};
+use crate::format::{Family, Format, Size, Table};
 use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess, InferenceTime};
 use kind::Kind;
 use serde::{Deserialize, Serialize};
@@ -79,6 +81,10 @@ pub enum Task {
     Sizes(SizesTask),
     /// Measure the inference times of formats and files in turn.
     ProfileAlternating(AlternatingTask),
+    /// Score a way to store images with a shared net.
+    Score(ScoreTask),
+    /// Learn a table with a shared net.
+    Table(TableTask),
 }
 
 /// The outcome of a task. It holds only facts and object keys: the data itself stays in the base.
@@ -124,6 +130,13 @@ pub enum Outcome {
         /// One row per storage, in the order given in the task, with its time per image in each round.
         rows: Vec<Vec<InferenceTime>>,
     },
+    /// Outcome of [`Task::Score`].
+    Score(Scores),
+    /// Outcome of [`Task::Table`].
+    Table {
+        /// The table that was learned.
+        table: Table,
+    },
 }
 
 impl Task {
@@ -141,6 +154,8 @@ impl Task {
             Task::Evaluate(task) => task,
             Task::Sizes(task) => task,
             Task::ProfileAlternating(task) => task,
+            Task::Score(task) => task,
+            Task::Table(task) => task,
         }
     }
 
@@ -159,26 +174,35 @@ impl Task {
             Task::Evaluate(_) => "evaluate",
             Task::Sizes(_) => "sizes",
             Task::ProfileAlternating(_) => "profile_alternating",
+            Task::Score(_) => "score",
+            Task::Table(_) => "table",
         }
     }
 
     /// Whether it has inputs that a worker of release af1066c7 cannot read, although that worker runs its kind.
     pub fn has_later_inputs(&self) -> bool {
         let is_moved = |images: Subset| images != images.at_start();
+        let has_table = |formats: &[Format]| formats.iter().any(|format| format.has_table());
         match self {
-            Task::Columns(task) => is_moved(task.images),
+            Task::Columns(task) => is_moved(task.images) || has_table(&task.formats),
+            Task::ProfileAccess(task) => has_table(&task.formats),
             Task::Proxies(task) => is_moved(task.images),
             Task::Embed(task) => is_moved(task.images),
             Task::Supernet(task) => is_moved(task.images) || !task.hyper.measure.is_plain(),
             Task::Train(task) => {
-                is_moved(task.images) || !task.hyper.measure.is_plain() || task.input.is_multiplied()
+                is_moved(task.images)
+                    || !task.hyper.measure.is_plain()
+                    || task.input.is_multiplied()
+                    || !task.mix.is_empty()
+                    || matches!(task.input, Input::Format(format) if format.has_table())
             }
             Task::ProfileFiles(task) => task.files.input().is_multiplied(),
-            Task::ProfileAccess(_)
-            | Task::ProfileExecute(_)
+            Task::ProfileExecute(_)
             | Task::ProfileTraining(_)
             | Task::Evaluate(_)
             | Task::Sizes(_)
+            | Task::Score(_)
+            | Task::Table(_)
             | Task::ProfileAlternating(_) => false,
         }
     }
@@ -274,6 +298,8 @@ impl Outcome {
             | Outcome::Embed(_)
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
+            | Outcome::Score(_)
+            | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => Vec::new(),
         }
     }
@@ -292,6 +318,8 @@ impl Outcome {
             | Outcome::Proxies(_)
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
+            | Outcome::Score(_)
+            | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => 0,
         }
     }

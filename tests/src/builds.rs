@@ -50,13 +50,18 @@ impl Builds {
         Ok(build)
     }
 
+    /// The file with the spec of a build that has been run.
+    pub fn spec(&self, name: &str) -> PathBuf {
+        self.root.join(format!("{name}.toml"))
+    }
+
     /// Like [`Builds::run`], but returns the build's answer, as `imgcalc build --json` prints it.
     pub fn answer<T: DeserializeOwned>(&self, name: &str, text: &str) -> anyhow::Result<T> {
         let head = format!(
             "name = \"{name}\"\nbase = \"base\"\ndataset = \"{}\"\n",
             self.dataset
         );
-        let spec = self.root.join(format!("{name}.toml"));
+        let spec = self.spec(name);
         std::fs::write(
             &spec,
             format!("{head}{text}\n[workers]\ncount = 2\nthreads = 1\n"),

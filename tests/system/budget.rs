@@ -10,7 +10,7 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", 160);
     let search = "algorithm = { name = \"asha\", eta = 3 }\nepochs = { min = 3, max = 27 }\n\
-                  budget = { gpu_hours = 0.0025 }\n[parameters]\nlearning_rate = { log = [1e-2, 0.3] }";
+                  budget = { gpu_hours = 0.005 }\n[parameters]\nlearning_rate = { log = [1e-2, 0.3] }";
     let spec = Spec::smallest()
         .with("net.width", 8)
         .with("training.epochs", 27)
@@ -21,7 +21,7 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
     let spec = sandbox.spec("spec.toml", &spec);
     let plan = sandbox.imgcalc(&["plan", &spec]).ok().stdout;
     assert!(
-        plan.contains("until the budget of 0.0025 GPU-hours is used up"),
+        plan.contains("until the budget of 0.005 GPU-hours is used up"),
         "{plan}"
     );
     sandbox.built("data", &spec, &["--json"]).json();
@@ -29,12 +29,12 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
     let first = status();
     let before = &first["search"];
     assert_eq!(before["is_over"], json!(true));
-    assert!(number(before, "device_seconds") >= 9.0, "{before}");
+    assert!(number(before, "device_seconds") >= 18.0, "{before}");
     // Five trials run at the same time, one per worker.
     assert_eq!(before["parallel"], json!(5));
     assert!(before["best"]["accuracy"].is_number(), "{before}");
     let shown = sandbox.ask("data", &["status"]).ok().stdout;
-    assert!(shown.contains("of 9 s device time"), "{shown}");
+    assert!(shown.contains("of 18 s device time"), "{shown}");
 
     let refusal = sandbox
         .ask("data", &["extend", "tiny", "--wall-hours", "1"])
@@ -48,7 +48,7 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
         "{refusal}"
     );
     sandbox
-        .ask("data", &["extend", "tiny", "--gpu-hours", "0.004"])
+        .ask("data", &["extend", "tiny", "--gpu-hours", "0.008"])
         .ok();
     let more = status();
     assert_eq!(more["build"], first["build"]);

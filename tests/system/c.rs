@@ -57,7 +57,11 @@ fn a_c_program_gives_exactly_the_integers_in_the_columns() {
         let codebook = stored.codebook();
         std::fs::write(path("net.codebook"), codebook.to_bytes()).unwrap();
         run(&["0.ppm", "net.codebook", "-", "0.ic"].map(String::from)).ok();
-        assert!(read(0) != found[0] && codebook.expand(read(0)).unwrap() == found[0], "seed {}", dice.seed);
+        assert!(
+            read(0) != found[0] && codebook.expand(read(0)).unwrap() == found[0],
+            "seed {}",
+            dice.seed
+        );
     }
 
     for (image, format, shape, reason) in [

@@ -5,6 +5,7 @@ mod bad_input;
 mod budget;
 mod c;
 mod confirm;
+mod design;
 mod documents;
 mod engine;
 mod examples;

@@ -40,8 +40,9 @@ const ARROWS: [(&str, &str); 19] = [
 ];
 
 /// Additional dependencies that only the tests and benchmarks of a crate may use.
-const TEST_ARROWS: [(&str, &str); 7] = [
+const TEST_ARROWS: [(&str, &str); 8] = [
     ("coordinator", "bench"),
+    ("coordinator/client", "bench"),
     ("coordinator/planning", "bench"),
     ("shared/codec", "bench"),
     ("tests", "bench"),

@@ -14,4 +14,5 @@ pub mod agent;
 
 pub mod add;
 mod gpus;
+pub mod pace;
 pub mod package;

@@ -199,6 +199,9 @@ enum Verb {
     /// Write a trained net to a package; started by `imgcalc deploy`.
     #[command(hide = true)]
     Package(package::Args),
+    /// Measure how fast a net is trained; started by `imgcalc find`.
+    #[command(hide = true)]
+    Pace(imgcalc_worker::pace::Args),
     /// Print the hardware class of this machine; a profile is valid for one hardware class only.
     Hardware {
         /// Number of threads that profiles use, which is part of the class [default: all cores].
@@ -282,6 +285,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         }
         Some(Verb::AddNet(args)) => answer(&add::net::add(&args)?),
         Some(Verb::Package(args)) => answer(&package::write(&args)?),
+        Some(Verb::Pace(args)) => answer(&imgcalc_worker::pace::measure(&args)?),
         Some(Verb::AddWeights(args)) => answer(&add::weights::add(&args)?),
         Some(Verb::Hardware {
             threads,

@@ -7,6 +7,7 @@ mod access;
 mod alternating;
 mod columns;
 mod definition;
+mod design;
 mod embed;
 mod evaluate;
 mod execute;
@@ -15,14 +16,16 @@ mod proxies;
 mod sizes;
 mod steady;
 mod steps;
+mod stored;
 mod supernet;
 mod train;
 
+use bytes::Bytes;
 use imgcalc_data::{Base, dataset};
 use imgcalc_engine::Feeds;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, Subset};
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Task};
+use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Task, TaskId, TrainTask};
 use std::sync::Arc;
 use std::time::Duration;
 use steady::Steady;
@@ -83,6 +86,16 @@ impl Context {
         &self.base
     }
 
+    /// Like [`Context::feeds`], with the task's mix.
+    fn feeds_of(&mut self, task: &TrainTask) -> Result<(Feeds, Arc<train::Shared>), Failure> {
+        let (mut feeds, shared) =
+            self.feeds(&task.dataset, task.images, task.input, task.hyper.window_mib)?;
+        if let Some((manifest, _)) = self.dataset.as_ref().filter(|_| !task.mix.is_empty()) {
+            feeds.train.mix = Some(Arc::new(stored::mix(manifest, &task.mix)?));
+        }
+        Ok((feeds, shared))
+    }
+
     /// The images of a training, and what their readers report.
     fn feeds(
         &mut self,
@@ -124,6 +137,18 @@ pub struct Attempt<'a> {
     pub token: u64,
     /// If the task starts from another one: the weights of that task, or its state if this task continues it.
     pub weights: Option<&'a ObjectRef>,
+}
+
+impl Attempt<'_> {
+    /// The weights of the training `from`, which the task runs but does not train.
+    fn weights_of(self, base: &Base, from: TaskId) -> Result<Bytes, Failure> {
+        let missing = || {
+            Failure::application(format!(
+                "the assignment does not say where the weights of task {from} are"
+            ))
+        };
+        base.get_verified(self.weights.ok_or_else(missing)?)
+    }
 }
 
 /// Receives the progress of a task, and can stop it.
@@ -179,6 +204,8 @@ pub fn run(
         Task::Train(task) => train::run(task, id, attempt, context, observer),
         Task::Embed(task) => embed::run(task, id, attempt, context, observer),
         Task::Evaluate(task) => evaluate::run(&context.base, task, attempt, observer),
+        Task::Score(task) => design::score(&context.base, task, attempt, observer),
+        Task::Table(task) => design::learn(&context.base, task, attempt, observer),
         Task::Sizes(task) => sizes::run(&context.base, task, observer),
         Task::ProfileAlternating(task) => alternating::run(
             &context.base,

@@ -10,6 +10,7 @@ use imgcalc_client::target::Target;
 use imgcalc_client::{classes, first_weights, notes, recorded, spec_file};
 use imgcalc_cluster::hardware_class;
 use imgcalc_coordinator::ledger::Record;
+use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::plan::{Ended, Stage, plan};
 use imgcalc_program::note;
 use std::collections::BTreeMap;
@@ -34,7 +35,29 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let target = &target.here();
+    let (target, what) = (
+        &target.here(),
+        format!("imgcalc build {}", arguments.spec.display()),
+    );
+    let view = to_end(&arguments, &what, target).await?;
+    arguments.answer.give(&view, None, target)
+}
+
+impl Args {
+    /// The arguments of `imgcalc build SPEC`.
+    pub(super) fn of(spec: PathBuf) -> Args {
+        Args {
+            spec,
+            profile: None,
+            workers: None,
+            priority: 0,
+            answer: AnswerArgs::default(),
+        }
+    }
+}
+
+/// Runs the build until it ends. `what` describes this process to others that want the data directory.
+pub(super) async fn to_end(arguments: &Args, what: &str, target: &Target) -> anyhow::Result<Box<BuildView>> {
     let file = spec_file::read(&arguments.spec)?;
     let dataset = spec_file::dataset(&file)?;
     let workers = arguments.workers.unwrap_or(file.spec.workers.count);
@@ -81,9 +104,19 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         build.hardware
     );
 
-    let what = format!("imgcalc build {}", arguments.spec.display());
+    anyhow::ensure!(
+        build.hardware == hardware
+            || build
+                .design
+                .as_ref()
+                .is_none_or(|design| design.factors.is_empty()),
+        "method = \"design\": the learned formats must be measured on {}, but this machine is {hardware}; use `imgcalc submit` \
+         with workers of that class",
+        build.hardware
+    );
+
     let data_dir = &target.data_dir;
-    let here = LocalCoordinator::open(data_dir, &what).await?;
+    let here = LocalCoordinator::open(data_dir, what).await?;
     let peer = &here.peer;
     if let Some(records) = records {
         let adopted = peer.adopt(records).await?;
@@ -110,5 +143,5 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 
     let view = here.run(&id, workers, file.spec.workers.threads).await?;
     repair::warn_of_missing(&view);
-    arguments.answer.give(&view, None, target)
+    Ok(view)
 }

@@ -1,7 +1,7 @@
 //! `imgcalc confirm`: finds the cheapest way to store a build's images within a loss of accuracy, and says how sure that is.
 
 use super::amendment::{HowArgs, amend};
-use super::output::Output;
+use super::output::{self, Output};
 use super::{lead, report};
 use anyhow::Context;
 use clap::ValueEnum;
@@ -9,6 +9,7 @@ use imgcalc_client::confirm::{Forecast, request};
 use imgcalc_client::lead::Lead;
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
+use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::confirm::result::Confirmation;
@@ -61,7 +62,7 @@ pub(super) struct Args {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Cost {
+pub(super) enum Cost {
     Time,
     Bytes,
 }
@@ -98,6 +99,24 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         after.build.covers(&amendment),
         "build {id} was refined or confirmed in another way in the meantime; run this command again"
     );
+    print(
+        &after,
+        arguments.output,
+        arguments.report,
+        |_| String::new(),
+        target,
+    )
+}
+
+/// Prints the confirmation of a build that has ended, and writes its report. `next` gives the text below it.
+pub(super) fn print(
+    after: &BuildView,
+    output: Output,
+    report: Option<PathBuf>,
+    next: impl Fn(&Confirmation) -> String,
+    target: &Target,
+) -> anyhow::Result<()> {
+    let id = &after.id;
     let plan = after.plan();
     let answer = plan.answer(&after.build);
     let (confirmation, lead) = answer.confirmation.as_ref().zip(Lead::of(&answer)).with_context(|| {
@@ -111,8 +130,10 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         confirmation,
         lead,
     };
-    arguments.output.print(&shown, |shown| lead::text(&shown.lead))?;
-    let report = report::save(&after, &plan, &answer, arguments.report, target)?;
+    output.print(&shown, |shown| {
+        output::sections([lead::text(&shown.lead), next(confirmation)])
+    })?;
+    let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())
 }
@@ -121,10 +142,7 @@ impl Args {
     fn asked(&self) -> ConfirmSpec {
         ConfirmSpec {
             lose: self.lose.map(Share::Number),
-            goal: self.goal.map(|cost| match cost {
-                Cost::Time => Goal::Time,
-                Cost::Bytes => Goal::Bytes,
-            }),
+            goal: self.goal.map(Cost::goal),
             measure: self.measure.map(|name| match name {
                 MeasureName::Accuracy => Measure::Accuracy,
                 MeasureName::Balanced => Measure::BalancedAccuracy,
@@ -135,6 +153,15 @@ impl Args {
             images: self.images,
             cores: self.cores,
             link_gbit: self.link_gbit,
+        }
+    }
+}
+
+impl Cost {
+    pub(super) fn goal(self) -> Goal {
+        match self {
+            Cost::Time => Goal::Time,
+            Cost::Bytes => Goal::Bytes,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `imgcalc data`: creates and inspects datasets.
 
 mod cat;
-mod import;
+pub(super) mod import;
 pub(super) mod progress;
 mod sizes;
 mod stats;

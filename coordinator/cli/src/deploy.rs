@@ -338,7 +338,11 @@ impl Packing<'_> {
             ("package", serde_json::to_string(&package)?),
             ("test", self.test.to_string()),
         ];
-        let Written { bytes, codebook, answers } = block_in_place(|| worker_program::ask("package", options, out))?;
+        let Written {
+            bytes,
+            codebook,
+            answers,
+        } = block_in_place(|| worker_program::ask("package", options, out))?;
         let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
         if let Some(beside) = &beside {
             local_files::write(beside, &codebook.0)?;

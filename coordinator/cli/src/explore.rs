@@ -108,7 +108,10 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(doubt) = doubt(&answer) {
         note!("{doubt}");
     }
-    if let Some(predicted) = found.iter().find(|candidate| !candidate.measured) {
+    if let Some(predicted) = found
+        .iter()
+        .find(|candidate| !candidate.measured && answer.design.is_none())
+    {
         let bucket = predicted.bucket;
         // A refinement without `--formats` would only repeat the previous one.
         let is_refined = answer

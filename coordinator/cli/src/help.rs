@@ -5,7 +5,7 @@ use clap::{Command, Subcommand};
 
 const GROUPS: [(&str, &str); 8] = [
     ("Bring images, nets and weights", "data nets weights"),
-    ("Find a format", "plan build submit confirm refine extend"),
+    ("Find a format", "find plan build submit confirm refine extend"),
     ("Read the answer", "explore report web explain profile"),
     ("Use a format", "deploy host classify encode decode"),
     (

@@ -16,6 +16,7 @@ mod encode;
 mod explain;
 mod explore;
 mod extend;
+mod find;
 mod gc;
 mod help;
 mod host;
@@ -72,6 +73,10 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
+    /// Find the cheapest way to store a folder of images for a classifier: import, design a format, and confirm it.
+    ///
+    /// It says beforehand how long that will take. Run the same command again to continue after an interruption.
+    Find(find::Args),
     /// Run a whole build on this machine, or continue one.
     Build(build::Args),
     /// Run one coordinator of a group.
@@ -192,6 +197,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         // or valid credentials.
         let target = || Target::of(cli.target);
         match cli.verb {
+            Verb::Find(arguments) => find::run(arguments, &target()?).await,
             Verb::Build(arguments) => build::run(arguments, &target()?).await,
             Verb::Coordinator(arguments) => coordinator::run(arguments, &target()?).await,
             Verb::Submit(arguments) => submit::run(arguments, &target()?).await,

@@ -41,10 +41,11 @@ pub(super) fn stage_words(plan: &Plan) -> String {
         ((_, 0), 0) => String::new(),
         ((done, known), more) => format!(", confirmation {done}/{}", known + more),
     };
-    format!(
-        "chain {trained}/{}, {compared}{nets}{trials}baseline {baseline}/{baselines}{confirmation}",
-        plan.chain_expected
-    )
+    let first = match plan.progress(Stage::Design) {
+        (_, 0) => format!("chain {trained}/{}", plan.chain_expected),
+        (done, known) => format!("design {done}/{known}"),
+    };
+    format!("{first}, {compared}{nets}{trials}baseline {baseline}/{baselines}{confirmation}")
 }
 
 pub(super) fn running_words(running: &RunningAttempt) -> String {

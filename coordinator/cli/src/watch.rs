@@ -113,12 +113,17 @@ impl Watch {
             if !reported.insert(planned.id) || first {
                 continue;
             }
+            if let Outcome::Table { table } = outcome {
+                self.say(&format!("{}: {table}", planned.task));
+            }
             if let Outcome::Train(trained) = outcome {
                 let (accuracy, seconds) = (percent(Some(trained.accuracy)), units::duration(trained.seconds));
                 let left = left_words(view, plan);
                 let chain = plan.progress(Stage::Chain).0;
                 let count = match planned.stage {
                     Stage::Trials => trial_count(plan),
+                    Stage::Design => "for the design".into(),
+                    Stage::Baseline if view.build.design.is_some() => "a baseline".into(),
                     Stage::Confirm => "for the confirmation".into(),
                     Stage::Nets => net_search::stage_words(plan).unwrap_or_default(),
                     Stage::Profile
@@ -173,6 +178,7 @@ fn reported_as(stage: Stage) -> Option<&'static str> {
     match stage {
         Stage::Profile => Some("profile"),
         Stage::Columns => Some("columns"),
+        Stage::Design => Some("design"),
         Stage::Embedding
         | Stage::Chain
         | Stage::Nets

@@ -35,6 +35,7 @@ pub struct CandidateRow {
     accuracy_predicted: Option<f64>,
     top5_accuracy: Option<f64>,
     measured: bool,
+    scored: bool,
     beats_guessing: Option<bool>,
     bucket: usize,
 }
@@ -61,6 +62,7 @@ pub fn value(candidate: &Candidate) -> CandidateRow {
         accuracy_predicted: candidate.accuracy_predicted,
         top5_accuracy: candidate.top5_accuracy,
         measured: candidate.measured,
+        scored: candidate.scored,
         beats_guessing: candidate.beats_guessing,
         bucket: candidate.bucket,
     }
@@ -75,11 +77,13 @@ pub fn accuracy(candidate: &Candidate) -> [String; 3] {
     [percent(candidate.accuracy), interval, basis(candidate).into()]
 }
 
-/// Whether an accuracy was measured or predicted, and whether it is not clearly better than guessing.
+/// Whether an accuracy was measured, scored or predicted, and whether it is not clearly better than guessing.
 pub fn basis(candidate: &Candidate) -> &'static str {
     match (candidate.measured, candidate.beats_guessing) {
         (true, Some(false)) => "measured, like guessing",
         (true, _) => "measured",
+        (false, Some(false)) if candidate.scored => "scored, like guessing",
+        (false, _) if candidate.scored => "scored",
         (false, Some(false)) => "predicted, maybe guessing",
         (false, _) => "predicted",
     }

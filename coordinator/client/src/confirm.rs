@@ -35,6 +35,13 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
         spec_file::facts(&base, &dataset::load_manifest(&base, &build.dataset)?)
     })?;
     let mut request = asked.resolve(build, &facts)?;
+    let known = view.plan().feasible;
+    if let Some(format) = request.formats.iter().find(|format| !known.contains(format)) {
+        anyhow::bail!(
+            "the design has not learned {format}; `imgcalc explore {} --all` lists its formats",
+            view.id
+        );
+    }
     // A finished confirmation is not timed again just because it is read on another machine.
     if build.confirmation() != Some(&request) || view.plan().findings.confirmation.is_none() {
         request.hardware = match source {
@@ -68,7 +75,7 @@ impl Forecast {
             images: request.images.total(),
             unseen: request.is_unseen(build.images),
             images_wanted: request.images_wanted(),
-            cost_epochs_max: request.trainings_max() as f64 * f64::from(build.scratch.epochs),
+            cost_epochs_max: request.trainings_max() as f64 * f64::from(build.confirm_epochs()),
         }
     }
 

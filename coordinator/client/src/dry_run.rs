@@ -88,7 +88,11 @@ pub fn dry_run(
     let nets = whole.findings.nets.as_ref();
     let trials = whole.findings.hyper.as_ref().map(|found| &found.facts);
     let embedding = whole.findings.embedding.as_ref();
-    let critical = whole.critical_path(&build);
+    let mut critical = whole.critical_path(&build);
+    let shared_cost = shared_cost(&whole);
+    if build.design.is_some() {
+        (critical.trainings, critical.cost) = (1, shared_cost);
+    }
     let spec = file.spec.for_script(surroundings.script.as_ref());
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
@@ -232,6 +236,12 @@ pub fn dry_run(
                 ),
             ),
         ]);
+        if let (Some(design), Some(found)) = (&build.design, &whole.findings.design) {
+            facts.retain(|(name, _)| {
+                !["formats", "buckets", "strategy", "trainings", "in sequence"].contains(name)
+            });
+            facts.push(("design", words::design(design, found, shared_cost)));
+        }
         facts.extend(["confirmation", ""].into_iter().zip(confirming));
         let dataset = &surroundings.dataset;
         let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
@@ -243,6 +253,13 @@ pub fn dry_run(
         facts
     };
     Ok(DryRun { value, facts })
+}
+
+/// The cost of a design's shared net, in epochs on pixels. Nothing else of the design can run before it has ended.
+pub fn shared_cost(plan: &Plan) -> f64 {
+    let id = plan.findings.design.as_ref().map(|design| design.shared_net);
+    let shared = plan.tasks.iter().find(|planned| Some(planned.id) == id);
+    shared.map_or(0.0, |planned| planned.cost)
 }
 
 fn rehearse_in_time(build: &Build, stop: &dyn Fn() -> bool) -> anyhow::Result<Rehearsal> {
@@ -272,8 +289,10 @@ fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
             cost += planned.cost;
         }
     }
-    let is_searching =
-        |planned: &&Planned| matches!(planned.task, Task::Train(_)) && planned.stage != Stage::Confirm;
+    let is_searching = |planned: &&Planned| {
+        matches!(planned.task, Task::Train(_) | Task::Score(_) | Task::Table(_))
+            && planned.stage != Stage::Confirm
+    };
     let searching: f64 = whole
         .tasks
         .iter()

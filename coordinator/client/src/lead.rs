@@ -43,7 +43,9 @@ pub(crate) fn points(share: f64) -> String {
 
 /// How many times lower a cost is than `other`, or higher.
 fn compared(own: f64, other: f64, [less, more]: [&str; 2]) -> String {
-    if own <= other {
+    if !(own / other + other / own).is_finite() {
+        format!("not measurably {less}")
+    } else if own <= other {
         format!("{:.1}× {less}", other / own)
     } else {
         format!("{:.1}× {more}", own / other)

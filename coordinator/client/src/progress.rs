@@ -58,6 +58,14 @@ pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
             None => cost_left += cost,
         }
     }
+    let is_designing =
+        |planned: &&Planned| matches!(planned.task, Task::Score(_) | Task::Table(_)) && !planned.has_ended();
+    cost_left += plan
+        .tasks
+        .iter()
+        .filter(is_designing)
+        .map(|planned| planned.cost)
+        .sum::<f64>();
     let chain: Vec<f64> = plan
         .findings
         .chain
@@ -79,7 +87,7 @@ pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
         plan.trials_unknown as f64 * epochs_per_trial(&search.search) * epoch
     });
     let whole = plan.baselines_unknown + plan.confirm.trainings_unknown;
-    let whole = whole as f64 * f64::from(build.scratch.epochs);
+    let whole = whole as f64 * f64::from(build.confirm_epochs());
     let unknown = unknown * mean * epochs + nets.sum::<f64>() + trials + whole;
     let left = cost_left + unknown;
     let workers = view.running.len().max(1) as f64;
@@ -109,11 +117,15 @@ fn epochs_per_trial(search: &Search) -> f64 {
     epochs / trials
 }
 
-/// Two costs in epochs on pixels: that of the embedding, the chain and the strategies compared with it, as
+/// Two costs in epochs on pixels: that of the embedding, the design, the chain and the strategies compared with it, as
 /// planned so far; and that of training every feasible format from scratch.
 pub fn costs(build: &Build, plan: &Plan) -> (f64, f64) {
-    let on_formats =
-        |planned: &&Planned| matches!(planned.stage, Stage::Embedding | Stage::Chain | Stage::Compared);
+    let on_formats = |planned: &&Planned| {
+        matches!(
+            planned.stage,
+            Stage::Embedding | Stage::Design | Stage::Chain | Stage::Compared
+        )
+    };
     let of_chain = plan.tasks.iter().filter(on_formats);
     let chain = of_chain.map(|planned| planned.cost).sum();
     let all = plan

@@ -55,6 +55,13 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
     if let Some(reason) = &plan.refused {
         bail!("build {id} cannot be done: {reason}");
     }
+    let any = Amendment::Refine {
+        bucket: 0,
+        formats: None,
+    };
+    if let Some(why) = view.build.unfit(&any) {
+        bail!("{why}");
+    }
     let Some(buckets) = &plan.findings.buckets else {
         let (done, all) = plan.progress(Stage::Profile);
         bail!(

@@ -6,6 +6,7 @@ use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::confirm::result::Confirmation;
+use imgcalc_planning::design::DesignFacts;
 use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_planning::explore::{Answer, BytesRead, ChainLink, NetSearchFacts, SearchFacts, StrategyFacts};
 use imgcalc_planning::plan::Plan;
@@ -44,6 +45,7 @@ pub struct Status<'a> {
     batch_size: u32,
     chain: &'a [ChainLink],
     strategies: &'a [StrategyFacts],
+    design: Option<&'a DesignFacts>,
     embedding: Option<&'a EmbeddingFacts>,
     sensitivity: Option<&'a SensitivityFacts>,
     nets: Option<&'a NetSearchFacts>,
@@ -94,6 +96,7 @@ impl<'a> Status<'a> {
             batch_size: plan.findings.batch.unwrap_or(view.build.scratch.batch_size),
             chain: &answer.chain,
             strategies: &answer.strategies,
+            design: answer.design.as_ref(),
             embedding: answer.embedding.as_ref(),
             sensitivity: answer.sensitivity.as_ref(),
             nets: answer.nets.as_ref(),

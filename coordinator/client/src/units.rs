@@ -152,7 +152,9 @@ pub fn grouped(value: u64) -> String {
 
 /// Formats a share as a percentage, or a dash for `None`.
 pub fn percent(share: Option<f64>) -> String {
-    share.map_or("-".into(), |share| format!("{:.1} %", 100.0 * share))
+    share
+        .filter(|share| share.is_finite())
+        .map_or("-".into(), |share| format!("{:.1} %", 100.0 * share))
 }
 
 /// Formats a time in milliseconds since 1970.

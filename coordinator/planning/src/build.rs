@@ -7,6 +7,7 @@ pub use amendment::Amendment;
 use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
 use crate::confirm::Confirm;
+use crate::design::Design;
 use crate::embedding::EmbeddingSearch;
 use crate::search::{Budget, HyperSearch, NetSearch, Slots};
 use crate::sensitivity::Sensitivity;
@@ -64,6 +65,9 @@ pub struct Build {
     pub choice: Choice,
     /// Seed for that choice, if it is random.
     pub choice_seed: u64,
+    /// The design that takes the place of the chain, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub design: Option<Design>,
     /// The search by embedding that finds the formats to train; `None` if buckets are sampled instead.
     pub embedding: Option<EmbeddingSearch>,
     /// The sensitivity analysis that specifies the formats to train; `None` if buckets are sampled instead.
@@ -121,9 +125,26 @@ impl Build {
     /// Whether release af1066c7 cannot read it.
     pub fn has_later_inputs(&self) -> bool {
         self.confirm.is_some()
+            || self.design.is_some()
             || self.images != self.images.at_start()
             || !self.scratch.measure.is_plain()
             || self.baselines.iter().any(|files| files.input().is_multiplied())
+    }
+
+    /// The epochs of each training in a confirmation. After a design, they start from the shared net.
+    pub fn confirm_epochs(&self) -> u32 {
+        self.hyper(self.design.is_some(), None).epochs
+    }
+
+    /// Whether a format is in the space and fits the images, or has a table and is otherwise like those of the design.
+    pub fn can_have(&self, format: Format) -> bool {
+        let is_like =
+            |design: &Design| design.family() == format.family() && design.keeps.contains(&format.keep());
+        let fits = self.channels == 3 || !format.quant().is_by_channel();
+        if format.has_table() {
+            return fits && self.design.as_ref().is_some_and(is_like);
+        }
+        self.space.split(self.size).0.contains(&format)
     }
 
     /// The files that a confirmation compares with: the first baseline, if that is JPEG of full size.

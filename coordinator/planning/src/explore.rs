@@ -13,6 +13,7 @@ mod trials;
 
 use crate::build::BuildId;
 use crate::confirm::result::Confirmation;
+use crate::design::DesignFacts;
 use crate::embedding::EmbeddingFacts;
 use crate::sensitivity::SensitivityFacts;
 use imgcalc_shared::detection::MeanPrecision;
@@ -59,6 +60,8 @@ pub struct Answer {
     pub chain: Vec<ChainLink>,
     /// The build's own strategy, then those compared with it. Empty if none are compared.
     pub strategies: Vec<StrategyFacts>,
+    /// Results of the design so far, if the build is one.
+    pub design: Option<DesignFacts>,
     /// Results of the search by embedding, once available.
     pub embedding: Option<EmbeddingFacts>,
     /// Results of the sensitivity analysis so far, if the build has one.
@@ -96,7 +99,7 @@ pub struct Candidate {
     pub bytes: f64,
     /// Size in bytes of a file containing a single image.
     pub image_bytes: f64,
-    /// Measured accuracy if the format was trained, otherwise the predicted one; 0 to 1. Absent until the first
+    /// Measured accuracy if the format was trained, otherwise the scored or predicted one; 0 to 1. Absent until the first
     /// format has been trained.
     pub accuracy: Option<f64>,
     /// Lower end of the 95 % interval.
@@ -105,6 +108,8 @@ pub struct Candidate {
     pub accuracy_high: Option<f64>,
     /// Whether `accuracy` was measured by a training.
     pub measured: bool,
+    /// Whether it is that of a design's shared net instead.
+    pub scored: bool,
     /// Whether its whole interval is above what guessing would score. Absent if `accuracy` is.
     pub beats_guessing: Option<bool>,
     /// Top-5 accuracy, 0 to 1, if the format was trained and there are more than five classes. It is never predicted.

@@ -11,12 +11,13 @@ pub mod bucket;
 pub mod chain;
 pub mod search;
 
+pub mod design;
 pub mod embedding;
 pub mod sensitivity;
 
-pub mod confirm;
 pub mod performance;
 
+pub mod confirm;
 pub mod versions;
 
 pub mod build;

@@ -11,6 +11,7 @@
 mod chain;
 mod confirm;
 mod deploy;
+mod design;
 mod draft;
 mod embedding;
 mod nets;
@@ -93,7 +94,7 @@ pub struct Plan {
     pub nets_unknown: usize,
     pub confirm: ConfirmProgress,
     pub findings: Findings,
-    /// Formats that fit the images of the dataset, densest first.
+    /// Formats that fit the images of the dataset, densest first, and then those with learned tables.
     pub feasible: Vec<Format>,
     /// Why the build cannot continue. This is known before the chain begins.
     pub refused: Option<String>,
@@ -201,6 +202,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let per_build = usize::from(build.buckets_sampled) * usize::from(build.formats_per_bucket);
     let mut chain_expected = match &build.sensitivity {
         Some(sensitivity) => sensitivity.formats.len(),
+        None if build.design.is_some() => 0,
         None => per_build.min(feasible.len()),
     };
     let mut refused = unknown_start(build, results);
@@ -223,10 +225,11 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
             searching = running;
         }
     }
-    // The baselines wait only for their batch size. A refused build must not spend a training on them.
+    // The baselines wait only for their batch size, or for a shared net. A refused build must not spend a training on them.
     let mut baselines_unknown = 0;
     match refused {
-        None if profiled || !build.scratch.batch_auto => baselines(&mut draft),
+        None if profiled && build.design.is_some() && draft.shared_net().is_none() => {}
+        None if profiled || !(build.scratch.batch_auto || build.design.is_some()) => baselines(&mut draft),
         None => baselines_unknown = build.baseline_inputs().len(),
         Some(_) => {}
     }
@@ -243,6 +246,8 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     }
     path::weigh(build, &mut tasks, ahead);
     let complete = refused.is_some() || (complete && confirm.is_over && tasks.iter().all(Planned::has_ended));
+    let tables = findings.design.iter().flat_map(|design| &design.tables);
+    let feasible = feasible.iter().chain(tables).copied().collect();
     Plan {
         tasks,
         chain_expected,
@@ -297,11 +302,14 @@ fn nothing_learned(what: &str, trained: Option<&Trained>) -> String {
 }
 
 /// Plans the baseline trainings: on the dataset's pixels, and on the contents of the baseline files. All of them
-/// train the net in full, so that no baseline is put at a disadvantage by a shorter training.
+/// train the net in full, or start from the shared net of a design, so that no baseline is put at a disadvantage.
 fn baselines(draft: &mut Draft) {
     let build = draft.build;
     for input in build.baseline_inputs() {
-        let task = training(build, input, None, draft.findings.batch);
+        let reads_pictures = !matches!(input, Input::Encoded(encoding) if encoding.coefficients().is_some());
+        let has_seen_files = build.design.as_ref().is_some_and(|design| design.rivals);
+        let parent = draft.shared_net().filter(|_| reads_pictures && has_seen_files);
+        let task = training(build, input, parent, draft.findings.batch);
         let wanted = draft.want(task, Stage::Baseline);
         match (wanted.outcome, input) {
             (Some(Outcome::Train(trained)), Input::Encoded(encoding)) => {
@@ -328,6 +336,7 @@ fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u
         start: parent.map_or(build.start, Start::Weights),
         threads: build.threads,
         range: None,
+        mix: Vec::new(),
     };
     if let Input::Encoded(encoding) = input
         && encoding.coefficients().is_some()

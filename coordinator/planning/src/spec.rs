@@ -3,6 +3,7 @@
 mod aliases;
 mod check;
 mod confirm;
+mod design;
 mod embedding;
 mod resolve;
 mod search;
@@ -23,6 +24,7 @@ use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 
 pub use confirm::{ConfirmSpec, Share};
+pub use design::DesignSpec;
 pub use embedding::{EmbeddingSpec, Method};
 pub use resolve::{DatasetFacts, Surroundings};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
@@ -40,7 +42,7 @@ pub struct Spec {
     pub base: String,
     /// Name of the dataset in the base.
     pub dataset: String,
-    /// How the formats to train are found: `chain`, `embedding` or `sensitivity`.
+    /// How the formats to train are found: `chain`, `design`, `embedding` or `sensitivity`.
     #[serde(default)]
     pub method: Method,
     #[serde(default)]
@@ -55,6 +57,9 @@ pub struct Spec {
     /// How the sampled formats are linked.
     #[serde(default)]
     pub chain: ChainSpec,
+    /// Settings of a design.
+    #[serde(default)]
+    pub design: DesignSpec,
     /// Settings of the search by embedding.
     #[serde(default)]
     pub embedding: EmbeddingSpec,

@@ -186,6 +186,7 @@ impl Agenda {
             Stage::Trials => !self.resume(results, free),
             Stage::Profile
             | Stage::Embedding
+            | Stage::Design
             | Stage::Columns
             | Stage::Chain
             | Stage::Nets

@@ -191,6 +191,8 @@ fn outcome_words(outcome: &Outcome) -> String {
         | Outcome::Embed(_)
         | Outcome::Evaluate(_)
         | Outcome::Sizes { .. }
+        | Outcome::Score(_)
+        | Outcome::Table { .. }
         | Outcome::ProfileAlternating { .. } => String::new(),
     }
 }

@@ -149,6 +149,8 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Embed(_)
         | Task::Evaluate(_)
         | Task::Sizes(_)
+        | Task::Score(_)
+        | Task::Table(_)
         | Task::ProfileAlternating(_) => quarantined.stage == Stage::Profile,
     };
     measures_formats && !plan.findings.chain.is_empty()

@@ -5,7 +5,7 @@ import { Lead } from './lead.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
 import { Action, bytes, Empty, energy, filesName, interval, percent, Table, time, Trouble } from './parts.js';
-import { Scatter } from './plot.js';
+import { Chart, Scatter } from './plot.js';
 import { html, useCallback, useMemo, useState } from './vendor.js';
 
 /** Number of formats in the table; `imgcalc explore` lists them all. */
@@ -50,8 +50,8 @@ function axes(formats) {
   ];
 }
 
-function basis({ measured, guesses }, at) {
-  const [known, doubt] = measured[at] ? ['measured', 'like guessing'] : ['predicted', 'maybe guessing'];
+function basis({ measured, scored, guesses }, at) {
+  const [known, doubt] = measured[at] || scored[at] ? [scored[at] ? 'scored' : 'measured', 'like guessing'] : ['predicted', 'maybe guessing'];
   return guesses[at] ? `${known}, ${doubt}` : known;
 }
 
@@ -193,7 +193,7 @@ export function Explore({ id, build, reload, query }) {
       <div class="heading next">
         <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same query'} on the command line:
           ${' '}<code>imgcalc explore ${id}${(flags.length > 0 ? flags : ['--all']).map(flag => html` <span>${flag}</span>`)}</code></p>
-        ${chosen !== undefined && formats.accuracy[chosen] != null && !formats.measured[chosen] &&
+        ${chosen !== undefined && formats.accuracy[chosen] != null && !formats.measured[chosen] && !formats.scored[chosen] &&
           html`<${Action} run=${refine} title="Trains formats in the same bucket">Measure instead of predicting</${Action}>`}
       </div>
     </section>
@@ -208,6 +208,8 @@ export function Explore({ id, build, reload, query }) {
       <${Trouble} problem=${problem ? null : chart.problem} />
       <${Scatter} chart=${chart.value} names=${formats.format} admitted=${found} chosen=${chosen} pick=${pick} />
     </section>`}
+    ${formats.scored.includes(true) && html`<${Chart} heading="Tables, flat factors, WebP and JPEG" path=${`${place}/charts/design?results=${build.tasks_done}`} />`}
+    ${/-q.*-t/.test(formats.format[chosen]) && html`<${Chart} heading="What the task needs" path=${`charts/table?format=${formats.format[chosen]}`} />`}
     ${chosen !== undefined && html`<${Images} id=${id} format=${formats.format[chosen]} />`}
     <section>
       <h2>What the best formats have in common</h2>

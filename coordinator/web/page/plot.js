@@ -1,6 +1,6 @@
 // Charts. The server draws them with the code of the report, and escapes all text in them.
 
-import { post } from './api.js';
+import { post, useLive } from './api.js';
 import { Marks } from './marks.js';
 import { percent, Trouble } from './parts.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './vendor.js';
@@ -28,6 +28,17 @@ export function Scatter({ chart, names, admitted, chosen, pick }) {
   return html`<div class="plot formats" ref=${box} onClick=${click} onPointerLeave=${() => setNear()}
       onPointerMove=${event => setNear(marks.current?.nearest(event)?.words)}></div>
     <p class="quiet hint">${near ?? 'Click a format to see images in it. Faded formats are outside the budgets.'}</p>`;
+}
+
+/**
+ * A section with a chart that does not react.
+ * @param {{ heading: string, path: string }} props
+ * @returns {unknown}
+ */
+export function Chart({ heading, path }) {
+  const { value, problem } = useLive(path, 0);
+  return html`<section><h2>${heading}</h2><${Trouble} problem=${problem} />
+    <div class="plot" dangerouslySetInnerHTML=${{ __html: value?.html ?? '' }}></div></section>`;
 }
 
 /** Maximum number of curves that can be told apart, of finished and of running trainings. `colours.css` has their looks. */

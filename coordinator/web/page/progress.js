@@ -6,7 +6,7 @@ import { Curves, DRAWN, DRAWN_LIVE, Key } from './plot.js';
 import { html, useState } from './vendor.js';
 
 const STAGES = {
-  profile: 'Measure times and sizes', embedding: 'Embed formats', columns: 'Make columns', chain: 'Train the chain',
+  profile: 'Measure times and sizes', embedding: 'Embed formats', design: 'Design formats', columns: 'Make columns', chain: 'Train the chain',
   nets: 'Search for nets', trials: 'Search for hyper-parameters', compared: 'Compare strategies', baseline: 'Train baselines',
   confirm: 'Confirm the answer', final: 'Train for deployment',
 };

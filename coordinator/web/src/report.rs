@@ -6,6 +6,7 @@
 //! - [`scatter`], [`buckets`], [`chain`], [`curves`], [`overlay`], [`strategies`], [`bars`], [`embedding`]: one figure each;
 //!   [`search`], [`nets`], [`sensitivity`]: the results of a search over hyper-parameters or nets, and of a
 //!   sensitivity analysis.
+//! - [`design`]: the scores of a design, and its table.
 //! - [`lead`]: the confirmation, or the best estimate.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
 //! - [`detections`]: a detector's precisions, and its boxes on a few images.
@@ -17,6 +18,7 @@ mod buckets;
 mod bytes_read;
 mod chain;
 mod curves;
+pub(crate) mod design;
 mod detections;
 mod embedding;
 mod examples;
@@ -80,19 +82,26 @@ struct ReportFacts {
 fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts) -> String {
     let front = answer.front();
     let name = escape(&facts.name);
+    let of_chain = |figure: fn(&Answer) -> String| {
+        answer
+            .design
+            .as_ref()
+            .map_or_else(|| figure(answer), |_| String::new())
+    };
     let parts = [
         head(answer, facts),
         lead::section(answer),
         tiles(answer, facts),
         tables::recommendations(answer, recommendations),
+        design::figures(answer),
         detections::figures(answer, &facts.examples),
         sensitivity::figures(answer),
         scatter::figure(answer, &front, recommendations, CostAxis::Time),
         scatter::figure(answer, &front, recommendations, CostAxis::Bytes),
         embedding::map(answer),
-        buckets::figure(answer),
-        chain::figure(answer),
-        curves::figure(answer),
+        of_chain(buckets::figure),
+        of_chain(chain::figure),
+        of_chain(curves::figure),
         nets::figures(answer),
         search::figures(answer),
         strategies::figure(answer),

@@ -56,7 +56,9 @@ impl Codebook {
             check_count(layout, format, image)?;
         }
         let mean = |channel: u16| {
-            let firsts = images.iter().map(|image| image[layout.run_start(0, channel % layout.channels())]);
+            let firsts = images
+                .iter()
+                .map(|image| image[layout.run_start(0, channel % layout.channels())]);
             (firsts.map(i64::from).sum::<i64>() / images.len().max(1) as i64) as i16
         };
         let model = Model::new(layout, format.keep(), [0, 1, 2].map(mean));
@@ -68,7 +70,11 @@ impl Codebook {
     }
 
     /// The codebook that suits pictures like these. They must have the size and channels of the layout.
-    pub fn of_pictures(layout: Layout, format: Format, pictures: &[Picture]) -> Result<Codebook, EncodedError> {
+    pub fn of_pictures(
+        layout: Layout,
+        format: Format,
+        pictures: &[Picture],
+    ) -> Result<Codebook, EncodedError> {
         let mut transform = Transform::new(layout.family(), layout.size(), layout.channels())?;
         let values = pictures.iter().map(|picture| transform.values(picture, format));
         Codebook::fit(layout, format, &values.collect::<Result<Vec<_>, _>>()?)
@@ -94,7 +100,11 @@ impl Codebook {
     pub fn of_package(package: &Package) -> Result<Codebook, EncodedError> {
         let bytes = package.codebook.as_ref().ok_or(EncodedError::NoCodebook)?;
         let codebook = Codebook::from_bytes(&bytes.0)?;
-        let own = (codebook.format, codebook.layout.size(), codebook.layout.channels());
+        let own = (
+            codebook.format,
+            codebook.layout.size(),
+            codebook.layout.channels(),
+        );
         if own != (package.format, package.size, package.channels) {
             return Err(EncodedError::NoCodebook);
         }
@@ -161,7 +171,9 @@ impl Codebook {
 
     /// The values in a small file, in storage order. A file that was written with another codebook is refused.
     pub fn read(&self, file: &[u8]) -> Result<Vec<i16>, EncodedError> {
-        let rest = file.strip_prefix(&SMALL).ok_or(BadBytes::Magic("imgcalc small"))?;
+        let rest = file
+            .strip_prefix(&SMALL)
+            .ok_or(BadBytes::Magic("imgcalc small"))?;
         let (&[version, tag @ ..], rest) = rest.split_first_chunk::<3>().ok_or(BadBytes::Length)?;
         let (coded, &stated) = rest.split_last_chunk::<4>().ok_or(BadBytes::Length)?;
         // Each field is checked in a file whose other fields are as they should be, to tell damage from the other causes.

@@ -122,7 +122,12 @@ pub fn encode(picture: &Picture, format: Format) -> Result<Vec<u8>, EncodedError
 }
 
 /// The file with these values. `size` is that of the image before padding.
-pub(crate) fn write(layout: Layout, format: Format, size: Size, values: &[i16]) -> Result<Vec<u8>, EncodedError> {
+pub(crate) fn write(
+    layout: Layout,
+    format: Format,
+    size: Size,
+    values: &[i16],
+) -> Result<Vec<u8>, EncodedError> {
     let mut bytes = MAGIC.holding(format.quant());
     bytes.extend_from_slice(&layout.to_bytes());
     bytes.extend_from_slice(&format.keep().to_le_bytes());

@@ -78,8 +78,17 @@ pub(crate) fn to_bytes(quant: Quantisation) -> Vec<u8> {
         ]
         .concat(),
     };
-    let table = quant.table.as_bytes().iter().copied().filter(|_| quant.has_table());
-    fields.into_iter().flat_map(u16::to_le_bytes).chain(table).collect()
+    let table = quant
+        .table
+        .as_bytes()
+        .iter()
+        .copied()
+        .filter(|_| quant.has_table());
+    fields
+        .into_iter()
+        .flat_map(u16::to_le_bytes)
+        .chain(table)
+        .collect()
 }
 
 impl Magic {

@@ -28,17 +28,24 @@ pub struct Decoded {
 
 /// Decodes an `.ic` file, or all such files below a folder. Each file has its own result, and an error names
 /// its file.
-pub fn decode(input: &Path, out: &Path, codebook: Option<&Codebook>) -> anyhow::Result<Vec<anyhow::Result<Decoded>>> {
+pub fn decode(
+    input: &Path,
+    out: &Path,
+    codebook: Option<&Codebook>,
+) -> anyhow::Result<Vec<anyhow::Result<Decoded>>> {
     let jobs = local_files::jobs(input, out, &["ic"], "png")?;
     let decode = |job: &Job| {
-        decode_file(job, codebook).with_context(|| format!("{} cannot be decoded", printable_path(&job.input)))
+        decode_file(job, codebook)
+            .with_context(|| format!("{} cannot be decoded", printable_path(&job.input)))
     };
     Ok(jobs.par_iter().map(decode).collect())
 }
 
 fn decode_file(job: &Job, codebook: Option<&Codebook>) -> anyhow::Result<Decoded> {
     let bytes = image_file::read(&job.input).map_err(anyhow::Error::msg)?;
-    let whole = codebook.map(|codebook| codebook.expand(bytes.clone())).transpose()?;
+    let whole = codebook
+        .map(|codebook| codebook.expand(bytes.clone()))
+        .transpose()?;
     let whole = whole.as_ref().unwrap_or(&bytes);
     let format = encoded::decode_values(whole)?.format;
     let picture = encoded::decode_picture(whole)?;

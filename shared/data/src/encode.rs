@@ -45,8 +45,12 @@ pub fn read_codebook(path: &Path) -> anyhow::Result<Codebook> {
     if is_codebook(&bytes) {
         return Codebook::from_bytes(&bytes).with_context(|| format!("the codebook {name} cannot be read"));
     }
-    let package = Package::open(&bytes).with_context(|| format!("{name} is neither a codebook nor a package"))?;
-    anyhow::ensure!(package.codebook.is_some(), "the package {name} has no codebook; deploy its build again");
+    let package =
+        Package::open(&bytes).with_context(|| format!("{name} is neither a codebook nor a package"))?;
+    anyhow::ensure!(
+        package.codebook.is_some(),
+        "the package {name} has no codebook; deploy its build again"
+    );
     Codebook::of_package(&package).with_context(|| format!("the codebook in {name} cannot be read"))
 }
 
@@ -55,8 +59,7 @@ pub fn read_codebook(path: &Path) -> anyhow::Result<Codebook> {
 pub fn encode(input: &Path, out: &Path, form: Form) -> anyhow::Result<Vec<anyhow::Result<Encoded>>> {
     let jobs = local_files::jobs(input, out, &image_file::EXTENSIONS, "ic")?;
     let encode = |job: &Job| {
-        encode_file(job, form)
-            .with_context(|| format!("{} cannot be encoded", printable_path(&job.input)))
+        encode_file(job, form).with_context(|| format!("{} cannot be encoded", printable_path(&job.input)))
     };
     Ok(jobs.par_iter().map(encode).collect())
 }
@@ -67,9 +70,13 @@ fn encode_file(job: &Job, form: Form) -> anyhow::Result<Encoded> {
         Form::SelfContained(_, size) => (size, None),
         Form::Small(codebook) => (Some(codebook.layout().size()), Some(codebook.layout().channels())),
     };
-    let picture = image_file::decode(&source, size, channels).map_err(anyhow::Error::msg)?.picture;
+    let picture = image_file::decode(&source, size, channels)
+        .map_err(anyhow::Error::msg)?
+        .picture;
     let (bytes, whole) = match form {
-        Form::SelfContained(format, _) => encoded::encode(&picture, format).map(|bytes| (bytes.clone(), bytes))?,
+        Form::SelfContained(format, _) => {
+            encoded::encode(&picture, format).map(|bytes| (bytes.clone(), bytes))?
+        }
         Form::Small(codebook) => {
             let bytes = codebook.encode(picture.clone())?;
             (bytes.clone(), codebook.expand(bytes)?)

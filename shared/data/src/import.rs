@@ -20,6 +20,7 @@ mod record;
 mod scan;
 mod source;
 mod split;
+mod survey;
 mod table;
 mod taker;
 mod writer;
@@ -34,6 +35,7 @@ pub(crate) use record::RECORDS;
 use source::Source;
 pub use split::Split;
 use std::path::{Path, PathBuf};
+pub use survey::{Survey, survey};
 
 /// Maximum length of a class name, in bytes.
 const CLASS_BYTES_MAX: usize = 1024;

@@ -232,9 +232,14 @@ mod tests {
 
     #[test]
     fn a_bootstrap_sample_scores_like_a_dataset_with_its_images_repeated() {
-        let golden: Golden = serde_json::from_str(include_str!("../../tests/oracle/precision.json")).unwrap();
+        let mut golden: Golden =
+            serde_json::from_str(include_str!("../../tests/oracle/precision.json")).unwrap();
+        assert!((bootstrap(&golden.truth, &golden.found, false).accuracy - golden.map.boxes_50).abs() < 1e-9);
+        // Equal scores have no order, and copies of an image would put them in another one.
+        for (nth, detection) in golden.found.iter_mut().flatten().enumerate() {
+            detection.score += 1e-6 * nth as f32;
+        }
         let ours = bootstrap(&golden.truth, &golden.found, false);
-        assert!((ours.accuracy - golden.map.boxes_50).abs() < 1e-9);
         for sample in [0, 1, RESAMPLES - 1] {
             let times = draws(sample, golden.truth.len());
             let images = || (0..times.len()).flat_map(|image| vec![image; times[image] as usize]);

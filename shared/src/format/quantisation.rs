@@ -108,7 +108,9 @@ impl Quantisation {
         let (vertical, horizontal) = family.frequencies(cell);
         let (sum, whole) = (u64::from(vertical + horizontal), 100 * u64::from(family.block));
         let grown = u64::from(self.factors[channel]) * (whole + u64::from(self.growth) * sum);
-        let multiplier = self.table.multiplier(channel, family.block, (vertical, horizontal));
+        let multiplier = self
+            .table
+            .multiplier(channel, family.block, (vertical, horizontal));
         let whole = whole * Table::ONE;
         let factor = ((grown * multiplier + whole / 2) / whole).clamp(1, QUANT_MAX.into());
         let dead_zone = if sum == 0 { 0 } else { u64::from(self.dead_zone) };
@@ -198,9 +200,13 @@ impl From<Quantisation> for Persisted {
     fn from(quant: Quantisation) -> Self {
         match quant.is_plain() {
             true => Persisted::Factor(quant.factor()),
-            false if quant.has_table() => {
-                Persisted::WithTable(quant.factors, quant.growth, quant.dead_zone, quant.limits, quant.table)
-            }
+            false if quant.has_table() => Persisted::WithTable(
+                quant.factors,
+                quant.growth,
+                quant.dead_zone,
+                quant.limits,
+                quant.table,
+            ),
             false => Persisted::Whole(quant.factors, quant.growth, quant.dead_zone, quant.limits),
         }
     }

@@ -60,7 +60,8 @@ impl Table {
 
     /// The table with these digits, channel by channel; `None` if one is 36 or more.
     pub fn from_bytes(bytes: [u8; Table::BYTES]) -> Option<Table> {
-        let digits = std::array::from_fn(|channel| std::array::from_fn(|at| bytes[channel * Table::KNOTS + at]));
+        let digits =
+            std::array::from_fn(|channel| std::array::from_fn(|at| bytes[channel * Table::KNOTS + at]));
         let is_valid = bytes.iter().all(|&digit| u32::from(digit) < RADIX);
         is_valid.then_some(Table(digits))
     }
@@ -96,7 +97,11 @@ fn between(block: u16, (vertical, horizontal): (u16, u16)) -> (usize, [u64; 2]) 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = |digits: &[u8; Table::KNOTS]| {
-            String::from_iter(digits.iter().filter_map(|&digit| char::from_digit(digit.into(), RADIX)))
+            String::from_iter(
+                digits
+                    .iter()
+                    .filter_map(|&digit| char::from_digit(digit.into(), RADIX)),
+            )
         };
         let channels = if self.is_by_channel() { 3 } else { 1 };
         f.pad(&Vec::from_iter(self.0[..channels].iter().map(word)).join("."))
@@ -137,7 +142,10 @@ mod tests {
                 let shares = Table::shares(block, cell).into_iter().zip(octaves[0]);
                 let exact: f64 = shares.map(|(share, octave)| share * octave).sum();
                 let found = (table.multiplier(2, block, cell) as f64 / Table::ONE as f64).log2();
-                assert!((found - exact).abs() < 0.032, "{block}, {cell:?}: {found}, {exact}");
+                assert!(
+                    (found - exact).abs() < 0.032,
+                    "{block}, {cell:?}: {found}, {exact}"
+                );
                 assert_eq!(Table::FLAT.multiplier(0, block, cell), Table::ONE);
             }
         }
@@ -163,7 +171,10 @@ mod tests {
             assert!(matches!(error, Err(BadFormat::Spelling { .. })), "{rest}");
         }
         for rest in ["t", "tkiihhfg", "tkiihhfgj.kiihhfgj", "tkiihhfgé"] {
-            assert!(matches!(parse(&format!("k4-q5-{rest}")), Err(BadFormat::Table { .. })), "{rest}");
+            assert!(
+                matches!(parse(&format!("k4-q5-{rest}")), Err(BadFormat::Table { .. })),
+                "{rest}"
+            );
         }
     }
 }

@@ -78,7 +78,9 @@ impl Kind for SizesTask {
         let Outcome::Sizes { rows } = outcome else {
             return false;
         };
-        let mut all = rows.iter().flat_map(|row| [row.in_dataset, row.as_file, row.as_small_file]);
+        let mut all = rows
+            .iter()
+            .flat_map(|row| [row.in_dataset, row.as_file, row.as_small_file]);
         rows.len() == self.storages.len() && all.all(|bytes| bytes.is_finite() && bytes >= 0.0)
     }
 
@@ -88,7 +90,7 @@ impl Kind for SizesTask {
             ImageBytes {
                 in_dataset: bytes,
                 as_file: bytes,
- as_small_file: bytes,
+                as_small_file: bytes,
             }
         };
         let rows = self.storages.iter().map(row).collect();

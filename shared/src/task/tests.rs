@@ -63,6 +63,7 @@ fn the_outcome_of_a_training_needs_a_valid_curve_up_to_its_last_epoch() {
         start: Start::Scratch,
         threads: 1,
         range,
+        mix: Vec::new(),
     };
     let object = ObjectRef {
         key: "w".into(),

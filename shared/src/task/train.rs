@@ -31,6 +31,10 @@ pub struct TrainTask {
     /// same weights as an uninterrupted one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range: Option<EpochRange>,
+    /// If it is not empty, each batch of training images is stored in one of these ways first, all equally often. `input` must
+    /// then be pixels, and the net must read pictures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mix: Vec<Input>,
 }
 
 /// Consecutive epochs of a training, which pauses at the end of the range.
@@ -144,7 +148,13 @@ impl Kind for TrainTask {
 
     fn cost(&self, size: Size) -> f64 {
         let before = self.range.map_or(0, |range| range.after);
-        f64::from(self.until().saturating_sub(before)) * self.input.area_share(size)
+        let inputs = if self.mix.is_empty() {
+            std::slice::from_ref(&self.input)
+        } else {
+            &self.mix[..]
+        };
+        let areas: f64 = inputs.iter().map(|input| input.area_share(size)).sum();
+        f64::from(self.until().saturating_sub(before)) * areas / inputs.len() as f64
     }
 
     fn accepts(&self, outcome: &Outcome) -> bool {
@@ -188,6 +198,9 @@ impl Kind for TrainTask {
 
 impl std::fmt::Display for TrainTask {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if !self.mix.is_empty() {
+            return write!(f, "train the shared net on {} formats and files", self.mix.len());
+        }
         write!(f, "train {}", self.input)?;
         match (self.range, self.start) {
             (Some(EpochRange { after, until }), _) if after + 1 == until => write!(f, ", epoch {until}"),

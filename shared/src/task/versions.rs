@@ -9,14 +9,16 @@ use std::sync::OnceLock;
 const LATER_INPUTS: &str = "later_inputs";
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 13] = [
+const CURRENT: [(&str, u32); 15] = [
     ("columns", 1),
     ("embed", 1),
     ("evaluate", 1),
     (LATER_INPUTS, 1),
     ("profile_access", 2),
     ("profile_alternating", 1),
+    ("score", 1),
     ("sizes", 1),
+    ("table", 1),
     ("profile_execute", 2),
     ("profile_files", 3),
     ("profile_training", 2),

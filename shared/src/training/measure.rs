@@ -42,6 +42,19 @@ impl Measure {
         }
     }
 
+    /// How much an image of each class counts, for classes of these sizes. The mean over all images is 1.
+    pub fn weights(self, sizes: &[u32]) -> Vec<f64> {
+        let (images, classes) = (
+            sizes.iter().sum::<u32>(),
+            sizes.iter().filter(|size| **size > 0).count(),
+        );
+        let weight = |&size: &u32| match self {
+            Measure::Accuracy => 1.0,
+            Measure::BalancedAccuracy => f64::from(images) / (classes as f64 * f64::from(size.max(1))),
+        };
+        sizes.iter().map(weight).collect()
+    }
+
     /// The accuracy of always answering with the largest class.
     pub fn guessing(self, sizes: &[u32]) -> f64 {
         let mut right = vec![0; sizes.len()];

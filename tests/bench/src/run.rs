@@ -136,8 +136,11 @@ impl Bench {
         let set = SETTINGS.iter().filter_map(|name| Some((name, setting(name)?)));
         for (name, mut value) in set {
             // The results are published, and the rest of a path means nothing on another machine.
-            if let ("PHOTOS" | "COCO", Some(folder)) = (*name, Path::new(&value).file_name()) {
-                value = folder.to_string_lossy().into_owned();
+            if matches!(*name, "PHOTOS" | "COCO") {
+                let folders = value
+                    .split(' ')
+                    .filter_map(|path| Path::new(path).file_name()?.to_str());
+                value = Vec::from_iter(folders).join(" ");
             }
             command += &format!(" {name}='{value}'");
         }

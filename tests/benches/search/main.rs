@@ -1,8 +1,6 @@
 //! `make bench-search`: compares every search with alternatives of the same cost, on Fashion-MNIST.
 //!
-//! - `formats`: the chain, the embedding and the performance model, compared with brute force over a small
-//!   space; see [`formats`].
-//! - `pictures`: the chain compared with brute force for both inputs of the nets, over a smaller space.
+//! - `formats`: the design and the chain, compared with brute force over a small space; see [`formats`].
 //! - `segments`: how much accuracy it costs to cut a chain into segments.
 //! - `nets`: rankings of untrained nets, compared with their accuracies after training; see [`nets`].
 //! - `hyper`: hyper-parameter searches, compared with Optuna's; see [`hyper`].
@@ -21,9 +19,8 @@ mod segments;
 use imgcalc_bench::{Bench, Section};
 use imgcalc_tests::builds::Builds;
 
-const SECTIONS: [Section<()>; 5] = [
-    ("formats", |bench, ()| formats::run(bench, &mut prepare(bench)?)),
-    ("pictures", |bench, ()| formats::pictures(&prepare(bench)?)),
+const SECTIONS: [Section<()>; 4] = [
+    ("formats", |bench, ()| formats::run(bench, &prepare(bench)?)),
     ("segments", |bench, ()| segments::run(bench, &mut prepare(bench)?)),
     ("nets", |bench, ()| nets::run(bench, &mut prepare(bench)?)),
     ("hyper", |bench, ()| hyper::run(bench)),

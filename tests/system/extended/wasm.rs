@@ -144,7 +144,15 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
         let target =
             json!({ "format": stored.format.to_string(), "size": stored.size, "channels": stored.channels });
         let found = browser
-            .execute_async(ENCODE, vec![json!(name), json!(images), target, json!(stored.codebook().to_bytes())])
+            .execute_async(
+                ENCODE,
+                vec![
+                    json!(name),
+                    json!(images),
+                    target,
+                    json!(stored.codebook().to_bytes()),
+                ],
+            )
             .await?;
         let found: Vec<String> = serde_json::from_value(found.json().clone())
             .with_context(|| format!("the page returned {}", found.json()))?;

@@ -110,7 +110,8 @@ fn every_file_of_the_page_is_listed() {
     let files = std::fs::read_dir(&folder)
         .expect("the page")
         .filter_map(|file| Some(file.ok()?.path()));
-    for file in files.filter(|file| Path::is_file(file)) {
+    // Declarations of types are not served.
+    for file in files.filter(|file| Path::is_file(file) && file.extension() != Some("ts".as_ref())) {
         let name = file
             .file_name()
             .unwrap_or_default()

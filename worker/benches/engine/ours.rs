@@ -93,6 +93,7 @@ impl Training {
             start: Start::Scratch,
             threads: self.threads,
             range: None,
+            mix: Vec::new(),
         });
         let attempt = Attempt {
             token: 1,

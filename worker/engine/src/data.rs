@@ -12,7 +12,7 @@ mod planes;
 mod standard;
 
 use crate::EngineError;
-pub use feed::{Feed, Feeds, Stream};
+pub use feed::{Feed, Feeds, Mix, Stream};
 use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Step};
 use imgcalc_shared::training::InputShape;
 pub(crate) use input::{Input, dct};

@@ -11,7 +11,7 @@ use tch::{Device, Kind, Tensor};
 
 const BATCH_IMAGES: usize = 512;
 /// First batch and stride for a process that works alone.
-const ALL: (usize, usize) = (0, 1);
+pub(crate) const ALL: (usize, usize) = (0, 1);
 
 /// Returns the class that the net predicts for each image.
 pub fn predict(
@@ -132,7 +132,7 @@ pub(crate) fn accuracies(
     Ok((measure.of(&right, &sizes), top5))
 }
 
-fn for_each_batch(
+pub(crate) fn for_each_batch(
     network: &Network,
     input: &Input,
     planes: &Planes,

@@ -19,13 +19,14 @@ mod package;
 mod proxies;
 mod random;
 mod schedule;
+mod shared_net;
 mod steps;
 mod team;
 mod train;
 mod weights;
 
 pub use augment::augment_times;
-pub use data::{Blocks, Feed, Feeds, Planes, Stream};
+pub use data::{Blocks, Feed, Feeds, Mix, Planes, Stream};
 pub use device::{
     DeviceMemory, device_memory, device_name, fingerprint, gpu_bus, gpus, load_cuda, set_threads,
 };
@@ -36,6 +37,7 @@ pub use measure::{execute_times, transfer_times};
 pub use net::{Definition, ScriptCheck, parameters};
 pub use package::package;
 pub use proxies::proxies;
+pub use shared_net::{SharedNet, TableLearner};
 pub use steps::step_times;
 pub use team::Team;
 pub use train::{Course, Init, Observer, Position, Trained, Wish, supernet, train};

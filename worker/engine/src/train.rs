@@ -5,6 +5,7 @@ mod annotated;
 mod course;
 mod gate;
 mod health;
+mod mix;
 mod run;
 mod sandwich;
 mod supernet;

@@ -21,14 +21,10 @@ pub(super) fn run(
         let why = format!("the dataset has only {} of the images to evaluate", numbers.len());
         return Err(Failure::bad_data(why));
     }
-    let weights = attempt.weights.ok_or_else(|| {
-        let why = format!(
-            "the assignment does not say where the weights of task {} are",
-            task.weights
-        );
-        Failure::application(why)
-    })?;
-    let (weights, net) = (base.get_verified(weights)?, definition::of(base, &task.net)?);
+    let (weights, net) = (
+        attempt.weights_of(base, task.weights)?,
+        definition::of(base, &task.net)?,
+    );
     let (mut predictor, mut classes, mut objects) = (None, Vec::new(), Vec::new());
     for planes in train::row_groups(base, &manifest, task.images, task.input)? {
         stop_if_asked(observer)?;

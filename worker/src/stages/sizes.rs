@@ -17,7 +17,7 @@ pub(super) fn run(base: &Base, task: &SizesTask, observer: &dyn Observer) -> Res
     let of_files = |bytes: f64| ImageBytes {
         in_dataset: bytes,
         as_file: bytes,
- as_small_file: bytes,
+        as_small_file: bytes,
     };
     let row = |storage: &Storage| {
         stop_if_asked(observer)?;
@@ -44,7 +44,9 @@ fn of_format(pictures: &[Picture], format: Format) -> Result<ImageBytes, Failure
     // Each half is coded with the codebook of the other, so that no image is coded with one that was fitted to it.
     let small = |fitted: &[Picture], coded: &[Picture]| {
         let layout = Layout::new(format.family(), pictures[0].size, pictures[0].channels);
-        let codebook = layout.map_err(Into::into).and_then(|layout| Codebook::of_pictures(layout, format, fitted));
+        let codebook = layout
+            .map_err(Into::into)
+            .and_then(|layout| Codebook::of_pictures(layout, format, fitted));
         let codebook = codebook.map_err(failed)?;
         let mean = mean_bytes(coded, |picture| codebook.encode(picture.clone()).map_err(failed))?;
         Ok::<_, Failure>(mean * coded.len() as f64 / pictures.len() as f64)
@@ -52,19 +54,28 @@ fn of_format(pictures: &[Picture], format: Format) -> Result<ImageBytes, Failure
     let (first, second) = pictures.split_at(pictures.len() / 2);
     Ok(ImageBytes {
         in_dataset,
-        as_file: mean_bytes(pictures, |picture| encoded::encode(picture, format).map_err(failed))?,
+        as_file: mean_bytes(pictures, |picture| {
+            encoded::encode(picture, format).map_err(failed)
+        })?,
         as_small_file: small(first, second)? + small(second, first)?,
     })
 }
 
 /// Bytes per image in one object of columns. Fails if there are no pictures.
 pub(super) fn in_columns(pictures: &[Picture], format: Format) -> Result<f64, Failure> {
-    let sample = FormatSample::new(pictures.to_vec(), format.family(), format.keep(), Representation::default())?;
+    let sample = FormatSample::new(
+        pictures.to_vec(),
+        format.family(),
+        format.keep(),
+        Representation::default(),
+    )?;
     Ok(sample.columns(format)?.len() as f64 / pictures.len() as f64)
 }
 
 pub(super) fn in_files(pictures: &[Picture], encoding: Encoding) -> Result<f64, Failure> {
-    mean_bytes(pictures, |picture| Ok(baseline::encode(slice::from_ref(picture), encoding)?.concat()))
+    mean_bytes(pictures, |picture| {
+        Ok(baseline::encode(slice::from_ref(picture), encoding)?.concat())
+    })
 }
 
 fn mean_bytes(

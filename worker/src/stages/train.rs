@@ -21,7 +21,7 @@ pub use checkpoints::Cadence;
 use checkpoints::Checkpoints;
 pub use companions::accompany;
 pub use images::WINDOW_BYTES;
-pub(super) use images::{ImageCache, row_groups, shape};
+pub(super) use images::{ImageCache, blocks, row_groups, shape};
 pub use retention::tidy;
 pub(super) use stream::Shared;
 
@@ -36,19 +36,17 @@ pub(super) fn run(
     observer: &mut dyn Observer,
 ) -> Result<Outcome, Failure> {
     let TrainTask {
-        dataset,
-        images,
-        input,
         net,
         hyper,
         start,
         threads,
         range,
+        ..
     } = task;
     let begin = Instant::now();
     // The task sets the number of threads, because floating-point sums depend on it.
     imgcalc_engine::set_threads((*threads).into());
-    let (mut feeds, read) = context.feeds(dataset, *images, *input, hyper.window_mib)?;
+    let (mut feeds, read) = context.feeds_of(task)?;
     let checkpoints = Checkpoints::new(context.base.clone(), id, attempt.token, context.cadence);
     let until = range.map_or(hyper.epochs, |range| range.until);
     let mut watch = Watch::new(observer, checkpoints, until);

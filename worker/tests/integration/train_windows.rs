@@ -80,6 +80,7 @@ fn train_on(
         start: Start::Scratch,
         threads: 1,
         range: None,
+        mix: Vec::new(),
     });
     let attempt = Attempt {
         token: 1,

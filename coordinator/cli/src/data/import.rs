@@ -91,12 +91,7 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         columns: arguments.columns,
         refuse_bad: arguments.on_bad == OnBad::Refuse,
     };
-    let display = Display::new().stops_on_ctrl_c()?;
-    let imported = imgcalc_data::import(&base, &options, &display);
-    // Removes the progress bar.
-    drop(display);
-    let imported = imported
-        .map_err(|error| stopped(error, "interrupted; the same command continues where it stopped"))?;
+    let imported = with_progress(&base, &options)?;
 
     let manifest = &imported.manifest;
     let length = |object: &ObjectRef| object.bytes;
@@ -130,7 +125,13 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn text(imported: &Imported, url: &str) -> String {
+/// Runs an import that Ctrl-C can stop.
+pub(crate) fn with_progress(base: &Base, options: &Options) -> anyhow::Result<Imported> {
+    let imported = imgcalc_data::import(base, options, &Display::new().stops_on_ctrl_c()?);
+    imported.map_err(|error| stopped(error, "interrupted; the same command continues where it stopped"))
+}
+
+pub(crate) fn text(imported: &Imported, url: &str) -> String {
     let manifest = &imported.manifest;
     let Splits {
         train,

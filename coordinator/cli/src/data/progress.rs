@@ -12,6 +12,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::AbortHandle;
 
 const TEMPLATE: &str = "{msg} {bar:32} {pos}/{len}, {per_sec:1}, {eta} left";
 /// Time between two progress lines if stderr is not a terminal.
@@ -24,6 +25,8 @@ pub(crate) struct Display {
     step: Cell<&'static str>,
     last_line: Cell<Instant>,
     stop: Arc<AtomicBool>,
+    /// Waits for Ctrl-C while the work lasts.
+    listener: Option<AbortHandle>,
 }
 
 impl Display {
@@ -35,21 +38,29 @@ impl Display {
             step: Cell::new(""),
             last_line: Cell::new(Instant::now()),
             stop: Arc::default(),
+            listener: None,
         }
     }
 
     /// Makes the first Ctrl-C ask the work to stop, and the second one end the program immediately.
-    pub(crate) fn stops_on_ctrl_c(self) -> anyhow::Result<Display> {
+    pub(crate) fn stops_on_ctrl_c(mut self) -> anyhow::Result<Display> {
         let mut interrupts = signal(SignalKind::interrupt())?;
         let stop = Arc::clone(&self.stop);
-        tokio::spawn(async move {
+        let listener = tokio::spawn(async move {
             while interrupts.recv().await.is_some() {
                 if stop.swap(true, SeqCst) {
                     std::process::exit(Exit::INTERRUPTED.0.into());
                 }
             }
         });
+        self.listener = Some(listener.abort_handle());
         Ok(self)
+    }
+}
+
+impl Drop for Display {
+    fn drop(&mut self) {
+        self.listener.iter().for_each(AbortHandle::abort);
     }
 }
 

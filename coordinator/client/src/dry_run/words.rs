@@ -2,6 +2,7 @@
 
 use imgcalc_planning::build::Build;
 use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::design::{Design, DesignFacts};
 use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_planning::explore::{NetSearchFacts, SearchFacts};
 use imgcalc_planning::search::{NetAlgorithm, NetSearch};
@@ -30,8 +31,13 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
         Start::Scratch => "scratch",
         Start::Weights(_) | Start::File(_) | Start::State(_) => "the given weights",
     };
+    let further = if build.design.is_some() {
+        "from the shared net"
+    } else {
+        "per link"
+    };
     let mut words = format!(
-        "preset {}: {} epochs from {start}, {} per link, {optimizer} with learning rates {} and {}, {schedule}, {batch}",
+        "preset {}: {} epochs from {start}, {} {further}, {optimizer} with learning rates {} and {}, {schedule}, {batch}",
         spec.preset().name(),
         scratch.epochs,
         transfer.epochs,
@@ -54,6 +60,18 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
         words += ", deterministic";
     }
     words
+}
+
+/// What a design does. `shared` is the cost of its shared net.
+pub(super) fn design(design: &Design, facts: &DesignFacts, shared: f64) -> String {
+    format!(
+        "one shared net, about {shared:.1} epochs on pixels that more workers will not shorten; then {} tables and {} scores \
+         in parallel, for {} picture sizes in blocks of {}",
+        design.starts().len(),
+        facts.scored.len(),
+        design.keeps.len(),
+        design.block
+    )
 }
 
 /// How formats are chosen by embedding instead of sampling.
@@ -158,6 +176,7 @@ pub(super) fn input(build: &Build, spec: &TrainingSpec, is_pretrained: bool) -> 
         Representation::Gated { .. } => "coefficients, with a channel for each selected frequency",
     };
     let why = match (spec.input, &spec.start) {
+        _ if build.design.is_some() => "as in every design".to_string(),
         (Some(_), _) => "as set in training.input".to_string(),
         (None, StartSpec::Weights(name)) => format!("because the weights {name:?} were trained that way"),
         (None, _) if is_pretrained => "because the script is pretrained on pictures".to_string(),

@@ -176,7 +176,9 @@ fn row(one: &Contender) -> Vec<String> {
         grouped(speed.images_per_second.round() as u64),
         grouped(one.bytes.round() as u64),
         grouped(one.file_bytes.round() as u64),
-        one.name.format().map_or(String::new(), |_| grouped(one.small_file_bytes.round() as u64)),
+        one.name
+            .format()
+            .map_or(String::new(), |_| grouped(one.small_file_bytes.round() as u64)),
     ]
 }
 
@@ -263,10 +265,16 @@ fn notes(found: &Confirmation) -> Vec<String> {
         1 => "With one seed, the bounds cover these nets, not the luck of another training; `--seeds 3` includes that".into(),
         seeds => format!("The bounds include the spread between {seeds} seeds"),
     };
+    let start = found.shared_epochs.map_or(String::new(), |epochs| {
+        format!(
+            " The weights came from {epochs} epochs on a mix of formats, files and the images themselves."
+        )
+    });
     let training = format!(
-        "Every net had the same initial weights, {} images, {} epochs and seeds. {covered}.",
+        "Every net had the same initial weights, {} images, {} {} and seeds.{start} {covered}.",
         grouped(found.train_images.into()),
-        found.epochs
+        found.epochs,
+        if found.epochs == 1 { "epoch" } else { "epochs" }
     );
     let stage = |one: &Contender| match one.speed.limited_by {
         Bottleneck::Link => "the link",

@@ -73,10 +73,15 @@ pub fn accuracy_words(candidate: &Candidate) -> String {
     let mut words = percent(candidate.accuracy);
     if let (false, Some(low), Some(high)) = (
         candidate.measured,
-        candidate.accuracy_low,
-        candidate.accuracy_high,
+        candidate.accuracy_low.filter(|low| low.is_finite()),
+        candidate.accuracy_high.filter(|high| high.is_finite()),
     ) {
-        words += &format!(", only predicted: {:.1}–{:.1}", 100.0 * low, 100.0 * high);
+        let how = if candidate.scored {
+            "scored by the shared net"
+        } else {
+            "only predicted"
+        };
+        words += &format!(", {how}: {:.1}–{:.1}", 100.0 * low, 100.0 * high);
     }
     if candidate.beats_guessing == Some(false) {
         words += ", not clearly better than guessing";

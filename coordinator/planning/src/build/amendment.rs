@@ -47,6 +47,10 @@ impl Build {
     /// Returns why this build cannot accept an amendment, or `None` if it can.
     pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
         match amendment {
+            Amendment::Refine { .. } if self.design.is_some() => Some(format!(
+                "build {0} is a design, which scores all its formats; `imgcalc confirm {0} --formats …` trains some of them",
+                self.id()
+            )),
             Amendment::Refine { bucket, .. } if *bucket >= self.buckets => Some(format!(
                 "there is no bucket {bucket}: build {} has {}, counted from 0",
                 self.id(),
@@ -65,8 +69,7 @@ impl Build {
                 Some("a final training needs at least one image".into())
             }
             Amendment::Deploy { format, .. } => {
-                let (feasible, _) = self.space.split(self.size);
-                let is_missing = !feasible.contains(format);
+                let is_missing = !self.can_have(*format);
                 is_missing.then(|| format!("{format} is not a feasible format of build {}", self.id()))
             }
             Amendment::Confirm(request) => self
@@ -133,10 +136,12 @@ impl Build {
         let is_measurable = request.measure.is_plain() || self.net.detector().is_none();
         let allowed = "a detector is always measured by its mAP";
         ensure(is_measurable, "measure", "balanced_accuracy", allowed)?;
-        let (feasible, _) = self.space.split(self.size);
+        let is_fair = self.design.as_ref().is_none_or(|design| design.rivals);
+        let allowed = "a shared net that has not seen JPEG and WebP would favour the formats; build with design.rivals = true";
+        ensure(is_fair, "rivals", "false", allowed)?;
         let allowed = "is not a format of the build's space that fits its images";
         let mut named = request.formats.iter();
-        named.try_for_each(|format| ensure(feasible.contains(format), "formats", format, allowed))
+        named.try_for_each(|format| ensure(self.can_have(*format), "formats", format, allowed))
     }
 
     /// Whether earlier requests already cover an amendment.

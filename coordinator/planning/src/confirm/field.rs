@@ -18,8 +18,6 @@ const SCALES: [(u8, u8); 9] = [
 ];
 const WEBP_QUALITIES: [u8; 8] = [0, 10, 20, 35, 50, 75, 85, 95];
 const JPEG_QUALITIES: [u8; 6] = [10, 25, 50, 75, 85, 95];
-/// Formats whose estimate is this much further below the best one than the allowed loss are not tried.
-const HOPELESS: f64 = 0.1;
 /// Maximum number of formats from the front.
 const FRONT_MAX: usize = 24;
 /// Number of formats beyond the front. The estimates may be wrong about them, since the chain trains dense formats least.
@@ -120,9 +118,9 @@ impl Field {
         Field { candidates, below }
     }
 
-    /// A ladder of formats on which each is estimated to be more accurate than the cheaper ones. `formats` have their
-    /// estimated accuracies, if there are any; otherwise more bytes are taken to be better.
-    pub fn of_formats(mut formats: Vec<(Candidate, Option<f64>)>, ranking: Ranking, lose: f64) -> Field {
+    /// A ladder of formats or files on which each is estimated to be more accurate than the cheaper ones. They come with their
+    /// estimates, if there are any; otherwise more bytes are taken to be better. Those more than `slack` below the best are left out.
+    pub fn ladder(mut formats: Vec<(Candidate, Option<f64>)>, ranking: Ranking, slack: f64) -> Field {
         formats.sort_by(|a, b| ranking.order(&a.0, &b.0));
         let best = formats
             .iter()
@@ -131,7 +129,7 @@ impl Field {
         let (mut front, mut reached, mut after) = (Vec::new(), f64::NEG_INFINITY, 0);
         for (at, (candidate, estimate)) in formats.iter().enumerate() {
             let value = estimate.unwrap_or(candidate.bytes);
-            if value > reached && estimate.is_none_or(|estimate| estimate >= best - lose - HOPELESS) {
+            if value > reached && estimate.is_none_or(|estimate| estimate >= best - slack) {
                 front.push(*candidate);
                 (reached, after) = (value, at + 1);
             }

@@ -79,6 +79,8 @@ pub struct Confirmation {
     /// Epochs and training images of every net.
     pub epochs: u32,
     pub train_images: u32,
+    /// The epochs of the shared net from which they all started, if the build is a design.
+    pub shared_epochs: Option<u32>,
     /// Size of the dataset's images in pixels.
     pub size: Size,
     /// Hardware class and batch size of the times.

@@ -83,7 +83,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         goal: request.goal,
         access_matters: false,
     };
-    let field = Field::of_formats((0..FORMATS).map(estimated).collect(), ranking, LOSE);
+    let field = Field::ladder((0..FORMATS).map(estimated).collect(), ranking, LOSE + 0.1);
     let seen = Vec::from_iter((0..SEEN).map(|_| dice.share()));
     let mut accuracy = |loss: f64| {
         let right = right(&seen, loss + world.luck * dice.normal(), dice);
@@ -158,7 +158,6 @@ fn a_format_that_loses_too_much_holds_in_at_most_one_of_twenty_runs() {
         .enumerate()
     {
         let (wrong, _) = rates(world, 2000);
-        println!("world {at}: {wrong}");
         assert!(wrong <= 0.05, "world {at}: {wrong}");
     }
 }
@@ -171,6 +170,5 @@ fn with_enough_images_a_good_format_is_usually_found() {
         ..PLAIN
     };
     let (wrong, any) = rates(world, 500);
-    println!("{wrong} {any}");
     assert!(wrong <= 0.05 && any >= 0.75, "{wrong} {any}");
 }

@@ -7,6 +7,7 @@ use crate::bucket::Buckets;
 use crate::build::Build;
 use crate::chain::{Link, Strategy};
 use crate::confirm::result::Confirmation;
+use crate::design::DesignFacts;
 use crate::embedding::EmbeddingFacts;
 use crate::performance::{PerformanceModel, bucket_maxima, measured};
 use crate::sensitivity::{Cost, SensitivityFacts, analyse};
@@ -53,6 +54,8 @@ pub struct Findings {
     pub pixels: Option<Trained>,
     /// The trainings on the contents of files, for baselines that do not use the training on the dataset's pixels.
     pub files_trained: BTreeMap<Encoding, Trained>,
+    /// Results of the design, once its shared net is planned.
+    pub design: Option<DesignFacts>,
     /// Results of the search by embedding.
     pub embedding: Option<EmbeddingFacts>,
     /// The search over nets, once it has started.
@@ -107,7 +110,12 @@ impl Findings {
     pub fn answer(&self, build: &Build, feasible: &[Format]) -> Answer {
         let any = self.chain.iter().map(|link| &link.trained).chain(&self.pixels);
         let any = any.chain(self.files_trained.values()).next();
+        let estimates = self.design.iter().flat_map(|design| &design.scored);
+        let scores: BTreeMap<Format, _> = estimates
+            .filter_map(|one| Some((one.name.format()?, one.scores)))
+            .collect();
         let guessing = any.map(|trained| trained.guessing);
+        let guessing = guessing.or_else(|| Some(scores.values().next()?.guessing));
         let images = any.and_then(|trained| trained.effective_images);
         let images = images.unwrap_or(build.images.validation);
         let accuracies: Vec<(Format, f64)> = self
@@ -132,7 +140,10 @@ impl Findings {
             let parts = InferenceTime::median(&access.batch, &execute.batch);
             let predicted = model.as_ref().map(|model| model.predict(format));
             let found = by_format.get(&format).map(|&accuracy| measured(accuracy, images));
-            let best = found.or(predicted);
+            let scored = scores
+                .get(&format)
+                .map(|scores| measured(scores.accuracy, images));
+            let best = found.or(scored).or(predicted);
             // Wilson's interval holds for a share of images, which a mean average precision is not.
             let interval = best.filter(|_| !maps.contains_key(&format));
             Some(Candidate {
@@ -151,6 +162,7 @@ impl Findings {
                 accuracy_low: interval.map(|prediction| prediction.low),
                 accuracy_high: interval.map(|prediction| prediction.high),
                 measured: found.is_some(),
+                scored: scored.is_some(),
                 beats_guessing: best.zip(guessing).map(|(best, guessing)| best.low > guessing),
                 top5_accuracy: top5.get(&format).copied(),
                 map: maps.get(&format).copied(),
@@ -175,6 +187,7 @@ impl Findings {
                 .map(|link| chain_link(link, &bucket_of))
                 .collect(),
             strategies: self.strategies(build),
+            design: self.design.clone(),
             embedding: self.embedding.clone(),
             sensitivity: self.sensitivity(build),
             nets: self.nets.clone(),

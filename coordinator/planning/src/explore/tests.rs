@@ -27,6 +27,7 @@ fn candidate(format: &str, time_us: f64, bytes: f64, accuracy: f64) -> Candidate
         top5_accuracy: None,
         map: None,
         accuracy_predicted: None,
+        scored: false,
         beats_guessing: None,
     }
 }
@@ -51,6 +52,7 @@ fn answer() -> Answer {
         buckets: vec![],
         chain: vec![],
         strategies: vec![],
+        design: None,
         embedding: None,
         sensitivity: None,
         nets: None,

@@ -3,7 +3,7 @@
 //! A round is chosen only when every training of the earlier rounds has finished, so the trainings of a build
 //! do not depend on the order in which workers finish. Strategies that are compared with the chain train the
 //! formats of each round too, but do not influence the choice. With the search by embedding there is a single
-//! round with the formats of the walk. A sensitivity analysis has a single round too.
+//! round with the formats of the walk. A sensitivity analysis has a single round too, and a design has none.
 //!
 //! Refinements requested after submission are separate rounds at the end, in the order of the requests, so no
 //! earlier training depends on them. Only the build's own strategy trains them.
@@ -60,10 +60,19 @@ pub(super) fn plan(draft: &mut Draft) -> Chain {
         tracks: tracks(build),
         given: BTreeSet::new(),
     };
-    let mut chain = match (&build.embedding, &build.sensitivity) {
-        (Some(search), _) => rounds.along_embedding(search, &buckets),
-        (None, Some(sensitivity)) => rounds.of_design(&sensitivity.formats, &buckets),
-        (None, None) => rounds.sample(&buckets),
+    let mut chain = match (&build.design, &build.embedding, &build.sensitivity) {
+        (Some(design), ..) => {
+            let complete = super::design::plan(rounds.draft, design);
+            Chain {
+                expected: 0,
+                complete,
+                sampled: complete,
+                rounds_left: 0,
+            }
+        }
+        (None, Some(search), _) => rounds.along_embedding(search, &buckets),
+        (None, None, Some(sensitivity)) => rounds.of_design(&sensitivity.formats, &buckets),
+        (None, None, None) => rounds.sample(&buckets),
     };
     rounds.refine(&buckets, &mut chain);
     draft.findings.buckets = Some(buckets);
@@ -320,6 +329,7 @@ impl Rounds<'_, '_> {
             Stage::Chain => format!("the training of {}", link.format),
             Stage::Profile
             | Stage::Embedding
+            | Stage::Design
             | Stage::Columns
             | Stage::Nets
             | Stage::Trials

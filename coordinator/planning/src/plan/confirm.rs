@@ -108,6 +108,16 @@ impl<'a> Confirming<'_, 'a> {
 
     fn formats(&mut self) -> Result<Searched, Lacking> {
         if !self.request.formats.is_empty() {
+            // Formats with tables have no cost until the design has ended.
+            if self
+                .draft
+                .findings
+                .design
+                .as_ref()
+                .is_some_and(|design| !design.complete)
+            {
+                return Err(Lacking::Waits);
+            }
             let finalists = Some(self.named());
             return Ok(Searched {
                 finalists,
@@ -180,11 +190,19 @@ impl<'a> Confirming<'_, 'a> {
     fn train(&mut self, storage: Storage, seed: u64) -> Result<TaskId, Lacking> {
         let draft = &mut *self.draft;
         let missing = || Lacking::Missing(format!("the training on {storage}"));
-        let columns = storage.format().map(|format| draft.columns(format.family()));
+        let columns = storage.format().map(|format| draft.columns_of(format));
         if columns.is_some_and(|columns| columns.is_abandoned()) {
             return Err(missing());
         }
-        let mut task = training(draft.build, storage.input(), None, draft.findings.batch);
+        if draft.build.design.is_some() && draft.shared_net().is_none() {
+            return Err(Lacking::Missing("the shared net".into()));
+        }
+        let mut task = training(
+            draft.build,
+            storage.input(),
+            draft.shared_net(),
+            draft.findings.batch,
+        );
         if let Task::Train(task) = &mut task {
             task.hyper.seed = task.hyper.seed.wrapping_add(seed);
         }

@@ -41,6 +41,7 @@ pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
             start,
             threads: build.threads,
             range: None,
+            mix: Vec::new(),
         });
         let wanted = draft.want_after(Some(columns), task, Stage::Final);
         complete &= wanted.status.has_ended();
@@ -77,7 +78,7 @@ fn recipe(draft: &Draft, format: Format) -> Recipe {
     let mut recipe = Recipe {
         net: build.net.clone(),
         hyper: build.hyper(false, findings.batch),
-        start: link.map_or(build.start, Start::Weights),
+        start: link.or(draft.shared_net()).map_or(build.start, Start::Weights),
     };
     let nets = findings.nets.as_ref().filter(|nets| nets.format == format);
     if let Some(best) = nets.and_then(|nets| nets.best()) {

@@ -4,7 +4,9 @@ use super::{Planned, Readiness, Results, Stage};
 use crate::build::Build;
 use crate::explore::Findings;
 use imgcalc_shared::format::{Family, Format, Quantisation};
-use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Task, TaskId};
+use imgcalc_shared::net::side_min;
+use imgcalc_shared::task::{ColumnsTask, Encoding, Files, Input, Outcome, Task, TaskId, TrainTask};
+use imgcalc_shared::training::Net;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -67,6 +69,10 @@ impl<'a> Draft<'a> {
     pub(super) fn want(&mut self, task: Task, stage: Stage) -> WantedTask<'a> {
         let columns = match &task {
             Task::Columns(_) => None,
+            Task::Train(TrainTask {
+                input: Input::Format(format),
+                ..
+            }) => Some(self.columns_of(*format).id),
             task => task.family().map(|family| self.columns(family).id),
         };
         self.want_after(columns, task, stage)
@@ -131,6 +137,38 @@ impl<'a> Draft<'a> {
         }
         self.columns.insert(family, wanted.id);
         wanted
+    }
+
+    /// The task that makes the columns that a training on this format reads.
+    pub(super) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
+        if !format.has_table() {
+            return self.columns(format.family());
+        }
+        let task = ColumnsTask {
+            dataset: self.build.dataset,
+            formats: vec![format],
+            images: self.build.images,
+        };
+        self.want(Task::Columns(task), Stage::Columns)
+    }
+
+    /// The training of a design's shared net, once it is planned and unless it was abandoned.
+    pub(super) fn shared_net(&self) -> Option<TaskId> {
+        self.findings.design.as_ref().map(|design| design.shared_net)
+    }
+
+    /// Whether the net and the augmentation work on images of these files' size.
+    pub(super) fn takes(&self, encoding: Encoding) -> bool {
+        let build = self.build;
+        let Some(size) = encoding.scaled(build.size) else {
+            return false;
+        };
+        let shape = build.files_shape(Files::Encoded(encoding));
+        // What a script takes is not known here, except that it has run on the shapes of the profile.
+        let is_taken = self.findings.execute.contains_key(&shape)
+            || !matches!(build.net, Net::Torchscript { .. })
+                && side_min(&build.net).is_ok_and(|side| shape.height.min(shape.width) >= side);
+        is_taken && build.scratch.augment.check_pixels(size, build.channels).is_ok()
     }
 
     /// Whether every task planned so far has finished.

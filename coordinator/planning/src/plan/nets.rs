@@ -297,6 +297,7 @@ impl Candidates<'_, '_> {
             start: Start::Scratch,
             threads: self.draft.build.threads,
             range: None,
+            mix: Vec::new(),
         })
     }
 

@@ -65,7 +65,8 @@ pub(super) fn weigh(build: &Build, tasks: &mut [Planned], ahead: f64) {
         let follows = match planned.stage {
             Stage::Profile | Stage::Embedding | Stage::Columns => waiting.unwrap_or(ahead),
             Stage::Chain => waiting.unwrap_or(ahead).max(ahead + compared),
-            Stage::Nets
+            Stage::Design
+            | Stage::Nets
             | Stage::Trials
             | Stage::Compared
             | Stage::Baseline

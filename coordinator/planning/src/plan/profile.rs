@@ -4,6 +4,7 @@
 use super::Stage;
 use super::draft::Draft;
 use crate::build::Build;
+use crate::design::Design;
 use crate::explore::{Findings, best_batch};
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::format::{Format, by_family};
@@ -80,7 +81,12 @@ fn steps(build: &Build, feasible: &[Format]) -> Option<Task> {
 
 /// The distinct input shapes of the net: those of the formats, of the baselines and of the dataset's pixels.
 fn shapes(build: &Build, feasible: &[Format]) -> BTreeSet<InputShape> {
-    let of_formats = feasible.iter().map(|&format| build.shape(format));
+    let with_tables = build.design.iter().flat_map(Design::starts);
+    let of_formats = feasible
+        .iter()
+        .copied()
+        .chain(with_tables)
+        .map(|format| build.shape(format));
     let of_baselines = build.baselines.iter().map(|&files| build.files_shape(files));
     of_formats
         .chain(of_baselines)
@@ -158,6 +164,8 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
             | Outcome::Embed(_)
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
+            | Outcome::Score(_)
+            | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. },
             _,
         ) => {}

@@ -106,7 +106,7 @@ pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unr
 
 /// Spaces the sampled buckets evenly if choosing them one by one would take too long. Returns whether it did.
 fn simplify(build: &mut Build) -> Result<bool, Unrehearsed> {
-    if build.embedding.is_some() || build.sensitivity.is_some() {
+    if build.design.is_some() || build.embedding.is_some() || build.sensitivity.is_some() {
         return Ok(false);
     }
     let formats = build.space.split(build.size).0.len();

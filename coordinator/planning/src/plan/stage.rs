@@ -8,6 +8,8 @@ pub enum Stage {
     Profile,
     /// Computes the vectors of formats for the search by embedding.
     Embedding,
+    /// Trains a shared net, learns tables and scores formats with it.
+    Design,
     /// Makes the columns that trainings read.
     Columns,
     Chain,
@@ -30,7 +32,7 @@ impl Stage {
     /// result of a round can.
     pub fn decides(self) -> bool {
         match self {
-            Stage::Nets | Stage::Trials | Stage::Confirm => true,
+            Stage::Design | Stage::Nets | Stage::Trials | Stage::Confirm => true,
             Stage::Profile
             | Stage::Embedding
             | Stage::Columns

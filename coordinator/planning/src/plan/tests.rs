@@ -2,6 +2,7 @@
 
 mod confirm;
 mod deploy;
+mod design;
 mod embedding;
 mod nets;
 mod refine;

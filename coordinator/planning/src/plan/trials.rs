@@ -77,6 +77,7 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
         start: best.map_or(build.start, |_| Start::Scratch),
         threads: build.threads,
         range: None,
+        mix: Vec::new(),
     };
     let mut trials = Trials {
         search: search.search.clone(),

@@ -19,6 +19,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     training::training(&spec.training)?;
     buckets(spec)?;
     within("chain.segments", spec.chain.segments, 1..=SEGMENTS_MAX)?;
+    super::design::check(spec)?;
     super::embedding::check(spec)?;
     super::sensitivity::check(spec)?;
     super::search::check(spec)?;

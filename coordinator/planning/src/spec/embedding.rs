@@ -13,6 +13,8 @@ pub enum Method {
     /// The chain samples buckets of inference time.
     #[default]
     Chain,
+    /// One shared net scores all formats, and tables are learned with it.
+    Design,
     /// A single unsupervised training gives every format a vector. A walk over the vectors chooses the formats.
     Embedding,
     /// A balanced design shows how much each primitive of the format matters.
@@ -24,6 +26,7 @@ impl Method {
     pub fn name(self) -> &'static str {
         match self {
             Method::Chain => "chain",
+            Method::Design => "design",
             Method::Embedding => "embedding",
             Method::Sensitivity => "sensitivity",
         }
@@ -148,7 +151,10 @@ mod tests {
                 "[embedding]\nsteps = 3",
                 "method = \"chain\": the spec has an [embedding]",
             ),
-            ("method = \"embed\"", "`chain`, `embedding`, `sensitivity`"),
+            (
+                "method = \"embed\"",
+                "`chain`, `design`, `embedding`, `sensitivity`",
+            ),
         ] {
             let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");

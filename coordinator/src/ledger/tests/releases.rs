@@ -83,7 +83,8 @@ fn a_confirmation_waits_for_the_upgrade_and_a_plain_build_does_not() {
         confirm: Some(request),
         ..plain.clone()
     });
-    let is_refused = |state: &mut State, command: &Command| matches!(state.apply(command)[..], [Effect::Refused { .. }]);
+    let is_refused =
+        |state: &mut State, command: &Command| matches!(state.apply(command)[..], [Effect::Refused { .. }]);
     assert!(!is_refused(&mut state, &submit(&plain)));
     assert!(is_refused(&mut state, &amend) && is_refused(&mut state, &confirmed));
     state.apply(&Command::Upgrade { format: FORMAT });

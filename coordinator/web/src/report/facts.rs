@@ -20,7 +20,7 @@ pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
         name: view.id.to_string(),
         generated_at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
         feasible: plan.feasible.len() as u64,
-        infeasible: (view.build.space.formats().len() - plan.feasible.len()) as u64,
+        infeasible: view.build.space.split(view.build.size).1.len() as u64,
         trainings: trained as u64,
         epochs: spent,
         epochs_brute_force: brute_force,

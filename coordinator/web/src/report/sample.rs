@@ -39,6 +39,7 @@ pub(super) fn empty() -> Answer {
         buckets: vec![],
         chain: vec![],
         strategies: vec![],
+        design: None,
         embedding: None,
         sensitivity: None,
         nets: None,
@@ -103,6 +104,7 @@ pub(super) fn answer(wanted: usize, buckets: usize, every: usize) -> Answer {
         buckets: facts,
         chain,
         strategies: vec![],
+        design: None,
         embedding: None,
         sensitivity: None,
         nets: None,
@@ -195,6 +197,7 @@ fn candidate(format: Format) -> Candidate {
         top5_accuracy: None,
         map: None,
         accuracy_predicted: Some(accuracy),
+        scored: false,
         beats_guessing: None,
     }
 }

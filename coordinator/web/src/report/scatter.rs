@@ -181,9 +181,25 @@ pub(crate) fn chart(
     );
     let legend = [
         ("fm", Mark::Dot, "front, measured"),
-        ("fo", Mark::Dot, "front, predicted"),
+        (
+            "fo",
+            Mark::Dot,
+            if answer.design.is_some() {
+                "front, scored"
+            } else {
+                "front, predicted"
+            },
+        ),
         ("m", Mark::Dot, "other, measured"),
-        ("o", Mark::Dot, "other, predicted"),
+        (
+            "o",
+            Mark::Dot,
+            if answer.design.is_some() {
+                "other, scored"
+            } else {
+                "other, predicted"
+            },
+        ),
         ("best", Mark::Line, "best within budget"),
         ("whisker", Mark::Upright, "95 % interval"),
         ("pick", Mark::Dot, "recommended"),

@@ -3,17 +3,20 @@
 use super::gateway::{Found, Gateway};
 use super::reply::{Answer, json};
 use crate::report::overlay::{self, Curve};
-use crate::report::plot;
 use crate::report::scatter::{self, CostAxis};
+use crate::report::{design, plot};
 use axum::extract::Query;
 use axum::routing::{get, post};
 use axum::{Json, Router};
+use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 pub(super) fn router() -> Router<Arc<Gateway>> {
     Router::new()
         .route("/builds/{build}/charts/accuracy", get(accuracy))
+        .route("/builds/{build}/charts/design", get(design))
+        .route("/charts/table", get(table))
         .route("/charts/curves", post(curves))
 }
 
@@ -31,6 +34,23 @@ struct Axes {
 async fn accuracy(Found(seen): Found, Query(Axes { over }): Query<Axes>) -> Answer {
     let html = scatter::chart(&seen.answer, &seen.answer.front(), &[], over);
     json(Chart { html })
+}
+
+async fn design(Found(seen): Found) -> Answer {
+    json(Chart {
+        html: design::curves(&seen.answer),
+    })
+}
+
+#[derive(Deserialize)]
+struct OfFormat {
+    format: Format,
+}
+
+async fn table(Query(OfFormat { format }): Query<OfFormat>) -> Answer {
+    json(Chart {
+        html: design::table(format),
+    })
 }
 
 /// The page sends the curves, because it filters the trainings itself.

@@ -27,6 +27,7 @@ struct Columns {
     format: Vec<Format>,
     bucket: Vec<usize>,
     measured: Vec<bool>,
+    scored: Vec<bool>,
     /// Whether it is not clearly better than guessing.
     guesses: Vec<bool>,
     doubtful: Vec<bool>,
@@ -56,9 +57,8 @@ fn columns(formats: &[&Candidate]) -> Columns {
         format: all().map(|one| one.format).collect(),
         bucket: all().map(|one| one.bucket).collect(),
         measured: all().map(|one| one.measured).collect(),
-        guesses: all()
-            .map(|one| one.beats_guessing == Some(false))
-            .collect(),
+        scored: all().map(|one| one.scored).collect(),
+        guesses: all().map(|one| one.beats_guessing == Some(false)).collect(),
         doubtful: all().map(|one| one.doubtful).collect(),
         accuracy: all().map(|one| one.accuracy.map(down)).collect(),
         accuracy_low: all().map(|one| one.accuracy_low.map(down)).collect(),

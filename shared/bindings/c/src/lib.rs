@@ -78,8 +78,11 @@ fn encode(image: Image<'_>, format: Option<char_p::Ref<'_>>, to: [usize; 3]) -> 
 
 fn encode_small(image: Image<'_>, codebook: Option<c_slice::Ref<'_, u8>>) -> Result<Vec<u8>, String> {
     let codebook = codebook.ok_or("the pointer to the codebook is NULL")?;
-    let codebook = Codebook::from_bytes(&codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
-    codebook.encode(picture(image)?).map_err(|error| error.to_string())
+    let codebook =
+        Codebook::from_bytes(&codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
+    codebook
+        .encode(picture(image)?)
+        .map_err(|error| error.to_string())
 }
 
 fn picture(image: Image<'_>) -> Result<Picture, String> {

@@ -50,5 +50,7 @@ pub fn fit_codebook(
     let (height, width) = size;
     let layout = Layout::new(format.0.family(), Size { height, width }, channels).map_err(data_error)?;
     let images = Vec::from_iter(values.as_array().rows().into_iter().map(|row| row.to_vec()));
-    Ok(Codebook::fit(layout, format.0, &images).map_err(data_error)?.to_bytes())
+    Ok(Codebook::fit(layout, format.0, &images)
+        .map_err(data_error)?
+        .to_bytes())
 }

@@ -136,6 +136,7 @@ HERE = {
     '"../../../../target/demo"': "folder",
     'build("fashion-mnist")': 'build("notebook")',
     '"fashion-mnist"': '"small"',
+    'goal="bytes")': 'goal="bytes", trainings=1)',
     "50us": "1s",
     "range(10)": "range(2)",
     "num_workers=4": "num_workers=2",

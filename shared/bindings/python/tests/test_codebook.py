@@ -1,9 +1,8 @@
 import pickle
 
+import imgcalc
 import numpy as np
 import pytest
-
-import imgcalc
 
 FORMAT = "1x1-b8-square-k6-q20-z30-tkiihhfgj.jijhefjk.7bcbijjk"
 

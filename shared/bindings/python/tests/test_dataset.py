@@ -179,6 +179,9 @@ def test_a_split_can_be_limited_to_the_images_with_columns(damaged):
     few = imgcalc.Dataset(damaged, "small", format=FORMAT, images="stored")
     assert len(few) == 1024 == len(few.labels)
     assert np.array_equal(few.arrays()[0], planes[:1024]) and np.array_equal(few.arrays()[1], labels[:1024])
+    # The validation split has the images from 1,950 to 2,470, and the last row group starts at 2,048.
+    assert len(imgcalc.Dataset(damaged, "small", format=FORMAT, split="validation", images="stored")) == 422
+    columns_of(damaged)[-1].unlink()
     with pytest.raises(imgcalc.DataError, match="no columns"):
         imgcalc.Dataset(damaged, "small", format=FORMAT, split="validation", images="stored")
 
@@ -231,7 +234,7 @@ def test_a_flipped_bit_is_detected_and_the_error_names_the_object(damaged, at):
 def test_columns_of_a_newer_release_are_not_called_damaged(damaged):
     file = columns_of(damaged)[1]
     content = bytearray(file.read_bytes())
-    content[14] = content[-2] = 2
+    content[14] = content[-2] = 9
     file.write_bytes(content)
     with pytest.raises(imgcalc.DataError, match="cannot be read: it was written by a newer release"):
         imgcalc.Dataset(damaged, "small", format=FORMAT).arrays()

@@ -24,6 +24,7 @@ def export(client, build, tracker: str, place, *more: str) -> int:
 def followed(client, build, tmp_path_factory):
     """Adds trainings to the build, and follows it with an export to TensorBoard. Returns the folder of the export."""
     build.refine()
+    build.confirm(lose="1%", goal="bytes", trainings=1)
     build.extend(trainings=3)
     client._post(build._path("amend"), {"kind": "deploy", "format": "1x1-b8-k2-q20", "test": 30})
     folder = tmp_path_factory.mktemp("runs")
@@ -35,7 +36,8 @@ def followed(client, build, tmp_path_factory):
 def trainings(build, followed) -> dict:
     """All trainings of the finished build, by the name of their run."""
     rows = build.wait(progress=False).trainings().to_dict("records")
-    return {f"trial-{row['trial']:.0f}" if row["stage"] == "trials" else f"{row['stage']}-{row['input']}": row for row in rows}
+    named = {f"trial-{row['trial']:.0f}" if row["stage"] == "trials" else f"{row['stage']}-{row['input']}": row for row in rows}
+    return {name.replace("/", "_"): row for name, row in named.items()}
 
 
 def losses(training: dict) -> list:
@@ -44,6 +46,7 @@ def losses(training: dict) -> list:
 
 def test_the_trainings_of_all_stages_are_listed_after_a_build_was_refined_and_extended(build, trainings):
     stages = collections.Counter(training["stage"] for training in trainings.values())
+    assert stages.pop("confirm") >= 1
     assert stages == {"chain": 2, "nets": 1, "trials": 3, "baseline": 1, "final": 1}
     status = build.status()
     trials = status["search"]["trials"]

@@ -78,15 +78,26 @@ impl Model {
                 let near = [(block % width > 0).then(|| block - 1), block.checked_sub(width)];
                 let near = || near.into_iter().flatten();
                 let (expected, level) = match near().next() {
-                    Some(other) => (values[first + other], class(&LEVEL_ENDS, near().map(|at| missed[at]).sum())),
+                    Some(other) => (
+                        values[first + other],
+                        class(&LEVEL_ENDS, near().map(|at| missed[at]).sum()),
+                    ),
                     None => (self.means[channel], LEVELS - 1),
                 };
-                let off = value(coder, context(channel, 0, level), values[first + block].wrapping_sub(expected));
+                let off = value(
+                    coder,
+                    context(channel, 0, level),
+                    values[first + block].wrapping_sub(expected),
+                );
                 values[first + block] = expected.wrapping_add(off);
                 missed[block] = u32::from(off.unsigned_abs());
 
                 let has_values = |ring: &Vec<Cell>| ring.iter().any(|cell| values[cell.place + block] != 0);
-                let last = if C::READS { None } else { rings.iter().rposition(has_values) };
+                let last = if C::READS {
+                    None
+                } else {
+                    rings.iter().rposition(has_values)
+                };
                 // After a ring of zeros, the block always goes on: otherwise it would have ended before that ring.
                 let mut may_end = true;
                 for (at, ring) in rings.iter().enumerate() {
@@ -99,7 +110,9 @@ impl Model {
                     (may_end, coded[block]) = (false, at + 1);
                     for cell in ring {
                         let size = |place: usize| u32::from(values[place].unsigned_abs());
-                        let inside = cell.neighbours.map_or(0, |[a, b]| size(a + block) + size(b + block));
+                        let inside = cell
+                            .neighbours
+                            .map_or(0, |[a, b]| size(a + block) + size(b + block));
                         let around: u32 = near().map(|other| size(cell.place + other)).sum();
                         let context = context(channel, cell.band, class(&LEVEL_ENDS, 2 * inside + around));
                         let found = value(coder, context, values[cell.place + block]);

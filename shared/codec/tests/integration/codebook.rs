@@ -9,10 +9,15 @@ use imgcalc_shared::format::{BlockShape, Family, Format, Sampling, Size};
 use proptest::prelude::*;
 use twox_hash::XxHash3_64;
 
-const SIZE: Size = Size { height: 32, width: 48 };
+const SIZE: Size = Size {
+    height: 32,
+    width: 48,
+};
 
 fn fitted(seeds: std::ops::Range<u64>) -> Codebook {
-    let format: Format = "1x1-b16-square-k12-q20-z30-tkiihhfgj.jijhefjk.7bcbijjk".parse().unwrap();
+    let format: Format = "1x1-b16-square-k12-q20-z30-tkiihhfgj.jijhefjk.7bcbijjk"
+        .parse()
+        .unwrap();
     let pictures = Vec::from_iter(seeds.map(|seed| picture(SIZE.height, SIZE.width, 3, seed)));
     Codebook::of_pictures(Layout::new(format.family(), SIZE, 3).unwrap(), format, &pictures).unwrap()
 }
@@ -20,10 +25,18 @@ fn fitted(seeds: std::ops::Range<u64>) -> Codebook {
 #[test]
 fn a_small_file_is_read_only_whole_and_with_its_own_codebook() {
     let (codebook, image) = (fitted(0..20), picture(SIZE.height, SIZE.width, 3, 99));
-    let (small, whole) = (codebook.encode(image.clone()).unwrap(), encoded::encode(&image, codebook.format()).unwrap());
+    let (small, whole) = (
+        codebook.encode(image.clone()).unwrap(),
+        encoded::encode(&image, codebook.format()).unwrap(),
+    );
     let again = Codebook::from_bytes(&codebook.to_bytes()).unwrap();
     assert_eq!(again.expand(small.clone()).unwrap(), whole);
-    assert!(small.len() + 80 < whole.len(), "{} and {}", small.len(), whole.len());
+    assert!(
+        small.len() + 80 < whole.len(),
+        "{} and {}",
+        small.len(),
+        whole.len()
+    );
     assert_eq!(fitted(0..19).read(&small), Err(EncodedError::OtherCodebook));
     assert_eq!(encoded::decode_values(&small), Err(EncodedError::NoCodebook));
     for at in 0..small.len() {
@@ -31,10 +44,19 @@ fn a_small_file_is_read_only_whole_and_with_its_own_codebook() {
         for bit in (0..8).filter(|_| at >= 2) {
             let mut damaged = small.clone();
             damaged[at] ^= 1 << bit;
-            assert_eq!(codebook.read(&damaged), Err(BadBytes::Checksum.into()), "byte {at}, bit {bit}");
+            assert_eq!(
+                codebook.read(&damaged),
+                Err(BadBytes::Checksum.into()),
+                "byte {at}, bit {bit}"
+            );
         }
     }
-    assert!(codebook.read(b"\xf1\xc5\x02another layout").unwrap_err().is_newer());
+    assert!(
+        codebook
+            .read(b"\xf1\xc5\x02another layout")
+            .unwrap_err()
+            .is_newer()
+    );
 }
 
 proptest! {

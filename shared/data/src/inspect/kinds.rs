@@ -30,7 +30,9 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> anyhow::Result<Report> {
     } else if codebook::is_codebook(bytes) {
         codebook(name, bytes).map_err(|error| refused(name, &error))
     } else if codebook::is_small(bytes) {
-        bail!("{name} is a small .ic file, which only its codebook can check; use `imgcalc decode --codebook`")
+        bail!(
+            "{name} is a small .ic file, which only its codebook can check; use `imgcalc decode --codebook`"
+        )
     } else if pixels::MAGIC.names(bytes) {
         pixel_report(name, bytes)
     } else if files::MAGIC.names(bytes) {
@@ -86,7 +88,10 @@ fn image(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
 
 fn codebook(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
     let codebook = Codebook::from_bytes(bytes)?;
-    let (mut report, size) = (Report::new(name, "codebook", bytes.len()), codebook.layout().size());
+    let (mut report, size) = (
+        Report::new(name, "codebook", bytes.len()),
+        codebook.layout().size(),
+    );
     report
         .fact("format", codebook.format())
         .fact("size", format!("{}x{}", size.height, size.width))

@@ -82,7 +82,9 @@ async fn refine(browser: &Browser, oracle: &Oracle<'_>) -> anyhow::Result<()> {
     browser.shows("Best 16 of 16").await?;
     browser.settled().await?;
     let before = browser.run(&format!("return {MEASURED}")).await?;
-    browser.click(By::XPath("//tr[td[starts-with(., 'predicted')]]//button")).await?;
+    browser
+        .click(By::XPath("//tr[td[starts-with(., 'predicted')]]//button"))
+        .await?;
     browser.click(button("Measure instead")).await?;
     let is_refined = format!("{MEASURED} > {before} && document.querySelector('h1 .done')");
     browser.until(&is_refined).await?;

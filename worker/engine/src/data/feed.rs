@@ -21,6 +21,16 @@ pub trait Stream: Send {
     fn next(&mut self) -> Result<Vec<i16>, String>;
 }
 
+/// Stores images in one of the ways of a [`Mix`], given by its place. It takes and returns images × channels × rows × columns.
+pub type Store = dyn Fn(usize, &[i16]) -> Result<Vec<i16>, String> + Send + Sync;
+
+/// The ways in which a training's pixels are stored before the net sees them.
+pub struct Mix {
+    /// What each way makes of an image.
+    pub inputs: Vec<(InputShape, Blocks)>,
+    pub store: Box<Store>,
+}
+
 /// One split of a dataset.
 pub struct Feed {
     shape: InputShape,
@@ -31,6 +41,8 @@ pub struct Feed {
     /// Number of images in each row group, in the order of the labels.
     groups: Vec<u32>,
     images: Images,
+    /// If the split is for training, the mix that its pixels go through.
+    pub mix: Option<Arc<Mix>>,
 }
 
 /// The splits of a training.
@@ -60,6 +72,7 @@ impl Feed {
             blocks: planes.blocks(),
             labels,
             instances: None,
+            mix: None,
             groups,
             images: Images::Resident(planes),
         }
@@ -77,6 +90,7 @@ impl Feed {
             blocks,
             labels,
             instances: None,
+            mix: None,
             groups,
             images: Images::Streamed(stream),
         }

@@ -1,25 +1,25 @@
 //! A running training: the state that changes from step to step.
 
 pub(super) mod checkpoint;
+mod step;
 
 use super::annotated::Annotated;
 use super::course::steps;
 use super::gate::Gate;
 use super::health::{self, Guesser};
+use super::mix::Mixer;
 use super::sandwich::Sandwich;
 use super::{Course, Observer, Position, Trained};
 use crate::augment::Augmenter;
 use crate::data::{Feed, Feeds, Input, Standardisation};
-use crate::device::Bfloat16;
-use crate::net::{Definition, Network, Pass};
+use crate::net::{Definition, Network};
 use crate::optimizer::Optimizer;
-use crate::random::Random;
-use crate::{EngineError, detector, device, evaluate, schedule, weights};
+use crate::{EngineError, detector, device, evaluate, weights};
 use checkpoint::TrainingInputs;
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::net::Shares;
 use imgcalc_shared::task::EpochPoint;
-use imgcalc_shared::training::{Net, Precision, Representation};
+use imgcalc_shared::training::{Net, Representation};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 use tch::{Device, Kind, Tensor};
@@ -59,6 +59,8 @@ pub(crate) struct Run<'a> {
     /// Selects channels of the input, if the representation asks for it.
     pub(super) gate: Option<Gate>,
     augmenter: Option<Augmenter>,
+    /// Takes the place of `input` and `augmenter` in a training on a mix.
+    mixer: Option<Mixer>,
     /// The objects in the training images, if the net is a detector.
     annotated: Option<Annotated>,
     /// Baseline that the net must beat, unless all images are identical.
@@ -133,7 +135,9 @@ impl<'a> Run<'a> {
             }
             _ => None,
         };
+        let mixer = |mix| Mixer::new(mix, hyper, (blocks, &standard), device);
         Ok(Run {
+            mixer: feeds.train.mix.clone().map(mixer).transpose()?,
             gate,
             top5_accuracy: None,
             course,
@@ -306,78 +310,6 @@ impl<'a> Run<'a> {
 
     fn mean_loss(&self) -> f64 {
         self.present.loss_sum / self.present.images as f64
-    }
-
-    /// Runs one step on the whole batch or on this process's share of it. `done` is the number of earlier steps
-    /// across all epochs. Returns the loss of the whole batch, which stays on the device.
-    pub(crate) fn step(
-        &mut self,
-        values: &Tensor,
-        labels: &Tensor,
-        done: u64,
-    ) -> Result<Tensor, EngineError> {
-        // Random draws are determined by the step number, so a checkpoint contains no random state.
-        let random =
-            |purpose: &str| Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"));
-        let team = self.course.team;
-        let images = values.size()[0];
-        let share = team.map_or(0..images, |team| team.share(images));
-        let (first, len) = (share.start, share.end - share.start);
-        let mut values = values.f_narrow(0, first, len)?.f_to_kind(Kind::Float)?;
-        let labels = &labels.f_narrow(0, first, len)?;
-        if let Some(augmenter) = &self.augmenter {
-            values = augmenter.apply(values, first, &mut random("augmentation"))?;
-        }
-        let mut input = self.input.prepare(values)?;
-        if let Some(gate) = &mut self.gate {
-            input = gate.apply(&input, first, done, &mut random("gate"))?;
-        }
-        let logits = {
-            let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
-            let dropout = match first {
-                0 => "dropout".into(),
-                _ => format!("dropout from image {first}"),
-            };
-            self.network.forward(&input, Pass::Train(&mut random(&dropout)))?
-        };
-        let logits = logits.f_to_kind(Kind::Float)?;
-        let smoothing = self.course.hyper.label_smoothing;
-        let loss = match self.network.detector.as_ref().zip(self.annotated.as_ref()) {
-            None => {
-                logits.f_cross_entropy_loss::<&Tensor>(labels, None, tch::Reduction::Mean, -100, smoothing)?
-            }
-            Some((detector, annotated)) => {
-                let truth =
-                    annotated.batch(labels, first, self.augmenter.as_ref(), random("augmentation"))?;
-                detector.loss(
-                    &logits,
-                    &truth,
-                    &mut random(&format!("examples from image {first}")),
-                )?
-            }
-        };
-        self.optimizer.clear()?;
-        loss.f_backward()?;
-        if let Some(sandwich) = &self.sandwich {
-            let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
-            sandwich.backward(&self.network, &input, &logits, &mut random("shares"))?;
-        }
-        let loss = loss.f_detach()?;
-        if let Some(team) = team {
-            let mut all = self.optimizer.gradients()?;
-            all.extend([&loss, &self.network.statistics].map(Tensor::shallow_clone));
-            if let Some(gate) = &self.gate {
-                all.extend(gate.gradient()?);
-            }
-            team.average(&mut all, len as f64 / images as f64)?;
-        }
-        if let Some(gate) = &mut self.gate {
-            gate.learn()?;
-        }
-        let rate = schedule::rate(self.course.hyper, done, self.steps);
-        self.optimizer_steps += 1;
-        self.optimizer.step(rate, self.optimizer_steps)?;
-        Ok(loss)
     }
 
     pub(super) fn progress(&self) -> Progress {

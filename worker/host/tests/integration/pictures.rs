@@ -3,13 +3,19 @@
 use crate::support::{Host, SIZE, infer, output, package, post};
 #[allow(dead_code, reason = "other tests use the rest")]
 use image::{ImageFormat, Rgb, RgbImage};
-use imgcalc_codec::{encoded, image_file};
+use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::{Layout, encoded, image_file};
 use imgcalc_shared::format::Size;
+use imgcalc_shared::package::Hex;
 use std::io::Cursor;
 
 #[test]
 fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
-    let tiny = package("tiny", "1x1-b8-k2-q50", None);
+    let mut tiny = package("tiny", "1x1-b8-k2-q50", None);
+    let layout = Layout::new(tiny.format.family(), SIZE, 1).unwrap();
+    let [own, other] =
+        [0, 1].map(|value| Codebook::fit(layout, tiny.format, &[vec![value; layout.values(2)]]).unwrap());
+    tiny.codebook = Some(Hex(own.to_bytes()));
     // This net is so slow that it runs outside the threads that serve connections.
     let mut slow = package("slow", "1x1-b8-k8-q50", None);
     slow.size = Size {
@@ -32,6 +38,19 @@ fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
     assert!(output(&both, "confidence")[0].as_f64() < Some(1.0), "{both}");
     let (_, alone) = host.ask(&post("/v2/models/tiny/classify", "", &jpeg));
     assert_eq!(alone["class"], output(&both, "class")[0]);
+    let small = |codebook: &Codebook| {
+        host.ask(&post(
+            "/v2/models/tiny/classify",
+            "",
+            &codebook.encode(picture.clone()).unwrap(),
+        ))
+    };
+    assert_eq!(small(&own).1, alone);
+    let (status, refusal) = small(&other);
+    assert!(
+        status == 400 && refusal.to_string().contains("another codebook"),
+        "{refusal}"
+    );
     let (status, answer) = host.ask(&post("/v2/models/slow/classify", "", &jpeg));
     assert_eq!(status, 200, "{answer}");
 }

@@ -259,7 +259,7 @@ fn train_part(part: &Part, open: impl FnOnce() -> Result<Context, Failure>) -> R
     imgcalc_engine::set_threads(task.threads.into());
     let mut context = open()?;
     let net = definition::of(context.base(), &task.net)?;
-    let (mut feeds, read) = context.feeds(&task.dataset, task.images, task.input, task.hyper.window_mib)?;
+    let (mut feeds, read) = context.feeds_of(task)?;
     report(&Report::Ready).map_err(|error| Failure::machine(error.to_string()))?;
     let team = Team::join(&part.meeting, part.number, part.devices)?;
     let course = Course {

@@ -6,16 +6,14 @@
 //! ```
 
 use super::stream::{Reader, RowGroups, Shared};
-use imgcalc_data::baseline::dct;
-use imgcalc_data::{Base, baseline, columns, dataset};
+use crate::stages::stored::{self, PIXEL_SHIFT};
+use imgcalc_data::{Base, columns, dataset};
 use imgcalc_engine::{Blocks, Feed, Feeds, Planes};
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::task::{Encoding, Failure, Input};
+use imgcalc_shared::task::{Failure, Input};
 use imgcalc_shared::training::InputShape;
-use rayon::prelude::*;
 use std::ops::Range;
-use std::slice;
 use std::sync::Arc;
 
 /// Default size of a window in bytes. If all images fit into one window, they stay in memory. Otherwise the
@@ -28,9 +26,6 @@ const KEPT_BYTES_MAX: u64 = 2 << 30;
 
 /// On a GPU, images may occupy up to half of its memory.
 const KEPT_SHARE: u64 = 2;
-
-/// Level shift of pixels, so that a net sees values around zero, as it does with coefficients.
-const PIXEL_SHIFT: i16 = 128;
 
 /// Recently used images, on the device. The next link of a chain needs a subset of them.
 #[derive(Debug, Default)]
@@ -230,7 +225,7 @@ pub(in crate::stages) fn shape(manifest: &Manifest, input: Input) -> Result<Inpu
     })
 }
 
-fn blocks(input: Input) -> Blocks {
+pub(in crate::stages) fn blocks(input: Input) -> Blocks {
     match input {
         Input::Format(format) => Blocks::from(format),
         Input::Encoded(encoding) => encoding.coefficients().map_or(Blocks::PIXELS, Blocks::from),
@@ -269,35 +264,15 @@ fn pixels(base: &Base, manifest: &Manifest, input: Input, runs: &[Range<u32>]) -
     let mut all = Vec::new();
     for run in runs {
         let run = run.clone();
-        if let Input::Encoded(encoding) = input {
-            all.extend(decoded(base, manifest, encoding, run)?);
+        if let Input::Encoded(_) = input {
+            all.extend(stored::planes(
+                &dataset::load_pictures(base, manifest, run)?,
+                input,
+            )?);
             continue;
         }
         let planes = dataset::load_pixel_planes(base, manifest, run)?;
         all.extend(planes.into_iter().map(|value| value - PIXEL_SHIFT));
     }
     Ok(all)
-}
-
-/// Encodes images and decodes them again. They are never stored this way: creating the files is much faster than
-/// training on them.
-fn decoded(
-    base: &Base,
-    manifest: &Manifest,
-    encoding: Encoding,
-    run: Range<u32>,
-) -> Result<Vec<i16>, Failure> {
-    let pictures = dataset::load_pictures(base, manifest, run)?;
-    let planes = pictures.par_iter().map(|picture| {
-        if encoding.coefficients().is_some() {
-            let file = baseline::encode(slice::from_ref(picture), encoding)?.concat();
-            return dct::read(&file, picture.size, picture.channels);
-        }
-        let (picture, _) = baseline::stored(picture, encoding)?;
-        let mut planes = Vec::with_capacity(picture.samples.len());
-        dataset::append_planes(&picture.samples, picture.channels, &mut planes);
-        planes.iter_mut().for_each(|value| *value -= PIXEL_SHIFT);
-        Ok(planes)
-    });
-    Ok(planes.collect::<Result<Vec<_>, _>>()?.concat())
 }

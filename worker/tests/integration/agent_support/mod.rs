@@ -85,6 +85,7 @@ impl World {
             start: Start::Scratch,
             threads: 1,
             range: None,
+            mix: Vec::new(),
         })
     }
 

@@ -2,12 +2,11 @@
 
 use super::{Confirming, Lacking, all};
 use crate::confirm::field::{Candidate, Field, Ranking, ordinary_files};
+use crate::design::Estimate;
 use crate::performance::PerformanceModel;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::net::side_min;
 use imgcalc_shared::profile::AccessProfile;
-use imgcalc_shared::task::{Encoding, Files, ImageBytes, Outcome, SizesTask, Storage, Task};
-use imgcalc_shared::training::Net;
+use imgcalc_shared::task::{Encoding, Files, ImageBytes, Input, Outcome, SizesTask, Storage, Task};
 
 /// Number of images on which all ordinary files are measured, to put them in order.
 const ORDERING_IMAGES: u32 = 128;
@@ -15,12 +14,19 @@ const ORDERING_IMAGES: u32 = 128;
 const PIXEL_BYTES_MAX: usize = 256 << 20;
 /// Reading and decoding matter from this share of a format's inference time.
 const ACCESS_SHARE: f64 = 0.1;
+/// Candidates whose estimate is this much further below the best one than the allowed loss are not tried.
+const HOPELESS: f64 = 0.1;
+/// The same for the scores of a shared net, which are far closer to the truth than predictions.
+const HOPELESS_SCORED: f64 = 0.03;
 
 impl<'a> Confirming<'_, 'a> {
     /// The ladder of formats, by the estimates that the build had when the confirmation was requested.
     pub(super) fn field_of_formats(&self) -> Result<Field, Lacking> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         let next_round = self.draft.confirmed_before.ok_or(Lacking::Waits)?;
+        if build.design.is_some() {
+            return self.scored(|name| name.format().is_some());
+        }
         let links = findings.chain.iter().filter(|link| link.round < next_round);
         let trained = Vec::from_iter(links.map(|link| (link.link.format, link.trained.accuracy)));
         let model = PerformanceModel::fit(&trained, build.images.validation);
@@ -33,7 +39,45 @@ impl<'a> Confirming<'_, 'a> {
             Some((self.candidate(format)?, estimate))
         };
         let formats = self.draft.feasible.iter().filter_map(estimated).collect();
-        Ok(Field::of_formats(formats, self.ranking(), self.request.lose))
+        Ok(Field::ladder(
+            formats,
+            self.ranking(),
+            self.request.lose + HOPELESS,
+        ))
+    }
+
+    /// The ladder of what a design has scored: either formats or files.
+    fn scored(&self, is_wanted: impl Fn(Storage) -> bool) -> Result<Field, Lacking> {
+        self.draft.confirmed_before.ok_or(Lacking::Waits)?;
+        let estimated = |one: &Estimate| {
+            let (bytes, confidence) = (one.scores.bytes, Some(one.scores.confidence));
+            match one.name.input() {
+                Input::Format(format) => Some((
+                    Candidate {
+                        bytes,
+                        ..self.candidate(format)?
+                    },
+                    confidence,
+                )),
+                Input::Encoded(encoding) => Some((Candidate::of_files(encoding, bytes), confidence)),
+                Input::Pixels => None,
+            }
+        };
+        let all = self
+            .draft
+            .findings
+            .design
+            .iter()
+            .flat_map(|design| &design.scored);
+        let wanted = all
+            .filter(|one| is_wanted(one.name))
+            .filter_map(estimated)
+            .collect();
+        Ok(Field::ladder(
+            wanted,
+            self.ranking(),
+            self.request.lose + HOPELESS_SCORED,
+        ))
     }
 
     /// The formats that the user has named, the most expensive first.
@@ -53,7 +97,10 @@ impl<'a> Confirming<'_, 'a> {
     /// JPEG and WebP files of all sizes that the net can be trained on.
     pub(super) fn field_of_files(&mut self) -> Result<Field, Lacking> {
         let reference = self.draft.build.reference();
-        let sizes = Vec::from_iter(ordinary_files().filter(|encodings| self.fits(encodings[0])));
+        if self.draft.build.design.is_some() {
+            return self.scored(|name| name.format().is_none() && name != Storage::Files(reference));
+        }
+        let sizes = Vec::from_iter(ordinary_files().filter(|encodings| self.draft.takes(encodings[0])));
         let measured = all(sizes.into_iter().map(|mut encodings| {
             encodings.retain(|&encoding| Files::Encoded(encoding) != reference);
             let storages = encodings
@@ -115,19 +162,5 @@ impl<'a> Confirming<'_, 'a> {
             goal: self.request.goal,
             access_matters: largest.is_some_and(|(_, share)| share >= ACCESS_SHARE),
         }
-    }
-
-    /// Whether the net and the augmentation work on images of these files' size.
-    fn fits(&self, encoding: Encoding) -> bool {
-        let build = self.draft.build;
-        let Some(size) = encoding.scaled(build.size) else {
-            return false;
-        };
-        let shape = build.files_shape(Files::Encoded(encoding));
-        // What a script takes is not known here, except that it has run on the shapes of the profile.
-        let is_taken = self.draft.findings.execute.contains_key(&shape)
-            || !matches!(build.net, Net::Torchscript { .. })
-                && side_min(&build.net).is_ok_and(|side| shape.height.min(shape.width) >= side);
-        is_taken && build.scratch.augment.check_pixels(size, build.channels).is_ok()
     }
 }

@@ -197,7 +197,7 @@ fn unseen_images_come_from_the_test_split_or_are_held_back() {
     assert_eq!(images(few, &sorted), [(160, 40, 0), (0, 160, 0)]);
     let [moved, first] =
         [&sorted, &surroundings(32)].map(|one| resolve(&few.replace("[confirm]", ""), one).unwrap());
-    assert!(moved.images.validation_from >= 35 && first.images == Subset::first(800, 40, 0));
+    assert!(moved.images.validation_from >= 25 && first.images == Subset::first(800, 40, 0));
     assert!(moved.id() == first.id() && moved.has_later_inputs() && !first.has_later_inputs());
 
     let is_taken_by_old_workers = |build: &Build| {

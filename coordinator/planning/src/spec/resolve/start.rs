@@ -1,20 +1,25 @@
 //! The weights from which a build starts, and the defaults that follow from them.
 
 use super::Surroundings;
-use crate::spec::{InputSpec, Spec, StartSpec, TrainingPreset};
+use crate::spec::{InputSpec, Method, Spec, StartSpec, TrainingPreset};
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::net::ScriptFacts;
 use imgcalc_shared::task::Start;
 use imgcalc_shared::training::{Net, Normalisation, Representation};
 
 impl Spec {
-    /// The same spec with the defaults for its script. A pretrained script gets the same presets as weights from the
-    /// base.
+    /// The same spec with the defaults for its script and its method. A pretrained script gets the same presets as
+    /// weights from the base.
     pub fn for_script(&self, script: Option<&ScriptFacts>) -> Spec {
         let mut spec = self.clone();
         if script.is_some_and(|script| script.pretrained.is_some()) {
             spec.training.preset.get_or_insert(TrainingPreset::FineTuning);
-            spec.space.preset.get_or_insert_with(|| "pictures".into());
+            if spec.method != Method::Design {
+                spec.space.preset.get_or_insert_with(|| "pictures".into());
+            }
+        }
+        if spec.method == Method::Design {
+            spec.set_design_training();
         }
         spec
     }

@@ -92,8 +92,10 @@ class Manifest:
     def stored_format(self, key: str) -> Format | None:
         """The stored format of the columns with this key. `None` if it is not the key of a column of this dataset."""
     @staticmethod
-    def sample_start(labels: list[int], count: int) -> int: ...
-    def first_stored(self, keys: list[str], format: Format, start: int, end: int) -> int | None: ...
+    def sample_start(labels: list[int], count: int) -> int:
+        """Where a representative run of `count` images starts among images with these labels."""
+    def first_stored(self, keys: list[str], format: Format, start: int, end: int) -> int | None:
+        """The first image from `start` up to `end` that has columns for `format` among those with these keys."""
     def choose_columns(
         self, keys: list[str], format: Format, start: int, end: int
     ) -> tuple[Format, int, list[tuple[str, int, int]]] | None:
@@ -141,7 +143,6 @@ def decode(bytes: npt.NDArray[np.uint8]) -> tuple[npt.NDArray[np.int16], Format,
 def decode_image(bytes: npt.NDArray[np.uint8]) -> npt.NDArray[np.uint8]:
     """Decodes an `.ic` file to pixels for display: rows x columns x channels."""
 
-@final
 class Codebook:
     """What the writers and the readers of small files share."""
 

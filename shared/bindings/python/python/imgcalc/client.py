@@ -6,6 +6,7 @@ It needs the program `imgcalc`. Only data frames and plots need more packages: p
 import collections.abc
 import html
 import json
+import logging
 import os
 import pathlib
 import subprocess
@@ -214,7 +215,10 @@ class Build:
         """
         budgets = {"time": time, "space": space, "energy": energy, "min_accuracy": min_accuracy}
         query = urllib.parse.urlencode({name: value for name, value in budgets.items() if value is not None})
-        return self._client._get(self._path("explore?" + query))[0]
+        best = self._client._get(self._path("explore?" + query))[0]
+        if best.get("beats_guessing") is False:
+            logging.getLogger("imgcalc").warning("%s is not clearly better than guessing", best["format"])
+        return best
 
     def log(self) -> list[str]:
         """All lines of the build's log."""

@@ -131,7 +131,7 @@ fn objects_of_a_newer_release_are_refused_as_such_and_never_replaced() {
     let column = column::key(&manifest.digest, format, 0);
     let mut columns = object(&column);
     let end = columns.len();
-    (columns[14], columns[end - 2]) = (2, 2);
+    (columns[14], columns[end - 2]) = (9, 9);
     let manifest_key = manifest_key(&manifest.digest);
     let mut extended = serde_json::to_value(&manifest).unwrap();
     extended["padding"] = 2.into();

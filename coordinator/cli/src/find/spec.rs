@@ -1,0 +1,78 @@
+//! The spec that `imgcalc find` writes.
+
+use imgcalc_client::spec_file::{self, SpecFile};
+use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::spec::{DatasetFacts, net_table};
+use imgcalc_shared::dataset::{are_unequal, class_sizes};
+use imgcalc_shared::training::Net;
+use std::path::Path;
+
+/// The number of images that the shared net should see in all.
+const SEEN: u32 = 32_000;
+/// Maximum number of validation images. Each of about a hundred scores runs on them.
+const VALIDATION_MAX: u32 = 2_000;
+
+/// What the user and the machine decide about the spec.
+pub(super) struct Recipe {
+    pub(super) name: String,
+    pub(super) base: String,
+    pub(super) net: Net,
+    /// The name of pretrained weights in the base.
+    pub(super) weights: Option<String>,
+    pub(super) epochs: Option<u32>,
+    pub(super) lose: f64,
+    pub(super) goal: Goal,
+    pub(super) workers: u16,
+    pub(super) threads: u16,
+}
+
+impl Recipe {
+    pub(super) fn text(&self, dataset: &DatasetFacts) -> String {
+        let (name, splits) = (&self.name, dataset.splits);
+        let (start, least) = match &self.weights {
+            Some(weights) => (
+                format!("start = {{ weights = \"{weights}\" }}\nlearning_rate = 0.002"),
+                4,
+            ),
+            None => ("preset = \"small-images\"".into(), 20),
+        };
+        let epochs = self
+            .epochs
+            .unwrap_or_else(|| SEEN.div_ceil(splits.train).clamp(least, 30));
+        let measure = if are_unequal(&class_sizes(&dataset.labels)) {
+            "measure = \"balanced_accuracy\"   # the classes are very unequal\n"
+        } else {
+            ""
+        };
+        // Without test images, half of the validation images have to stay unseen.
+        let validation = if splits.test > 0 {
+            splits.validation
+        } else {
+            splits.validation.div_ceil(2)
+        };
+        format!(
+            "# Written by `imgcalc find`, which replaces it on every run. Copy it before you change it.\n\
+             name = \"{name}\"\nbase = {}\ndataset = \"{name}\"\nmethod = \"design\"\n\n{}\n\n\
+             [training]\n{start}\nepochs = {epochs}\nwarmup_epochs = {}\nbatch_size = 32\nlabel_smoothing = 0.1\n\
+             validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}\n\
+             [baselines]\nfiles = [\"{}\"]\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\n\n[workers]\ncount = {}\nthreads = {}\n",
+            toml::Value::from(self.base.as_str()),
+            net_table(&self.net).join("\n"),
+            u32::from(epochs >= 4),
+            validation.min(VALIDATION_MAX),
+            if dataset.has_jpeg_files {
+                "jpeg-source"
+            } else {
+                "jpeg-75"
+            },
+            self.lose,
+            self.goal.name(),
+            self.workers,
+            self.threads
+        )
+    }
+
+    pub(super) fn file(&self, dataset: &DatasetFacts) -> anyhow::Result<SpecFile> {
+        spec_file::parse(self.text(dataset).as_bytes(), Path::new(""))
+    }
+}

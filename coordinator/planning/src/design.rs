@@ -1,0 +1,190 @@
+//! A design: one shared net scores every candidate without further training, and tables are learned with it.
+//!
+//! ```text
+//! mix of formats and files ─▶ shared net ─┬▶ scores of the space's formats, and of JPEG and WebP ─┬▶ confirmation
+//!                                         └▶ tables ─▶ scores of each table at four factors ──────┘
+//! ```
+
+use imgcalc_shared::format::{BlockShape, Family, Format, QUANT_MAX, Quantisation, Sampling, Size, Table};
+use imgcalc_shared::task::{Codec, Encoding, Input, Scores, Storage, TaskId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The dead zone of designed formats, in percent.
+pub const DEAD_ZONE: u16 = 30;
+/// The factors at which a table is scored, in thousandths of the one that it was learned for. Each is 2^⅓ times the last.
+const SCALES: [u32; 4] = [707, 891, 1122, 1414];
+/// Number of formats of each picture size in the mix. There are as many ordinary files, so that the net favours neither.
+const MIXED: usize = 3;
+const MIXED_FILES: [Codec; MIXED] = [Codec::Webp(85), Codec::Webp(35), Codec::Jpeg(75)];
+
+/// The settings of a design.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Design {
+    /// Side of the blocks of the formats with tables.
+    pub block: u16,
+    /// Their keeps, the largest first. Each gives a picture size.
+    pub keeps: Vec<u16>,
+    /// For each keep, one table is learned for the bytes that each of these factors takes without a table.
+    pub factors: Vec<u16>,
+    /// Gradient steps for each table.
+    pub steps: u32,
+    /// See [`imgcalc_shared::task::SharedNet::calibration`].
+    pub calibration: u32,
+    /// Whether pixels, JPEG and WebP are in the mix, and JPEG and WebP are scored.
+    pub rivals: bool,
+}
+
+/// What a design has found so far. The field names are part of the public interface.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DesignFacts {
+    /// The training of the shared net.
+    pub shared_net: TaskId,
+    /// The formats with a learned table.
+    pub tables: Vec<Format>,
+    /// Formats and ordinary files, as the shared net scores them on the validation images.
+    pub scored: Vec<Estimate>,
+    /// Whether all its tasks have ended.
+    pub complete: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Estimate {
+    pub name: Storage,
+    #[serde(flatten)]
+    pub scores: Scores,
+}
+
+/// The kinds of storage that a design compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Series {
+    Tables,
+    Flat,
+    Webp,
+    Jpeg,
+}
+
+impl Design {
+    /// Keeps are squares, so that the table decides which of a picture's frequencies get bytes.
+    pub fn family(&self) -> Family {
+        Family {
+            shape: BlockShape::Square,
+            ..Family::new(Sampling::Full, self.block)
+        }
+    }
+
+    /// The formats that a table is learned for, the largest pictures first.
+    pub fn starts(&self) -> Vec<Format> {
+        let format = |keep: u16, factor: u16| {
+            let quant = Quantisation {
+                dead_zone: DEAD_ZONE,
+                ..factor.into()
+            };
+            self.family().format(keep, quant).ok()
+        };
+        let each = |&keep: &u16| {
+            self.factors
+                .iter()
+                .filter_map(move |&factor| format(keep, factor))
+        };
+        self.keeps.iter().flat_map(each).collect()
+    }
+
+    /// The area of the smallest pictures, as a share of the images'.
+    pub fn least_area(&self) -> f64 {
+        self.keeps.last().map_or(1.0, |&keep| self.area(keep))
+    }
+
+    fn area(&self, keep: u16) -> f64 {
+        (f64::from(keep) / f64::from(self.block)).powi(2)
+    }
+
+    /// What the shared net is trained on. `formats` are those of the space, and `files` has one encoding of each size that the
+    /// net takes.
+    pub fn mix(&self, formats: &[Format], files: &[Encoding], size: Size) -> Vec<Input> {
+        let mut by_size: BTreeMap<Size, Vec<Format>> = BTreeMap::new();
+        for &format in formats {
+            by_size.entry(format.plane(size)).or_default().push(format);
+        }
+        // A size that only tables have.
+        for format in self.starts() {
+            by_size.entry(format.plane(size)).or_insert_with(|| vec![format]);
+        }
+        let mut mix = Vec::new();
+        for mut formats in by_size.into_values() {
+            formats.sort_by(|a, b| a.density_order(*b));
+            mix.extend((0..MIXED).map(|nth| Input::Format(formats[nth * formats.len() / MIXED])));
+        }
+        if self.rivals {
+            mix.push(Input::Pixels);
+            for &keep in &self.keeps {
+                let off = |one: &Encoding| (one.area_share() / self.area(keep)).ln().abs();
+                if let Some(&nearest) = files.iter().min_by(|a, b| off(a).total_cmp(&off(b))) {
+                    mix.extend(MIXED_FILES.map(|codec| Input::Encoded(Encoding { codec, ..nearest })));
+                }
+            }
+        }
+        mix
+    }
+}
+
+/// The formats that are scored once a table has been learned for `start`.
+pub fn with_table(start: Format, table: Table) -> Vec<Format> {
+    let format = |scale: u32| {
+        let factor = (u32::from(start.quant().factor()) * scale + 500) / 1000;
+        let quant = Quantisation {
+            factors: [factor.clamp(1, QUANT_MAX.into()) as u16; 3],
+            table,
+            ..start.quant()
+        };
+        start.family().format(start.keep(), quant).ok()
+    };
+    SCALES.into_iter().filter_map(format).collect()
+}
+
+impl Series {
+    pub const ALL: [Series; 4] = [Series::Tables, Series::Flat, Series::Webp, Series::Jpeg];
+
+    pub fn words(self) -> &'static str {
+        match self {
+            Series::Tables => "learned tables",
+            Series::Flat => "flat factors",
+            Series::Webp => "WebP",
+            Series::Jpeg => "JPEG",
+        }
+    }
+
+    fn of(storage: Storage) -> Series {
+        match storage.input() {
+            Input::Format(format) if format.has_table() => Series::Tables,
+            Input::Format(_) => Series::Flat,
+            Input::Encoded(Encoding {
+                codec: Codec::Webp(_),
+                ..
+            }) => Series::Webp,
+            Input::Encoded(_) | Input::Pixels => Series::Jpeg,
+        }
+    }
+}
+
+impl DesignFacts {
+    /// The estimates of one kind, the smallest first.
+    pub fn series(&self, series: Series) -> Vec<Estimate> {
+        let mut found = Vec::from_iter(
+            self.scored
+                .iter()
+                .copied()
+                .filter(|one| Series::of(one.name) == series),
+        );
+        found.sort_by(|a, b| a.scores.bytes.total_cmp(&b.scores.bytes));
+        found
+    }
+
+    /// Those of [`DesignFacts::series`] in which the net has more confidence than in all smaller ones.
+    pub fn front(&self, series: Series) -> Vec<Estimate> {
+        let mut found = self.series(series);
+        found.dedup_by(|next, last| next.scores.confidence <= last.scores.confidence);
+        found
+    }
+}

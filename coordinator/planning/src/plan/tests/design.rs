@@ -1,0 +1,150 @@
+//! Plans of designs.
+
+use crate::build::{Amendment, Build};
+use crate::design::Series;
+use crate::plan::testing::{outcome, run, run_with};
+use crate::plan::{Plan, Stage};
+use crate::spec::Spec;
+use crate::spec::testing::surroundings;
+use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
+
+fn resolved(rest: &str, side: u32) -> Result<Build, String> {
+    let text = format!("name = 't'\nbase = 'b'\ndataset = 'd'\nmethod = 'design'\n{rest}");
+    let spec = Spec::parse(&text).map_err(|error| error.to_string())?;
+    spec.resolve(&surroundings(side))
+        .map_err(|error| error.to_string())
+}
+
+fn confirmed() -> Build {
+    resolved(
+        "[training]\npreset = 'small-images'\n[design]\nsizes = [100, 50]\nfactors = [40]\n[confirm]",
+        32,
+    )
+    .unwrap()
+}
+
+fn trainings(plan: &Plan) -> impl Iterator<Item = &TrainTask> {
+    plan.tasks.iter().filter_map(|planned| match &planned.task {
+        Task::Train(task) => Some(task),
+        _ => None,
+    })
+}
+
+#[test]
+fn every_net_of_the_confirmation_starts_from_a_shared_net_that_favours_no_side() {
+    let build = confirmed();
+    let (plan, _) = run(&build, |_| 0, |_| false);
+    let (answer, facts) = (plan.answer(&build), plan.findings.design.as_ref().unwrap());
+    assert!(
+        plan.complete && answer.missing.is_empty() && answer.confirmation.is_some(),
+        "{:?}",
+        answer.missing
+    );
+    // Four sizes of files lie between the whole image and half of it.
+    assert_eq!(
+        Series::ALL.map(|series| facts.series(series).len()),
+        [2 * 4, 2 * 6, 4 * 8, 4 * 6]
+    );
+    assert!(answer.candidates.len() == 20 && answer.candidates.iter().all(|one| one.scored && !one.measured));
+
+    let all = Vec::from_iter(trainings(&plan));
+    let (shared, others) = all.split_first().unwrap();
+    let areas = |is_format: bool| {
+        let of_side = shared
+            .mix
+            .iter()
+            .filter(|input| **input != Input::Pixels && input.family().is_some() == is_format);
+        of_side.map(|input| input.area_share(build.size)).sum::<f64>()
+    };
+    assert_eq!((areas(true), areas(false), shared.hyper.epochs), (3.75, 3.75, 20));
+    assert!(others.len() > 4);
+    for task in others {
+        assert_eq!(
+            (task.start, task.hyper.epochs, task.hyper.learning_rate),
+            (Start::Weights(facts.shared_net), 3, 0.025)
+        );
+    }
+    assert_eq!(run(&build, |ready| ready - 1, |_| false).0, plan);
+}
+
+#[test]
+fn a_table_that_the_net_prefers_is_confirmed_and_can_be_deployed() {
+    let mut build = confirmed();
+    let prefers_tables = |task: &Task| {
+        let mut made = outcome(task);
+        if let (Task::Score(task), Outcome::Score(scores)) = (task, &mut made) {
+            let has_table = matches!(task.input, Input::Format(format) if format.has_table());
+            (scores.confidence, scores.bytes) = if has_table { (0.9, 100.0) } else { (0.5, 50.0) };
+        }
+        Some(made)
+    };
+    let (plan, _) = run_with(&build, |_| 0, prefers_tables);
+    let format = plan.findings.confirmation.unwrap().format.name.format().unwrap();
+    let deploy = Amendment::Deploy {
+        format,
+        test: 0,
+        train: None,
+    };
+    assert!(
+        format.has_table() && build.unfit(&deploy).is_none() && build.amend(&deploy),
+        "{format}"
+    );
+    assert_eq!(
+        run_with(&build, |_| 0, prefers_tables).0.findings.deployed.len(),
+        1
+    );
+    assert!(
+        build
+            .unfit(&Amendment::Refine {
+                bucket: 0,
+                formats: None
+            })
+            .is_some()
+    );
+}
+
+#[test]
+fn a_design_ends_and_says_what_it_lacks_if_tasks_are_abandoned() {
+    let build = confirmed();
+    let (plan, _) = run(&build, |_| 0, |task| matches!(task, Task::Table(_)));
+    assert!(plan.complete && plan.findings.confirmation.is_some() && plan.findings.missing.len() == 2);
+    let (plan, _) = run(
+        &build,
+        |_| 0,
+        |task| matches!(task, Task::Train(task) if !task.mix.is_empty()),
+    );
+    assert!(
+        plan.complete && plan.findings.missing[0].contains("shared net"),
+        "{:?}",
+        plan.findings.missing
+    );
+    assert_eq!(
+        (plan.progress(Stage::Design), trainings(&plan).count()),
+        ((1, 1), 1)
+    );
+}
+
+#[test]
+fn blocks_and_sizes_suit_the_images_and_errors_name_their_field() {
+    for (side, block, keeps) in [
+        (32, 8, &[8, 6, 4][..]),
+        (28, 14, &[14, 11, 7]),
+        (64, 16, &[16, 12, 8]),
+        (224, 16, &[16, 12, 8, 6, 4]),
+    ] {
+        let design = resolved("", side).unwrap().design.unwrap();
+        assert_eq!((design.block, &design.keeps[..]), (block, keeps));
+    }
+    for (rest, side, field) in [
+        ("", 37, "design.block = 16"),
+        ("[design]\nsizes = []", 32, "design.sizes = []"),
+        ("[design]\nsizes = [101]", 32, "design.sizes = 101"),
+        ("[design]\nfactors = [0]", 32, "design.factors = 0"),
+        ("[design]\nrivals = false\n[confirm]", 32, "design.rivals = true"),
+        ("[training]\ninput = 'coefficients'", 32, "training.input"),
+        ("[space]\npreset = 'sigmod24'", 32, "at most 256"),
+    ] {
+        let error = resolved(rest, side).unwrap_err();
+        assert!(error.contains(field), "{rest}: {error}");
+    }
+}

@@ -1,0 +1,162 @@
+//! What a design found: accuracy against bytes for each kind of storage, and the steps of a learned table.
+
+use super::plot::{Area, Axis, Mark, Plot, chart, section};
+use super::scale::Scale;
+use super::text::{bytes, escape, number, percent, trimmed};
+use imgcalc_planning::design::{DesignFacts, Series};
+use imgcalc_planning::explore::{Answer, Query};
+use imgcalc_shared::format::Format;
+
+const HEIGHT: f64 = 400.0;
+const AREA: Area = Area {
+    left: 64.0,
+    right: 740.0,
+    top: 30.0,
+    bottom: 350.0,
+};
+/// Candidates that are this much less accurate than the best one are left out, so that the others can be told apart.
+const SHOWN_BELOW: f64 = 0.15;
+const LINES: [&str; 4] = ["l0", "l1", "l2", "l4"];
+const DOTS: [&str; 4] = ["p0", "p1", "p2", "p4"];
+
+/// Both figures; empty if the build is not a design.
+pub(super) fn figures(answer: &Answer) -> String {
+    let confirmed = answer
+        .confirmation
+        .as_ref()
+        .and_then(|found| found.format.name.format());
+    let best = answer.within(Query::default()).into_iter().map(|one| one.format);
+    let shown = confirmed
+        .into_iter()
+        .chain(best)
+        .find(|format| format.has_table());
+    let table = shown.map(|format| section("What the task needs", &table(format)));
+    let curves = Some(curves(answer)).filter(|curves| !curves.is_empty());
+    let curves = curves.map(|curves| section("Tables, flat factors, WebP and JPEG", &curves));
+    curves.into_iter().chain(table).collect()
+}
+
+/// Empty until the shared net has scored something.
+pub(crate) fn curves(answer: &Answer) -> String {
+    answer
+        .design
+        .as_ref()
+        .filter(|facts| !facts.scored.is_empty())
+        .map_or(String::new(), curves_of)
+}
+
+fn curves_of(facts: &DesignFacts) -> String {
+    let all = || facts.scored.iter().map(|one| one.scores);
+    let least = all().map(|scores| scores.accuracy).fold(0.0, f64::max) - SHOWN_BELOW;
+    let shown = || all().filter(|scores| scores.accuracy >= least);
+    let x = Scale::log_bytes(shown().map(|scores| scores.bytes), AREA.left, AREA.right);
+    let y = Scale::share(shown().map(|scores| scores.accuracy), AREA.bottom, AREA.top);
+    let mut plot = Plot::new(HEIGHT, "accuracy of the shared net against bytes");
+    let share_text = |share: f64| trimmed(&format!("{:.2} %", share * 100.0));
+    plot.axes(
+        AREA,
+        Axis {
+            scale: &x,
+            title: "bytes per image in a dataset",
+            text: bytes,
+            ticks: 8,
+        },
+        Axis {
+            scale: &y,
+            title: "validation accuracy of the shared net",
+            text: share_text,
+            ticks: 6,
+        },
+    );
+    let mut legend = Vec::new();
+    for ((series, line), dot) in Series::ALL.into_iter().zip(LINES).zip(DOTS) {
+        let front = facts
+            .front(series)
+            .into_iter()
+            .filter(|one| one.scores.accuracy >= least);
+        let front = Vec::from_iter(
+            front.filter_map(|one| Some((one, x.at(one.scores.bytes).zip(y.at(one.scores.accuracy))?))),
+        );
+        plot.lines(line, &Vec::from_iter(front.iter().map(|(_, at)| *at)));
+        for (one, at) in &front {
+            let title = format!(
+                "{}: {}, {}",
+                one.name,
+                percent(one.scores.accuracy),
+                bytes(one.scores.bytes)
+            );
+            plot.dot(dot, *at, 3.5, &title);
+        }
+        legend.extend((!front.is_empty()).then_some((line, Mark::Line, series.words())));
+    }
+    let caption = "One net scored them all on the same images, so these are estimates. Each line has the best picture size for its bytes.";
+    chart(&legend, &plot.finish(), caption)
+}
+
+/// The step of each channel by frequency; empty for a format without a table.
+pub(crate) fn table(format: Format) -> String {
+    if !format.has_table() {
+        return String::new();
+    }
+    let (quant, side) = (format.quant(), format.side());
+    let names: &[&str] = if quant.is_by_channel() {
+        &[
+            "Y, brightness",
+            "Cb, blue against yellow",
+            "Cr, red against green",
+        ]
+    } else {
+        &["all channels"]
+    };
+    let steps = |channel: usize| {
+        (0..side).map(move |j| {
+            (
+                f64::from(j),
+                f64::from(quant.step(format.family(), channel, (0, j)).factor),
+            )
+        })
+    };
+    let x = Scale::linear([0.0, f64::from(side - 1)], AREA.left, AREA.right);
+    let y = Scale::log(
+        (0..names.len()).flat_map(steps).map(|(_, step)| step),
+        AREA.bottom,
+        AREA.top,
+    );
+    let mut plot = Plot::new(HEIGHT, "quantisation steps by frequency");
+    plot.axes(
+        AREA,
+        Axis {
+            scale: &x,
+            title: "frequency, in half waves per block",
+            text: number,
+            ticks: 8,
+        },
+        Axis {
+            scale: &y,
+            title: "quantisation step",
+            text: number,
+            ticks: 6,
+        },
+    );
+    let mut legend = Vec::new();
+    for (channel, name) in names.iter().enumerate() {
+        let points =
+            Vec::from_iter(steps(channel).filter_map(|(j, step)| Some((j, step, x.at(j).zip(y.at(step))?))));
+        plot.lines(LINES[channel], &Vec::from_iter(points.iter().map(|(.., at)| *at)));
+        for (j, step, at) in points {
+            plot.dot(
+                DOTS[channel],
+                at,
+                3.5,
+                &format!("{name}, frequency {j}: step {step}"),
+            );
+        }
+        legend.push((LINES[channel], Mark::Line, *name));
+    }
+    let caption = format!(
+        "The table of <code>{}</code>. The lower a line is, the more precisely the net needs that colour at that level of detail. \
+         It is the same in every direction.",
+        escape(&format.to_string())
+    );
+    chart(&legend, &plot.finish(), &caption)
+}

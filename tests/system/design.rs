@@ -1,0 +1,178 @@
+//! `imgcalc find`, from a folder of images to small files that a host classifies.
+
+use image::{Rgb, RgbImage};
+use imgcalc_tests::answers::{assert_never_repeated, attempts, list, number, text};
+use imgcalc_tests::dice::{Dice, SEED_VARIABLE};
+use imgcalc_tests::processes::within;
+use imgcalc_tests::programs::{self, PATIENCE};
+use imgcalc_tests::sandbox::Sandbox;
+use imgcalc_tests::serving::host;
+use serde_json::{Value, json};
+
+const NET: &str = r#"--net={"name": "small_resnet", "width": 4, "blocks": [1]}"#;
+
+/// Grey noise takes nearly all the bytes. The class is a faint tint, which a flat factor keeps only if it keeps the noise too.
+fn write_tinted(sandbox: &Sandbox) {
+    let mut dice = Dice::new(0);
+    for number in 0..300 {
+        let (class, sign) = [("green", -1.0), ("red", 1.0)][number % 2];
+        let tint = sign * (1.5 + 2.0 * dice.share());
+        let pixel = |_, _| {
+            let grey = 68.0 + 120.0 * dice.share();
+            Rgb([grey + tint, grey - tint / 2.0, grey].map(|level| level.round() as u8))
+        };
+        let folder = sandbox.path(&format!("my photos/{class}"));
+        std::fs::create_dir_all(&folder).unwrap();
+        RgbImage::from_fn(16, 16, pixel)
+            .save(folder.join(format!("{number}.png")))
+            .unwrap();
+    }
+}
+
+fn find<'a>(data_dir: &'a str, more: &[&'a str]) -> Vec<&'a str> {
+    let usual = [
+        "--data-dir",
+        data_dir,
+        "find",
+        "my photos",
+        NET,
+        "--size=16",
+        "--epochs=24",
+        "--lose=10%",
+        "--workers=2",
+    ];
+    [&usual, more].concat()
+}
+
+#[test]
+fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
+    let sandbox = Sandbox::new();
+    write_tinted(&sandbox);
+    let calm = sandbox.imgcalc(&find("calm", &["--json"])).ok();
+    assert!(calm.stderr.contains("a first run takes about"), "{}", calm.stderr);
+    let expected = calm.json();
+    let format = text(&expected["format"], "name");
+    assert!(
+        format.contains("-z30-t") && expected["use"] == "format" && expected["images"] == 60,
+        "{expected:#}"
+    );
+    assert!(
+        number(&expected["format"], "small_file_bytes") < number(&expected["rival"], "bytes"),
+        "{expected:#}"
+    );
+
+    let (mut dice, mut snapshots) = (Dice::thrown(), Vec::new());
+    let replay = format!("replay with {SEED_VARIABLE}={}", dice.seed);
+    // In the shared net, among the tables and the scores, and near the confirmation.
+    for moment in [6, 8 + dice.below(60), 100 + dice.below(20)] {
+        let mut running = programs::start(&mut sandbox.command(&find("data", &[])));
+        let done = || {
+            sandbox
+                .logs("data")
+                .lines()
+                .filter(|line| line.contains(": done"))
+                .count() as u64
+        };
+        assert!(
+            within(PATIENCE, || done() >= moment || running.is_over()),
+            "{replay}"
+        );
+        let killed = running.kill();
+        assert!(moment > 6 || killed.code.is_none(), "{}", killed.stderr);
+        sandbox.assert_nothing_runs("killing find");
+        snapshots.push(attempts(&sandbox, "data"));
+    }
+    let printed = sandbox.imgcalc(&find("data", &[])).ok().stdout;
+    assert!(
+        printed.starts_with(text(&expected["lead"], "headline")),
+        "{replay}\n{printed}"
+    );
+    let last = attempts(&sandbox, "data");
+    snapshots
+        .iter()
+        .for_each(|before| assert_never_repeated(before, &last));
+    let [calm, killed] =
+        ["calm", "data"].map(|data_dir| sandbox.ask(data_dir, &["status", "my-photos", "--json"]).json());
+    assert_eq!(calm["design"], killed["design"], "{replay}");
+    assert_eq!(list(&killed["design"]["tables"]).len(), 36);
+
+    // The next two commands work as they are printed, and the spec gives the same build.
+    for line in printed.lines().rev().take(2) {
+        let mut shell = sandbox.marked(std::process::Command::new("sh"), &["-c"]);
+        let line = line
+            .trim()
+            .replacen("imgcalc", &programs::program("imgcalc").display().to_string(), 1);
+        programs::run(shell.arg(line)).ok();
+    }
+    assert_eq!(
+        sandbox
+            .built("data", "data/specs/my-photos.toml", &["--json"])
+            .json()["build"],
+        killed["build"]
+    );
+    let plan = sandbox
+        .imgcalc(&["plan", "data/specs/my-photos.toml"])
+        .ok()
+        .stdout;
+    assert!(
+        plan.contains("then 9 tables and 110 scores in parallel"),
+        "{plan}"
+    );
+    let report = sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok().stdout;
+    assert!(report.contains("What the task needs") && report.contains("Cr, red against green, frequency 0"));
+    assert!(
+        sandbox
+            .ask("data", &["refine", "my-photos"])
+            .refused()
+            .contains("is a design")
+    );
+
+    let encode = |how: &str, out: &str| {
+        sandbox
+            .imgcalc(&["encode", "my photos/red/1.png", how, "--out", out])
+            .ok()
+    };
+    encode("--codebook=my-photos.codebook", "small.ic");
+    encode(&format!("--format={format}"), "whole.ic");
+    let (_host, address) = host(&sandbox, &["my-photos.onnx"]);
+    let url = format!("--host={address}");
+    let answers = list(
+        &sandbox
+            .imgcalc(&["classify", &url, "--json", "small.ic", "whole.ic"])
+            .json(),
+    );
+    let answer = |one: &Value| (one["class"].clone(), one["confidence"].clone());
+    assert!(
+        answers[0]["class"] == json!("red") && answer(&answers[0]) == answer(&answers[1]),
+        "{answers:?}"
+    );
+    let decode =
+        |more: &[&str]| sandbox.imgcalc(&[&["decode", "small.ic", "--out=small.png"], more].concat());
+    assert!(decode(&[]).refused().contains("only with the codebook"));
+    decode(&["--codebook=my-photos.onnx"]).ok();
+}
+
+#[test]
+fn find_refuses_bad_options_before_it_imports_anything() {
+    let sandbox = Sandbox::new();
+    write_tinted(&sandbox);
+    for (arguments, reason) in [
+        (&["nowhere"][..], "cannot import nowhere"),
+        (&["my photos", "--net=vgg"], "write one of resnet18"),
+        (&["my photos", "--lose=0%"], "confirm.lose"),
+        (&["my photos", "--name=a/b"], "--name"),
+        (&["my photos", NET, "--size=37"], "design.block"),
+        (
+            &["my photos", "--weights=absent.safetensors"],
+            "absent.safetensors",
+        ),
+    ] {
+        let printed = sandbox.ask("data", &[&["find"], arguments].concat());
+        assert!(
+            printed.code != Some(0) && printed.stderr.contains(reason),
+            "{arguments:?}: {}",
+            printed.stderr
+        );
+    }
+    assert!(!sandbox.path("data/base/datasets").exists());
+}

@@ -1,0 +1,105 @@
+//! One step of a training.
+
+use super::Run;
+use crate::device::Bfloat16;
+use crate::net::Pass;
+use crate::random::Random;
+use crate::{EngineError, schedule};
+use imgcalc_shared::training::Precision;
+use tch::{Kind, Tensor};
+
+impl Run<'_> {
+    /// Runs one step on the whole batch or on this process's share of it. `done` is the number of earlier steps
+    /// across all epochs. Returns the loss of the whole batch, which stays on the device.
+    pub(crate) fn step(
+        &mut self,
+        values: &Tensor,
+        labels: &Tensor,
+        done: u64,
+    ) -> Result<Tensor, EngineError> {
+        // Random draws are determined by the step number, so a checkpoint contains no random state.
+        let random =
+            |purpose: &str| Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"));
+        let team = self.course.team;
+        let images = values.size()[0];
+        let share = team.map_or(0..images, |team| team.share(images));
+        let (first, len) = (share.start, share.end - share.start);
+        let (values, labels) = (values.f_narrow(0, first, len)?, &labels.f_narrow(0, first, len)?);
+        let (mut input, statistics) = self.prepare(&values, first, done, &mut random("augmentation"))?;
+        if let Some(gate) = &mut self.gate {
+            input = gate.apply(&input, first, done, &mut random("gate"))?;
+        }
+        let logits = {
+            let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
+            let dropout = match first {
+                0 => "dropout".into(),
+                _ => format!("dropout from image {first}"),
+            };
+            self.network.forward(&input, Pass::Train(&mut random(&dropout)))?
+        };
+        let logits = logits.f_to_kind(Kind::Float)?;
+        let smoothing = self.course.hyper.label_smoothing;
+        let loss = match self.network.detector.as_ref().zip(self.annotated.as_ref()) {
+            None => {
+                logits.f_cross_entropy_loss::<&Tensor>(labels, None, tch::Reduction::Mean, -100, smoothing)?
+            }
+            Some((detector, annotated)) => {
+                let truth =
+                    annotated.batch(labels, first, self.augmenter.as_ref(), random("augmentation"))?;
+                detector.loss(
+                    &logits,
+                    &truth,
+                    &mut random(&format!("examples from image {first}")),
+                )?
+            }
+        };
+        self.optimizer.clear()?;
+        loss.f_backward()?;
+        if let Some(sandwich) = &self.sandwich {
+            let _narrow = (self.course.hyper.precision == Precision::Bf16).then(Bfloat16::enter);
+            sandwich.backward(&self.network, &input, &logits, &mut random("shares"))?;
+        }
+        if let Some(before) = statistics {
+            self.network.statistics.f_copy_(&before)?;
+        }
+        let loss = loss.f_detach()?;
+        if let Some(team) = team {
+            let mut all = self.optimizer.gradients()?;
+            all.extend([&loss, &self.network.statistics].map(Tensor::shallow_clone));
+            if let Some(gate) = &self.gate {
+                all.extend(gate.gradient()?);
+            }
+            team.average(&mut all, len as f64 / images as f64)?;
+        }
+        if let Some(gate) = &mut self.gate {
+            gate.learn()?;
+        }
+        let rate = schedule::rate(self.course.hyper, done, self.steps);
+        self.optimizer_steps += 1;
+        self.optimizer.step(rate, self.optimizer_steps)?;
+        Ok(loss)
+    }
+
+    /// The net's input for a batch. If the step must not change the running statistics, also a copy of them: the
+    /// statistics of several picture sizes together would suit none, so they follow only the largest.
+    fn prepare(
+        &self,
+        values: &Tensor,
+        first: i64,
+        done: u64,
+        random: &mut Random,
+    ) -> Result<(Tensor, Option<Tensor>), EngineError> {
+        if let Some(mixer) = &self.mixer {
+            let mixed = mixer.batch(values, first, done, random)?;
+            return Ok((
+                mixed.input,
+                (!mixed.is_largest).then(|| self.network.statistics.copy()),
+            ));
+        }
+        let mut values = values.f_to_kind(Kind::Float)?;
+        if let Some(augmenter) = &self.augmenter {
+            values = augmenter.apply(values, first, random)?;
+        }
+        Ok((self.input.prepare(values)?, None))
+    }
+}

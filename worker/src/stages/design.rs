@@ -1,0 +1,147 @@
+//! Scores ways to store images with a shared net, and learns tables with it.
+//!
+//! Both are short and depend on nothing but their task, so they write no checkpoints.
+
+use super::train::{blocks, shape};
+use super::{Attempt, Observer, definition, sizes, stop_if_asked, stored};
+use imgcalc_codec::Picture;
+use imgcalc_data::{Base, dataset};
+use imgcalc_engine::{Planes, TableLearner};
+use imgcalc_shared::dataset::{Manifest, class_sizes};
+use imgcalc_shared::task::{Failure, Input, Outcome, ScoreTask, Scores, SharedNet, TableTask};
+use std::ops::Range;
+
+/// The images of a design.
+struct Images<'a> {
+    base: &'a Base,
+    manifest: Manifest,
+    labels: Vec<u16>,
+    train: Range<u32>,
+    validation: Range<u32>,
+}
+
+pub(super) fn score(
+    base: &Base,
+    task: &ScoreTask,
+    attempt: Attempt,
+    observer: &dyn Observer,
+) -> Result<Outcome, Failure> {
+    let (images, measure) = (Images::of(base, &task.shared)?, task.shared.measure);
+    let net = images.calibrated(&task.shared, task.input, attempt)?;
+    let sizes = class_sizes(images.labels(&images.validation));
+    let weights = measure.weights(&sizes);
+    let (mut right, mut confidence) = (vec![0; sizes.len()], 0.0);
+    for run in images.manifest.cut(&images.validation) {
+        stop_if_asked(observer)?;
+        let (planes, labels) = (
+            images.planes(&images.pictures(&run)?, task.input)?,
+            images.labels(&run),
+        );
+        for ((is_right, chance), &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
+            right[usize::from(label)] += u32::from(is_right);
+            confidence += chance * weights[usize::from(label)];
+        }
+    }
+    // A whole row group, if there is one, because that is what a column holds.
+    let sample = images.pictures(&(0..images.train.end.min(images.manifest.row_group)))?;
+    Ok(Outcome::Score(Scores {
+        accuracy: measure.of(&right, &sizes),
+        confidence: (confidence / images.validation.len() as f64).min(1.0),
+        guessing: measure.guessing(&sizes),
+        bytes: match task.input {
+            Input::Format(format) => sizes::in_columns(&sample, format)?,
+            Input::Encoded(encoding) => sizes::in_files(&sample, encoding)?,
+            Input::Pixels => sample[0].samples.len() as f64,
+        },
+    }))
+}
+
+pub(super) fn learn(
+    base: &Base,
+    task: &TableTask,
+    attempt: Attempt,
+    observer: &dyn Observer,
+) -> Result<Outcome, Failure> {
+    let images = Images::of(base, &task.shared)?;
+    let net = images.calibrated(&task.shared, Input::Format(task.format), attempt)?;
+    let weights = task
+        .shared
+        .measure
+        .weights(&class_sizes(images.labels(&images.train)));
+    let undivided = Input::Format(TableLearner::undivided(task.format));
+    let (mut learner, mut left) = (TableLearner::new(net, task.format, task.steps)?, task.steps);
+    // Training images are stored in random order, so any run of them is a fair batch.
+    for run in Vec::from_iter(images.manifest.cut(&images.train)).iter().cycle() {
+        if left == 0 {
+            break;
+        }
+        let (pictures, batch) = (images.pictures(run)?, TableTask::BATCH as usize);
+        for (pictures, labels) in pictures
+            .chunks(batch)
+            .zip(images.labels(run).chunks(batch))
+            .take(left as usize)
+        {
+            stop_if_asked(observer)?;
+            let weights = Vec::from_iter(labels.iter().map(|&label| weights[usize::from(label)] as f32));
+            learner.step(&images.planes(pictures, undivided)?, labels, &weights)?;
+            left -= 1;
+        }
+    }
+    Ok(Outcome::Table {
+        table: learner.table(),
+    })
+}
+
+impl<'a> Images<'a> {
+    fn of(base: &'a Base, shared: &SharedNet) -> Result<Self, Failure> {
+        let manifest = dataset::load_manifest(base, &shared.dataset)?;
+        let [train, validation, _] = manifest.subset(shared.images);
+        if train.is_empty() || validation.is_empty() {
+            return Err(Failure::bad_data("a design needs training and validation images"));
+        }
+        Ok(Images {
+            base,
+            labels: dataset::load_labels(base, &manifest)?,
+            manifest,
+            train,
+            validation,
+        })
+    }
+
+    fn labels(&self, run: &Range<u32>) -> &[u16] {
+        &self.labels[run.start as usize..run.end as usize]
+    }
+
+    fn pictures(&self, run: &Range<u32>) -> Result<Vec<Picture>, Failure> {
+        dataset::load_pictures(self.base, &self.manifest, run.clone())
+    }
+
+    fn planes(&self, pictures: &[Picture], input: Input) -> Result<Planes, Failure> {
+        Ok(Planes::new(
+            &stored::planes(pictures, input)?,
+            shape(&self.manifest, input)?,
+            blocks(input),
+        )?)
+    }
+
+    /// The shared net, with the statistics of this input.
+    fn calibrated(
+        &self,
+        shared: &SharedNet,
+        input: Input,
+        attempt: Attempt,
+    ) -> Result<imgcalc_engine::SharedNet, Failure> {
+        imgcalc_engine::set_threads(shared.threads.into());
+        let (definition, weights) = (
+            definition::of(self.base, &shared.net)?,
+            attempt.weights_of(self.base, shared.weights)?,
+        );
+        let (shape, classes) = (shape(&self.manifest, input)?, self.manifest.classes.len() as u16);
+        let mut net = imgcalc_engine::SharedNet::new(&definition, &weights, shape, classes)?;
+        let count = shared.calibration.min(self.train.end);
+        if count >= 2 {
+            net.calibrate(&self.planes(&self.pictures(&(0..count))?, input)?)?;
+        }
+        Ok(net)
+    }
+}
