@@ -169,6 +169,28 @@ impl Series {
 }
 
 impl DesignFacts {
+    /// The estimated accuracy of each format: the scored accuracies, handed out in the order of the net's confidence. Among
+    /// similar formats, the highest score is mostly luck, and the confidence has much less of it.
+    pub fn accuracies(&self) -> BTreeMap<Format, f64> {
+        let mut formats = Vec::from_iter(
+            self.scored
+                .iter()
+                .filter_map(|one| Some((one.name.format()?, one.scores))),
+        );
+        let mut accuracies = Vec::from_iter(formats.iter().map(|(_, scores)| scores.accuracy));
+        accuracies.sort_by(f64::total_cmp);
+        formats.sort_by(|(_, a), (_, b)| {
+            a.confidence
+                .total_cmp(&b.confidence)
+                .then(a.accuracy.total_cmp(&b.accuracy))
+        });
+        formats
+            .into_iter()
+            .map(|(format, _)| format)
+            .zip(accuracies)
+            .collect()
+    }
+
     /// The estimates of one kind, the smallest first.
     pub fn series(&self, series: Series) -> Vec<Estimate> {
         let mut found = Vec::from_iter(
@@ -186,5 +208,36 @@ impl DesignFacts {
         let mut found = self.series(series);
         found.dedup_by(|next, last| next.scores.confidence <= last.scores.confidence);
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lucky_score_does_not_make_a_format_the_most_accurate() {
+        let scored = [
+            ("1x1-b8-k2-q50", 0.70, 0.60),
+            ("1x1-b8-k4-q50", 0.84, 0.73),
+            ("1x1-b8-k4-q20", 0.83, 0.75),
+            ("webp-75", 0.99, 0.50),
+        ];
+        let estimate = |(name, accuracy, confidence): (&str, f64, f64)| {
+            let fields = serde_json::json!({"name": name, "accuracy": accuracy, "confidence": confidence, "guessing": 0.1, "bytes": 1});
+            serde_json::from_value(fields).expect("an estimate")
+        };
+        let facts = DesignFacts {
+            shared_net: serde_json::from_value("0".repeat(64).into()).expect("an id"),
+            tables: Vec::new(),
+            scored: scored.map(estimate).into(),
+            complete: true,
+        };
+        let found = facts.accuracies();
+        let of = |name: &str| found[&name.parse().expect("a format")];
+        assert_eq!(
+            (found.len(), [0, 1, 2].map(|at| of(scored[at].0))),
+            (3, [0.70, 0.83, 0.84])
+        );
     }
 }

@@ -10,9 +10,10 @@ const SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = 
     [training]\npreset = \"small-images\"\nepochs = 8\nlearning_rate = 0.1\nlearning_rate_transfer = 0.05\n\
     batch_size = 64\ntrain_images = 3000\nvalidation_images = 1000\ntest_images = 5000\n";
 
-/// A space of 24 formats with pictures of eight sizes, from 2×2 to 16×16, and fewer images.
-const SMALL_SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [16]\nquants = [20, 50, 100]\n\
-    keeps = { list = [1, 2, 3, 4, 5, 6, 7, 8] }\n[baselines]\nfiles = []\n\
+/// Half of those formats, with pictures of eight sizes from 2×2 to 32×32, and fewer images. It names every list, because a design
+/// has other defaults.
+const SMALL_SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = [20, 50, 100]\n\
+    keeps = { list = [1, 2, 3, 4, 6, 8] }\nshapes = [\"upper-left\"]\ndead_zones = [0]\n[baselines]\nfiles = []\n\
     [training]\npreset = \"small-images\"\ninput = \"picture\"\nlearning_rate = 0.1\nlearning_rate_transfer = 0.05\n\
     batch_size = 64\ntrain_images = 2000\nvalidation_images = 1000\n";
 
@@ -39,6 +40,7 @@ pub struct Training {
 pub struct Candidate {
     pub format: Format,
     pub time_us: f64,
+    pub bytes: f64,
     /// Measured or predicted; `None` if nothing was trained.
     pub accuracy: Option<f64>,
 }
@@ -79,15 +81,11 @@ pub fn chain(builds: &Builds, seed: u64, choice: &str, epochs: u32, segments: u1
     )
 }
 
-/// Runs a build on the space of 24 formats. In the spec, `head` comes before all tables, and `rest` continues `[training]`.
+/// Runs a build on the space of 36 formats. In the spec, `head` comes before all tables, and `rest` continues `[training]`.
 pub fn small(builds: &Builds, name: &str, seed: u64, head: &str, rest: &str) -> anyhow::Result<Found> {
     found(
         builds,
         &format!("{name}-{seed}"),
-        &format!(
-            "{head}
-{SMALL_SPACE}seed = {seed}
-{rest}"
-        ),
+        &format!("{head}\n{SMALL_SPACE}seed = {seed}\n{rest}"),
     )
 }

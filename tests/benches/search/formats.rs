@@ -1,13 +1,14 @@
 //! Compares the formats that the design and the chain find with those that brute force finds.
 //!
-//! All 24 formats of a small space are trained from scratch; their mean accuracy over the seeds, on test
+//! All 36 formats of a small space are trained from scratch; their mean accuracy over the seeds, on test
 //! images, is the ground truth. For each of 12 time budgets, a search chooses a format. Its regret is how far its
-//! accuracy falls short of the best format within the budget. Costs are in epochs over full-size images, so an epoch on
+//! accuracy falls short of the best format within the budget. The same is done for 12 budgets of bytes.
+//! Costs are in epochs over full-size images, so an epoch on
 //! a format counts in proportion to the size of its planes. Profiles, which every search needs, are not counted.
 //! The design learns no tables here, because brute force does not know them.
 
 use crate::SEEDS;
-use crate::builds::{self, Found};
+use crate::builds::{self, Candidate, Found};
 use crate::measures::{BUDGETS, Run, ordered, regrets, tau};
 use imgcalc_bench::{Bench, Table};
 use imgcalc_shared::format::{Format, Size};
@@ -21,9 +22,9 @@ const BRUTE: &str = "epochs = 8\ntest_images = 3000\nstrategy = \"scratch\"\n[bu
 const CHAIN: &str = "epochs = 8\ntest_images = 3000\nepochs_transfer = 4\n[buckets]\ncount = 12\nsampled = 4\nformats_per_bucket = 2";
 /// Name, epochs of the shared net, and images for calibration.
 const DESIGNS: [(&str, u32, u32); 3] = [
-    ("design", 24, 256),
-    ("design, half the cost", 9, 256),
-    ("design, without calibration", 24, 0),
+    ("design", 40, 256),
+    ("design, half the cost", 17, 256),
+    ("design, without calibration", 40, 0),
 ];
 
 /// The results of brute force.
@@ -32,6 +33,8 @@ struct Truth {
     formats: Vec<Format>,
     /// Mean test accuracy over seeds, in points.
     accuracy: Vec<f64>,
+    /// Positions of the formats, in order of bytes.
+    by_bytes: Vec<usize>,
 }
 
 /// A row for each method.
@@ -45,10 +48,14 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     };
     let brute = each("brute", "", BRUTE)?;
     let truth = Truth::of(&brute);
-    let title = format!("Means over {} seeds and {BUDGETS} time budgets", seeds.len());
+    let title = format!(
+        "Means over {} seeds and {BUDGETS} budgets; regret in points",
+        seeds.len()
+    );
     let head = [
-        "regret, points",
+        "regret, budgets of time",
         "for each seed",
+        "regret, budgets of bytes",
         "tau",
         "pairs > 2 points apart that are in order, %",
         "cost, epochs",
@@ -70,7 +77,7 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     };
     for (name, epochs, calibration) in DESIGNS {
         let rest = format!(
-            "epochs = {epochs}\n[design]\nblock = 16\nsizes = [50]\nfactors = []\nrivals = false\ncalibration = {calibration}"
+            "epochs = {epochs}\n[design]\nblock = 8\nsizes = [100]\nfactors = []\nrivals = false\ncalibration = {calibration}"
         );
         row(name, &each("design", "method = \"design\"", &rest)?, |found| {
             found.planned_cost
@@ -110,16 +117,32 @@ impl Truth {
         let known = candidates.iter().filter_map(|candidate| {
             let format = candidate.format;
             let sum: Option<f64> = brute.iter().map(|found| tested(found, format)).sum();
-            Some((format, sum? / brute.len() as f64))
+            Some((candidate, sum? / brute.len() as f64))
         });
-        let (formats, accuracy) = known.unzip();
-        Truth { formats, accuracy }
+        let (known, accuracy): (Vec<&Candidate>, _) = known.unzip();
+        let mut by_bytes = Vec::from_iter(0..known.len());
+        by_bytes.sort_by(|&a, &b| known[a].bytes.total_cmp(&known[b].bytes));
+        let formats = known.iter().map(|candidate| candidate.format).collect();
+        Truth {
+            formats,
+            accuracy,
+            by_bytes,
+        }
     }
 
     /// The row of a method that gives the formats these values in each of its runs, and chooses the highest.
-    fn cells(&self, runs: Vec<Vec<Option<f64>>>, cost: f64) -> [String; 5] {
+    fn cells(&self, runs: Vec<Vec<Option<f64>>>, cost: f64) -> [String; 6] {
         let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
         let lost = Vec::from_iter(runs.iter().map(|values| mean(&regrets(&self.accuracy, values))));
+        let lost_by_bytes = |values: &Vec<Option<f64>>| {
+            let (truth, values): (Vec<_>, Vec<_>) = self
+                .by_bytes
+                .iter()
+                .map(|&at| (self.accuracy[at], values[at]))
+                .unzip();
+            mean(&regrets(&truth, &values))
+        };
+        let by_bytes = mean(&Vec::from_iter(runs.iter().map(lost_by_bytes)));
         let pairs = |values: &Vec<Option<f64>>| {
             let both = self
                 .accuracy
@@ -136,6 +159,7 @@ impl Truth {
         [
             format!("{:.2}", mean(&lost)),
             Vec::from_iter(lost.iter().map(|lost| format!("{lost:.2}"))).join(", "),
+            format!("{by_bytes:.2}"),
             format!("{:.2}", tau(&runs, |_, _| true)[0]),
             format!("{in_order:.1}"),
             format!("{cost:.2}"),

@@ -110,12 +110,9 @@ impl Findings {
     pub fn answer(&self, build: &Build, feasible: &[Format]) -> Answer {
         let any = self.chain.iter().map(|link| &link.trained).chain(&self.pixels);
         let any = any.chain(self.files_trained.values()).next();
-        let estimates = self.design.iter().flat_map(|design| &design.scored);
-        let scores: BTreeMap<Format, _> = estimates
-            .filter_map(|one| Some((one.name.format()?, one.scores)))
-            .collect();
+        let scores = BTreeMap::from_iter(self.design.iter().flat_map(|design| design.accuracies()));
         let guessing = any.map(|trained| trained.guessing);
-        let guessing = guessing.or_else(|| Some(scores.values().next()?.guessing));
+        let guessing = guessing.or_else(|| Some(self.design.as_ref()?.scored.first()?.scores.guessing));
         let images = any.and_then(|trained| trained.effective_images);
         let images = images.unwrap_or(build.images.validation);
         let accuracies: Vec<(Format, f64)> = self
@@ -140,9 +137,7 @@ impl Findings {
             let parts = InferenceTime::median(&access.batch, &execute.batch);
             let predicted = model.as_ref().map(|model| model.predict(format));
             let found = by_format.get(&format).map(|&accuracy| measured(accuracy, images));
-            let scored = scores
-                .get(&format)
-                .map(|scores| measured(scores.accuracy, images));
+            let scored = scores.get(&format).map(|&accuracy| measured(accuracy, images));
             let best = found.or(scored).or(predicted);
             // Wilson's interval holds for a share of images, which a mean average precision is not.
             let interval = best.filter(|_| !maps.contains_key(&format));
