@@ -45,7 +45,7 @@ pub(super) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
     value["budgets"] = json!(budgets);
     arguments.output.print(&value, |_| output::facts(found.facts))?;
     note!(
-        "The sampled buckets depend on measured times and accuracies; the cost is estimated with made-up ones."
+        "What is trained depends on measured times and accuracies; the cost is estimated with made-up ones."
     );
     Ok(())
 }

@@ -97,6 +97,7 @@ section{background:var(--card);border:1px solid var(--rule);border-radius:10px;p
 .curves svg{width:100%;height:auto}
 table{border-collapse:collapse;font-size:.88rem;width:100%}
 th,td{padding:5px 7px;text-align:right;white-space:nowrap;font-variant-numeric:tabular-nums;border-bottom:1px solid var(--rule)}
+.lead~div :is(th,td:first-child){white-space:normal}
 th{color:var(--quiet);font-weight:600;position:sticky;top:0;background:var(--card)}
 .l{text-align:left}
 code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospace}

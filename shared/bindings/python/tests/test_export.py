@@ -86,7 +86,7 @@ def test_mlflow_has_one_run_for_each_training(client, build, trainings, tmp_path
         training = trainings[run.info.run_name]
         assert [(point.step, point.value) for point in curve] == losses(training)
         assert run.data.metrics["accuracy"] == training["accuracy"]
-        assert run.data.metrics.get("bytes") == (None if training["stage"] == "baseline" else training["bytes"])
+        assert run.data.metrics.get("bytes") == (training["bytes"] if training["input"].startswith("1x1-") else None)
         assert float(run.data.params["hyper.learning_rate"]) == training["hyper"]["learning_rate"]
 
 
