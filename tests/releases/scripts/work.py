@@ -86,6 +86,12 @@ def the_torchscript_net_trains_on_from_its_weights(programs: Programs) -> None:
     ensure(finish(programs, "script", "imgcalc refine script --bucket 0 --formats all --wait"), "it trained nothing")
 
 
+def a_finished_build_can_be_confirmed(programs: Programs) -> None:
+    ensure(finish(programs, "chain", "imgcalc confirm chain --trainings 1"), "it trained nothing")
+    found = programs.json("imgcalc confirm chain")
+    ensure(found["decision"] in ("holds", "fails", "undecided") and found["images"] > 0, found)
+
+
 # In this order, the later steps also show that gc has left what they need.
 STEPS = (
     images_are_encoded_to_the_same_bytes,
@@ -96,4 +102,5 @@ STEPS = (
     the_stopped_build_finishes_from_its_checkpoint,
     the_search_can_be_extended,
     the_torchscript_net_trains_on_from_its_weights,
+    a_finished_build_can_be_confirmed,
 )
