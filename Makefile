@@ -3,7 +3,7 @@
 DEMO := target/demo
 
 .PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
-	lint find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days
+	lint python-release find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
@@ -84,7 +84,7 @@ lint: setup-lint
 	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
-BENCHES := cluster codec design engine jpeg ledger log papers plan search serve storage web
+BENCHES := cluster codec design engine jpeg ledger loader log papers plan search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
 	$(KEEP_MEMORY) cargo bench --workspace --bench $* -- $(SECTIONS)
@@ -103,9 +103,14 @@ bench-design: find-for-bench
 bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
-bench-engine bench-storage: $(if $(PHOTOS),,set-up-photos)
+bench-loader: python-release set-up-loaders set-up-pytorch
+bench-engine bench-loader bench-storage: $(if $(PHOTOS),,set-up-photos)
 # Makes the allocator reuse freed memory, in our programs and the baselines, so that page faults do not dominate the times.
 bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476736
+
+python-release: setup
+	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host -p imgcalc-python
+	@cluster/setup/python-release.sh
 
 find-for-bench: build
 	@test -n "$(PHOTOS)" || { echo "give the datasets as PHOTOS='folder …'" >&2; exit 2; }
@@ -120,7 +125,7 @@ bench-segments:
 $(addprefix set-up-,axe chromium etcd fashion-mnist libtorch lint-js onnxruntime photos slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
-$(addprefix set-up-,dashboards lint optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
+$(addprefix set-up-,dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
 	@cluster/setup/python.sh $*
 
 $(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu): set-up-%:

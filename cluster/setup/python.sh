@@ -5,11 +5,12 @@
 #   python.sh trackers    for the tests of the Python package (about 120 MB)
 #   python.sh lint        for `make lint` (about 130 MB)
 #   python.sh peers       for `make bench-storage` (about 750 MB)
-#   python.sh pytorch     for `make bench-engine` (4.7 GB)
+#   python.sh pytorch     for `make bench-engine` and `make bench-loader` (4.7 GB)
 #   python.sh pretrained  for the tests in worker/export that use timm
 #   python.sh dashboards  for `make bench-web` (about 370 MB)
 #   python.sh servers     for `make bench-serve` (about 330 MB)
 #   python.sh turbo       for `make bench-jpeg` (about 80 MB)
+#   python.sh loaders     for `make bench-loader` (1.3 GB)
 #   python.sh optuna      for `make bench-search` (about 85 MB)
 set -eu
 
