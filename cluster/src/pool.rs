@@ -101,7 +101,12 @@ impl Pool {
 
     /// Asks all workers to stop and waits up to `grace` for them to hand back their tasks. Returns how many
     /// are still running; those on this machine are then killed.
-    pub fn stop(mut self, grace: Duration) -> usize {
+    pub fn stop(self, grace: Duration) -> usize {
+        self.stop_unless(grace, || false)
+    }
+
+    /// Like [`Pool::stop`], but the grace period ends as soon as `is_urgent` says so.
+    pub fn stop_unless(mut self, grace: Duration, is_urgent: impl Fn() -> bool) -> usize {
         let end = Instant::now() + grace;
         for member in &self.members {
             // If this fails, the worker is still given the grace period.
@@ -118,7 +123,7 @@ impl Pool {
                 };
                 self.members.iter().filter(runs).count()
             });
-            if left == 0 || Instant::now() >= end {
+            if left == 0 || Instant::now() >= end || is_urgent() {
                 return left;
             }
             std::thread::sleep(POLL);

@@ -5,13 +5,16 @@
 //! [`sample_start`]. Row group g contains the images `g·row_group .. (g+1)·row_group`.
 
 mod annotations;
+mod names;
 mod subset;
 
 pub use annotations::{Annotations, INSTANCES_MAX, Truth, open_instances, seal_instances};
+pub use names::seal_image_names;
 pub use subset::{Subset, are_unequal, class_sizes, sample_start};
 
 use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
+use crate::fit::Fit;
 use crate::format::Size;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -69,6 +72,9 @@ pub struct Manifest {
     pub classes: Vec<String>,
     /// Size of every image, in pixels.
     pub size: Size,
+    /// How the images were brought to that size.
+    #[serde(default, skip_serializing_if = "Fit::is_stretch")]
+    pub fit: Fit,
     /// 1 (grey) or 3 (RGB).
     pub channels: u16,
     /// Number of images in each split.
@@ -85,6 +91,9 @@ pub struct Manifest {
     /// The original JPEG files of the first validation images, which the JPEG baseline reads and decodes.
     /// `None` if the source was not JPEG.
     pub jpeg_files: Option<ObjectRef>,
+    /// The names of the images in the source; not part of the digest. Release af1066c7 did not store them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub names: Option<ObjectRef>,
     /// Up to 100 of the images that the import skipped, with reasons.
     pub skipped: Vec<Skipped>,
     /// Total number of skipped images.
@@ -144,7 +153,7 @@ impl Splits {
 }
 
 impl Manifest {
-    /// Computes the digest from the contents: classes, size, channels, splits, row group size and the digests
+    /// Computes the digest from the contents: classes, size, fit, channels, splits, row group size and the digests
     /// of pixels, labels and annotations. The name, the keys, the skipped images and the notes are not part of it.
     pub fn computed_digest(&self) -> Digest {
         let images: Vec<Digest> = self.images.iter().map(|object| object.digest).collect();
@@ -159,6 +168,11 @@ impl Manifest {
             images,
             self.labels.digest,
         ));
+        let digest = if self.fit.is_stretch() {
+            digest
+        } else {
+            Digest::of_value(&(digest, self.fit))
+        };
         let annotations = self.annotations.as_ref();
         annotations.map_or(digest, |more| Digest::of_value(&(digest, more.object.digest)))
     }
@@ -359,6 +373,8 @@ mod tests {
             labels: object("labels", 22),
             annotations: None,
             jpeg_files: None,
+            names: None,
+            fit: Default::default(),
             skipped: vec![],
             skipped_count: 0,
             notes: vec![],

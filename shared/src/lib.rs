@@ -15,6 +15,8 @@ pub mod field;
 pub mod location;
 
 pub mod format;
+
+pub mod fit;
 pub mod space;
 
 pub mod detection;

@@ -19,6 +19,7 @@ pub use seal::BadPackage;
 
 use crate::dataset::SIDE_MAX;
 use crate::digest::Digest;
+use crate::fit::Fit;
 use crate::format::{Format, Size};
 use crate::net::Layer;
 use crate::space::feasibility;
@@ -37,6 +38,9 @@ pub struct Package {
     pub format: Format,
     /// Images are scaled to this size before they are stored in the format.
     pub size: Size,
+    /// How they are brought to that size.
+    #[serde(default, skip_serializing_if = "Fit::is_stretch")]
+    pub fit: Fit,
     /// 1 (grey) or 3 (RGB).
     pub channels: u16,
     /// Class names, in the order of the net's outputs.
@@ -187,6 +191,7 @@ mod tests {
                 threshold: 0.9,
             }),
             codebook: Some(Hex(vec![0, 15, 255])),
+            fit: Default::default(),
         }
     }
 

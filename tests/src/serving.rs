@@ -60,6 +60,7 @@ pub fn package(
         dataset: Digest::of(b"dataset"),
         task: TaskId(Digest::of(b"task")),
         codebook: None,
+        fit: Default::default(),
         first: first.map(|(model, keep, threshold)| First {
             model: model.into(),
             keep,

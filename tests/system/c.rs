@@ -28,7 +28,15 @@ fn a_c_program_gives_exactly_the_integers_in_the_columns() {
     let mut dice = Dice::thrown();
     for _ in 0..DATASETS {
         let stored = Stored::random(&mut dice);
-        let shape = format!("{}x{}x{}", stored.size.height, stored.size.width, stored.channels);
+        let fit = if stored.fit.is_stretch() {
+            String::new()
+        } else {
+            format!(",{}", stored.fit)
+        };
+        let shape = format!(
+            "{}x{}x{}{fit}",
+            stored.size.height, stored.size.width, stored.channels
+        );
         let (mut arguments, mut files) = (Vec::new(), Vec::new());
         for number in 0..IMAGES {
             let size = odd_images::size(&mut dice);

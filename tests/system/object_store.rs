@@ -113,3 +113,65 @@ fn a_missing_place_is_reported_at_once_and_without_secrets() {
     }
     assert!(!refusal.contains("test-secret"), "{refusal}");
 }
+
+#[test]
+fn a_source_in_an_object_store_gives_the_dataset_of_its_folder() {
+    let (sandbox, server) = (Sandbox::new(), S3Server::start());
+    let url = server.url("sources");
+    let store = imgcalc_data::Base::open_with(&url, &server.env(), Default::default()).unwrap();
+    let (folder, mut dice) = (tempfile::tempdir().unwrap(), Dice::thrown());
+    for number in 0..12 {
+        let picture =
+            crate::odd_images::picture(&mut dice, imgcalc_shared::format::Size { height: 9, width: 14 });
+        let (name, file) = (
+            format!("pets/{}/{number}.png", ["a cat", "dog"][number % 2]),
+            crate::odd_images::file(&picture, false),
+        );
+        imgcalc_data::local_files::write(&folder.path().join(&name), &file).unwrap();
+        store.put(&format!("loose/{name}"), file).unwrap();
+    }
+    let archives = [
+        ("zipfile", "pets.zip"),
+        ("tarfile", "pets.tar"),
+        ("tarfile", "pets.tar.gz"),
+    ];
+    for (module, name) in archives {
+        programs::run(
+            Command::new("python3")
+                .args(["-m", module, "-c", name, "pets"])
+                .current_dir(folder.path()),
+        )
+        .ok();
+        store
+            .put(name, std::fs::read(folder.path().join(name)).unwrap())
+            .unwrap();
+    }
+    let client = Client {
+        sandbox: &sandbox,
+        env: server.env(),
+    };
+    let import = |source: &str| {
+        client.run(&[
+            "data",
+            "import",
+            source,
+            "--base=base",
+            "--name=x",
+            "--size=8",
+            "--json",
+        ])
+    };
+    let expected = import(folder.path().join("pets.zip").to_str().unwrap()).json()["digest"].clone();
+    for name in ["loose", "pets.zip", "pets.tar", "pets.tar.gz"] {
+        assert_eq!(
+            import(&format!("{url}/{name}")).json()["digest"],
+            expected,
+            "{name}"
+        );
+    }
+    assert!(
+        import(&format!("{url}/none.zip"))
+            .stderr
+            .contains("holds no object")
+    );
+}

@@ -67,7 +67,7 @@ fn codebook(base: &Base, package: &Package) -> anyhow::Result<Codebook> {
     let images = CODEBOOK_IMAGES.min(fitting as u32).min(manifest.splits.train);
     let pictures = dataset::load_pictures(base, &manifest, 0..images)?;
     let layout = Layout::new(package.format.family(), size, package.channels)?;
-    Ok(Codebook::of_pictures(layout, package.format, &pictures)?)
+    Ok(Codebook::of_pictures(layout, package.format, &pictures)?.with_image_fit(package.fit))
 }
 
 fn answers(

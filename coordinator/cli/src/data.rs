@@ -4,6 +4,7 @@ mod cat;
 pub(super) mod import;
 pub(super) mod progress;
 mod sizes;
+pub(super) mod source;
 mod stats;
 mod verify;
 

@@ -330,6 +330,7 @@ impl Packing<'_> {
             task: self.deployed.task,
             first,
             codebook: None,
+            fit: self.manifest.fit,
         };
         let options = [
             ("base", build.base.clone()),

@@ -7,6 +7,7 @@ use imgcalc_client::units::parse_size;
 use imgcalc_data::encode::{Encoded, Form, read_codebook};
 use imgcalc_data::local_files;
 use imgcalc_program::note;
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ pub(super) struct Args {
     #[arg(long, required_unless_present = "codebook")]
     format: Option<Format>,
     /// Write small files, which can be read only with this codebook: a .codebook file or a package from `imgcalc deploy`.
-    /// It sets the format and the size.
+    /// It sets the format, the size and the fit.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["format", "size"])]
     codebook: Option<PathBuf>,
     /// The .ic file to write; if the input is a folder, the folder to write to.
@@ -28,6 +29,10 @@ pub(super) struct Args {
     /// Scale every image to this size first, as an import does: HEIGHTxWIDTH or one number for both.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     size: Option<Size>,
+    /// What happens to an image of other proportions: stretch, crop or pad, as the dataset was imported. `imgcalc inspect` shows
+    /// the fit of a dataset or a package [default: stretch].
+    #[arg(long, requires = "size")]
+    fit: Option<Fit>,
     #[command(flatten)]
     output: Output,
 }
@@ -37,7 +42,10 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
     let codebook = arguments.codebook.as_deref().map(read_codebook).transpose()?;
     let form = match (&codebook, arguments.format) {
         (Some(codebook), _) => Form::Small(codebook),
-        (None, Some(format)) => Form::SelfContained(format, arguments.size),
+        (None, Some(format)) => match arguments.size.zip(arguments.fit) {
+            Some((size, fit)) => Form::Fitted(format, size, fit),
+            None => Form::SelfContained(format, arguments.size),
+        },
         (None, None) => bail!("give --format or --codebook"),
     };
     let results = imgcalc_data::encode(input, out, form)?;

@@ -6,13 +6,14 @@ mod spec;
 
 use super::confirm::{self, Cost};
 use super::data::import;
+use super::data::source::SourceArgs;
 use super::output::Output;
 use super::{build, worker_program};
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, parse_size};
 use imgcalc_cluster::{hardware_class, quoted};
-use imgcalc_data::import::{Options, Survey, survey};
+use imgcalc_data::import::{Survey, survey};
 use imgcalc_data::{Base, dataset, local_files, nets};
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::spec::DatasetFacts;
@@ -31,8 +32,8 @@ const HELD_OUT: u32 = 20;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Folder with one subfolder of images per class, or any other source of classes that `imgcalc data import` takes.
-    source: PathBuf,
+    #[command(flatten)]
+    images: SourceArgs,
     /// Size that the images are scaled to, HEIGHTxWIDTH or one number for both [default: that of the last run; otherwise the
     /// largest from 64 to 224 that takes at most an hour here and does not enlarge them].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
@@ -80,7 +81,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if arguments.spec_only {
         return super::output::line(printable_path(&spec));
     }
-    let what = format!("imgcalc find {}", arguments.source.display());
+    let what = format!("imgcalc find {}", arguments.images.source.display());
     let view = build::to_end(&build::Args::of(spec), &what, target).await?;
     if let Some(why) = imgcalc_client::status::refusal(&view.phase) {
         anyhow::bail!("the build cannot be done: {why}");
@@ -109,19 +110,7 @@ impl Args {
             .clone()
             .unwrap_or_else(|| data_dir.join("base").display().to_string());
         let base = Base::open(&base)?;
-        let mut options = Options {
-            source: self.source.clone(),
-            name: name.clone(),
-            size: None,
-            grey: None,
-            split: Default::default(),
-            seed: 0,
-            limit: None,
-            classes: Vec::new(),
-            prefix: None,
-            columns: Vec::new(),
-            refuse_bad: false,
-        };
+        let mut options = self.images.options(name.clone());
         let found = survey(&base, &options)?;
         let (workers, threads) = self.workers()?;
         let mut recipe = Recipe {
@@ -187,11 +176,9 @@ impl Args {
             printable_path(&spec)
         );
         let store = format!(
-            "imgcalc data import {} --base {} --name {} --size {height}x{width} --split {split} {} --columns",
-            quoted(&printable_path(&self.source).to_string()),
-            quoted(base.url()),
+            "imgcalc data columns {} --base {} --format",
             recipe.name,
-            if channels == 1 { "--grey" } else { "--colour" }
+            quoted(base.url())
         );
         Ok(Prepared { spec, store })
     }
@@ -201,7 +188,11 @@ impl Args {
             ensure!(is_name(name), "--name {name:?}: {NAME_RULE}");
             return Ok(name.clone());
         }
-        let folder = self.source.canonicalize().unwrap_or_default();
+        let folder = self
+            .images
+            .source
+            .canonicalize()
+            .unwrap_or(self.images.source.clone());
         let own = folder.file_name().unwrap_or_default().to_string_lossy();
         let words = own
             .split(|letter: char| !letter.is_ascii_alphanumeric())

@@ -62,7 +62,7 @@ impl LocalCoordinator {
         refuse_newer_tasks(&self.peer.view(id.clone()).await?)?;
         let mut pool = self.pool(workers, threads)?;
         let end = watch(&self.peer, id, &mut pool).await;
-        tokio::task::block_in_place(|| pool.stop(GRACE));
+        stop(pool);
         // The coordinator handles requests in order, so after this call the workers' final reports are in the ledger.
         let view = self.peer.view(id.clone()).await;
         self.peer.close().await;
@@ -93,7 +93,7 @@ impl LocalCoordinator {
                 break Err(error);
             }
         };
-        tokio::task::block_in_place(|| pool.stop(GRACE));
+        stop(pool);
         self.peer.close().await;
         ended
     }
@@ -109,6 +109,13 @@ impl LocalCoordinator {
         let provider = Place::Local { logs }.provider()?;
         Ok(Pool::start(provider, (1..=workers).map(worker).collect())?)
     }
+}
+
+/// Gives the workers time to write their checkpoints, unless Ctrl-C is pressed meanwhile.
+fn stop(pool: Pool) {
+    let interrupt = tokio::spawn(tokio::signal::ctrl_c());
+    tokio::task::block_in_place(|| pool.stop_unless(GRACE, || interrupt.is_finished()));
+    interrupt.abort();
 }
 
 /// Local workers are of this release, and a build never goes back to an earlier version.

@@ -31,7 +31,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
 }
 
-/// Writes the report of a build that has ended, to the data directory unless a path is given. Returns the path.
+/// Writes the report of a build that has ended, to the data directory or else the current folder, unless a path is given.
+/// Returns the path.
 pub(super) fn save(
     view: &BuildView,
     plan: &Plan,
@@ -39,7 +40,9 @@ pub(super) fn save(
     path: Option<PathBuf>,
     target: &Target,
 ) -> anyhow::Result<PathBuf> {
-    let path = path.unwrap_or_else(|| target.data_dir.report(&view.id));
+    // A machine that only submits builds has no data directory, and should not get one.
+    let here = (!target.data_dir.0.is_dir()).then(|| PathBuf::from(format!("{}.html", view.id)));
+    let path = path.or(here).unwrap_or_else(|| target.data_dir.report(&view.id));
     write(view, plan, answer, &path).context("the build is done, but its report could not be written")?;
     Ok(path)
 }

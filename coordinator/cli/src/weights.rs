@@ -30,9 +30,10 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct AddArgs {
-    /// A safetensors file or a checkpoint written by torch.save, with torchvision's parameter names; weights written by
-    /// a training of the same net; the name of a model on the Hugging Face Hub, such as timm/resnet18.a1_in1k; or the
-    /// name of torchvision's weights for the net, such as torchvision:DEFAULT.
+    /// A safetensors file or a checkpoint written by torch.save, with torchvision's or transformers' names under any prefix;
+    /// weights written by a training of the same net; a model on the Hugging Face Hub, such as timm/resnet18.a1_in1k or
+    /// OWNER/NAME@REVISION; or the name of
+    /// torchvision's weights for the net, such as torchvision:DEFAULT.
     file: PathBuf,
     /// Base to add the weights to: a folder or s3://bucket/prefix.
     #[arg(long)]
@@ -51,6 +52,10 @@ struct AddArgs {
     /// Standard deviations by which the pixels were then divided. Default: the values from the Hub, or 0.229,0.224,0.225.
     #[arg(long, value_name = "R,G,B")]
     std: Option<String>,
+    /// If the file holds the net several times, the start of the names to take, such as model_ema [default: the net that was
+    /// trained, not its averaged copy].
+    #[arg(long)]
+    prefix: Option<String>,
     #[command(flatten)]
     output: Output,
 }
@@ -73,10 +78,11 @@ fn add(arguments: AddArgs) -> anyhow::Result<()> {
         net,
         mean,
         std,
+        prefix,
         output,
     } = arguments;
-    let normalisation = [("mean", mean), ("std", std)];
-    let given = normalisation.map(|(option, value)| value.map(|value| (option, value)));
+    let optional = [("mean", mean), ("std", std), ("prefix", prefix)];
+    let given = optional.map(|(option, value)| value.map(|value| (option, value)));
     let options = [("base", base), ("name", name.clone()), ("net", net)];
     let options = options.into_iter().chain(given.into_iter().flatten());
     let facts = worker_program::ask("add-weights", options, &file)?;
@@ -89,7 +95,11 @@ fn table<'a>(weights: impl IntoIterator<Item = &'a Named<WeightsFacts>>) -> Tabl
             name.clone(),
             nets::words(&facts.net),
             facts.channels.to_string(),
-            facts.classes.to_string(),
+            if facts.classes == 0 {
+                "none".into()
+            } else {
+                facts.classes.to_string()
+            },
             facts.representation.name().into(),
             units::bytes(facts.bytes as f64),
             facts.digest.short(),

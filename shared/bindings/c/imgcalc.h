@@ -32,6 +32,10 @@ typedef struct imgcalc_file {
  * such as "1x1-b32-k8-q50". The image is not modified, and is not used after the call. */
 imgcalc_file imgcalc_encode(imgcalc_image image, const char *format, size_t rows, size_t columns, size_t channels);
 
+/* Like imgcalc_encode(), for a net whose package names a fit, such as "crop" or "pad". imgcalc_encode() stretches. */
+imgcalc_file imgcalc_encode_fitted(imgcalc_image image, const char *format, const char *fit, size_t rows, size_t columns,
+                                   size_t channels);
+
 /* The contents of a `.codebook` file, which `imgcalc deploy` writes next to the package. */
 typedef struct imgcalc_codebook {
     const uint8_t *bytes;
@@ -39,7 +43,7 @@ typedef struct imgcalc_codebook {
 } imgcalc_codebook;
 
 /* Like imgcalc_encode(), but writes a small file that can be read only with the same codebook. The codebook sets the format,
- * the size and the channels. */
+ * the size, the fit and the channels. */
 imgcalc_file imgcalc_encode_small(imgcalc_image image, imgcalc_codebook codebook);
 
 /* Frees the memory of a file. Call it once for each file. */

@@ -8,6 +8,8 @@ export interface Target {
     size: number | { height: number; width: number };
     /** 1 (grey) or 3 (colour, the default). */
     channels?: number;
+    /** What happens to an image of other proportions: "stretch" (the default), "crop", "pad", or what the net's package says. */
+    fit?: string;
 }
 
 /**
@@ -18,7 +20,7 @@ export function encode(image: Image, target: Target): Promise<Uint8Array>;
 
 /**
  * Encodes an image as a small file, which can be read only with the same codebook. `codebook` is the contents of the
- * `.codebook` file that `imgcalc deploy` writes; it sets the format, the size and the channels.
+ * `.codebook` file that `imgcalc deploy` writes; it sets the format, the size, the fit and the channels.
  */
 export function encodeSmall(image: Image, codebook: Uint8Array | ArrayBuffer): Promise<Uint8Array>;
 

@@ -3,14 +3,15 @@ const MEMORY_BYTES_MAX = 64 << 20;
 
 let compiled, idle;
 
-export async function encode(image, { format, size, channels = 3 }) {
+export async function encode(image, { format, size, channels = 3, fit = "stretch" }) {
     const { height, width } = typeof size === "number" ? { height: size, width: size } : (size ?? {});
     for (const [name, value] of Object.entries({ height, width, channels })) {
         if (value >>> 0 !== value) {
             throw new TypeError(`${name} = ${value}: must be a whole number; size is { height, width } or one number for both`);
         }
     }
-    return run(image, new TextEncoder().encode(format), (codec, ...source) => codec.encode(...source, height, width, channels));
+    const settings = new TextEncoder().encode(`${format}\n${fit}`);
+    return run(image, settings, (codec, ...source) => codec.encode(...source, height, width, channels));
 }
 
 export async function encodeSmall(image, codebook) {

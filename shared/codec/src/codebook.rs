@@ -2,7 +2,7 @@
 //! A file then holds only its values and nine more bytes.
 //!
 //! ```text
-//! codebook     "imgcalc-codes\0" u16 version │ layout │ u16 keep │ quantisation │ 3 × i16 means │ probabilities │ checksum
+//! codebook     "imgcalc-codes\0" u16 version │ layout │ u16 keep │ quantisation │ 3 × i16 means │ probabilities │ [fit] │ checksum
 //! small file   F1 C5 │ u8 version │ u16 tag of the codebook │ values │ u32 check
 //! ```
 
@@ -13,14 +13,16 @@ use crate::encoded::{self, EncodedError};
 use crate::sealed::{BadBytes, Magic, checksum, seal};
 use crate::{CodecError, Layout, Picture, Transform, quantiser};
 use binary::{Counter, Decoder, Encoder};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::Package;
 use model::{CONTEXTS, Model};
 use twox_hash::XxHash3_64;
 
+/// Only a codebook whose images are not stretched needs version 2.
 const MAGIC: Magic = Magic {
     name: "imgcalc-codes\0",
-    version: 1,
+    version: 2,
 };
 /// The start of a small file. No text in UTF-8 and no common image file starts like this.
 const SMALL: [u8; 2] = [0xf1, 0xc5];
@@ -31,6 +33,7 @@ const SMALL_VERSION: u8 = 1;
 pub struct Codebook {
     layout: Layout,
     format: Format,
+    fit: Fit,
     model: Model,
     probabilities: Vec<u8>,
     /// The checksum of its bytes.
@@ -86,13 +89,16 @@ impl Codebook {
         let layout = Layout::from_bytes(fields.array()?)?;
         let format = layout.format(fields.u16()?, fields.quantisation()?)?;
         let means = [fields.u16()?, fields.u16()?, fields.u16()?].map(u16::cast_signed);
-        if fields.0.len() != CONTEXTS {
-            return Err(BadBytes::Length.into());
-        }
+        let probabilities = fields.bytes(CONTEXTS)?.to_vec();
+        let fit = match fields.0 {
+            [] => Some(Fit::Stretch),
+            name => str::from_utf8(name).ok().and_then(|name| name.parse().ok()),
+        };
         let model = Model::new(layout, format.keep(), means);
         Ok(Codebook {
             id: checksum(&bytes[..bytes.len() - size_of::<u64>()]),
-            ..Codebook::new(layout, format, model, fields.0.to_vec())
+            fit: fit.ok_or(BadBytes::Length)?,
+            ..Codebook::new(layout, format, model, probabilities)
         })
     }
 
@@ -104,23 +110,36 @@ impl Codebook {
             codebook.format,
             codebook.layout.size(),
             codebook.layout.channels(),
+            codebook.fit,
         );
-        if own != (package.format, package.size, package.channels) {
+        if own != (package.format, package.size, package.channels, package.fit) {
             return Err(EncodedError::NoCodebook);
         }
         Ok(codebook)
     }
 
     fn new(layout: Layout, format: Format, model: Model, probabilities: Vec<u8>) -> Codebook {
-        let mut codebook = Codebook {
+        let codebook = Codebook {
             layout,
             format,
+            fit: Fit::Stretch,
             model,
             probabilities,
             id: 0,
         };
-        codebook.id = checksum(&codebook.unsealed());
-        codebook
+        codebook.with_image_fit(Fit::Stretch)
+    }
+
+    /// The same codebook for images that are brought to its size in this way.
+    pub fn with_image_fit(mut self, fit: Fit) -> Codebook {
+        self.fit = fit;
+        self.id = checksum(&self.unsealed());
+        self
+    }
+
+    /// How images are brought to its size.
+    pub fn image_fit(&self) -> Fit {
+        self.fit
     }
 
     /// The contents of a `.codebook` file.
@@ -131,12 +150,16 @@ impl Codebook {
     }
 
     fn unsealed(&self) -> Vec<u8> {
-        let mut bytes = MAGIC.to_bytes();
+        let version = if self.fit.is_stretch() { 1 } else { MAGIC.version };
+        let mut bytes = Magic { version, ..MAGIC }.to_bytes();
         bytes.extend(self.layout.to_bytes());
         bytes.extend(self.format.keep().to_le_bytes());
         bytes.extend(quantiser::to_bytes(self.format.quant()));
         bytes.extend(self.model.means.into_iter().flat_map(i16::to_le_bytes));
         bytes.extend(&self.probabilities);
+        if !self.fit.is_stretch() {
+            bytes.extend(self.fit.to_string().bytes());
+        }
         bytes
     }
 
@@ -153,7 +176,7 @@ impl Codebook {
     /// Encodes a picture of any size as a small file. It is scaled and converted as an import would do it.
     pub fn encode(&self, picture: Picture) -> Result<Vec<u8>, EncodedError> {
         let (size, channels) = (self.layout.size(), self.layout.channels());
-        let picture = picture.scaled(size)?.with_channels(channels)?;
+        let picture = picture.fitted(size, self.fit)?.with_channels(channels)?;
         let mut transform = Transform::new(self.format.family(), size, channels)?;
         self.write(transform.values(&picture, self.format)?)
     }

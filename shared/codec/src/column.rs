@@ -263,6 +263,8 @@ mod tests {
             labels: object,
             annotations: None,
             jpeg_files: None,
+            names: None,
+            fit: Default::default(),
             skipped: Vec::new(),
             skipped_count: 0,
             notes: Vec::new(),

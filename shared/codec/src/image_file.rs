@@ -11,6 +11,7 @@ mod unread;
 use crate::Picture;
 use image::metadata::Orientation;
 use image::{DynamicImage, GrayImage, RgbImage};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -33,6 +34,8 @@ pub struct Decoded {
     pub picture: Picture,
     /// Number of pixels in the file.
     pub source_pixels: u64,
+    /// Size of the upright picture before it was scaled.
+    pub source_size: Size,
     /// Number of bytes up to the end of the picture. Phones append videos and extra pictures.
     pub bytes: usize,
     /// Whether it is a grey image that has 16 bits per pixel but uses only 8, 10 or 12.
@@ -53,6 +56,16 @@ struct Source {
 /// to `size`, or returns the reason it cannot. If `channels` is `None`, grey files give grey pictures. Only one
 /// large image is decoded at a time, regardless of the number of threads.
 pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<Decoded, String> {
+    decode_fitted(file, size, Fit::Stretch, channels)
+}
+
+/// Like [`decode`], but the picture may be cropped or padded to `size`.
+pub fn decode_fitted(
+    file: &[u8],
+    size: Option<Size>,
+    fit: Fit,
+    channels: Option<u16>,
+) -> Result<Decoded, String> {
     let decode = || -> Result<Decoded, String> {
         let Source {
             picture,
@@ -65,19 +78,30 @@ pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<
             false => others::read(file)?,
         };
         let source_pixels = u64::from(picture.size.height) * u64::from(picture.size.width);
+        let turned = |size: Size| {
+            if swaps_sides(orientation) {
+                transposed(size)
+            } else {
+                size
+            }
+        };
+        let source_size = turned(picture.size);
         let picture = match size {
             // Rotating is faster after scaling.
-            Some(size) if swaps_sides(orientation) => picture.scaled(transposed(size)),
-            Some(size) => picture.scaled(size),
-            None => Ok(picture),
+            Some(size) if fit.is_whole(source_size, size) => picture
+                .scaled(turned(size))
+                .map(|picture| upright(picture, orientation)),
+            Some(size) => upright(picture, orientation).fitted(size, fit),
+            None => Ok(upright(picture, orientation)),
         };
-        let picture = upright(picture.map_err(|error| error.to_string())?, orientation);
+        let picture = picture.map_err(|error| error.to_string())?;
         let channels = channels.unwrap_or(picture.channels);
         Ok(Decoded {
             picture: picture
                 .with_channels(channels)
                 .map_err(|error| error.to_string())?,
             source_pixels,
+            source_size,
             bytes,
             few_bits,
         })

@@ -5,6 +5,7 @@ use fast_image_resize::images::{TypedImage, TypedImageRef};
 use fast_image_resize::pixels::{U8, U8x3};
 use fast_image_resize::{FilterType, PixelTrait, ResizeAlg, ResizeOptions, Resizer};
 use imgcalc_shared::dataset::SIDE_MAX;
+use imgcalc_shared::fit::{Fit, Placement, Window};
 use imgcalc_shared::format::Size;
 
 /// An uncompressed image with 8 bits per sample.
@@ -43,6 +44,56 @@ impl Picture {
             _ => self.resampled::<U8x3>(size),
         };
         Picture::new(size, self.channels, samples)
+    }
+
+    /// Stretches, crops or pads the picture to this size.
+    pub fn fitted(self, size: Size, fit: Fit) -> Result<Picture, CodecError> {
+        check_size(size)?;
+        self.check_samples()?;
+        let Placement { source, target } = fit.placement(self.size, size);
+        Ok(self.cropped(source).scaled(target.size)?.padded(target, size))
+    }
+
+    fn cropped(self, window: Window) -> Picture {
+        if window.size == self.size {
+            return self;
+        }
+        let rows = self.rows(window).map(|row| &self.samples[row]);
+        Picture {
+            size: window.size,
+            channels: self.channels,
+            samples: Vec::from_iter(rows).concat(),
+        }
+    }
+
+    /// A black picture of this size that shows this one in `window`.
+    fn padded(self, window: Window, size: Size) -> Picture {
+        if size == self.size {
+            return self;
+        }
+        let channels = self.channels;
+        let samples = vec![0; size.height as usize * size.width as usize * usize::from(channels)];
+        let mut padded = Picture {
+            size,
+            channels,
+            samples,
+        };
+        let own = self
+            .samples
+            .chunks_exact(self.size.width as usize * usize::from(channels));
+        for (row, samples) in padded.rows(window).zip(own) {
+            padded.samples[row].copy_from_slice(samples);
+        }
+        padded
+    }
+
+    /// Where the samples of each row of a window are.
+    fn rows(&self, window: Window) -> impl Iterator<Item = std::ops::Range<usize>> + use<> {
+        let (channels, width) = (usize::from(self.channels), self.size.width as usize);
+        (window.top..window.top + window.size.height).map(move |row| {
+            let start = (row as usize * width + window.left as usize) * channels;
+            start..start + window.size.width as usize * channels
+        })
     }
 
     /// `P` is the pixel type. If it were known only at run time, Rust would compile the library's code for
@@ -152,6 +203,22 @@ mod tests {
             samples: vec![9; wide.width as usize],
         };
         assert_eq!(photo.scaled(size(1, 2)).unwrap().samples, [9, 9]);
+    }
+
+    #[test]
+    fn cropping_and_padding_keep_the_middle() {
+        let size = |height, width| Size { height, width };
+        let wide = Picture::new(size(2, 5), 1, (1..=10).collect()).unwrap();
+        let fitted = |to, fit| wide.clone().fitted(to, fit).unwrap().samples;
+        assert_eq!(fitted(size(2, 2), Fit::Crop), [2, 3, 7, 8]);
+        assert_eq!(
+            fitted(size(5, 5), Fit::Pad),
+            [&[0; 5], &wide.samples[..], &[0; 10]].concat()
+        );
+        assert_eq!(
+            fitted(size(2, 7), Fit::Inset(size(2, 5))),
+            [0, 1, 2, 3, 4, 5, 0, 0, 6, 7, 8, 9, 10, 0]
+        );
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
         }
         return file.values().map_err(|error| error.to_string());
     }
-    let picture = image_file::decode(file, Some(size), Some(channels))?.picture;
+    let picture = image_file::decode_fitted(file, Some(size), package.fit, Some(channels))?.picture;
     let transform = Transform::new(format.family(), size, channels);
     let values = transform.and_then(|mut transform| transform.values(&picture, format));
     values.map_err(|error| error.to_string())

@@ -38,6 +38,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 pub use limits::Limits;
+pub(crate) use open::without_secret_in_url;
 pub(crate) use seen::{SeenObjects, Tail};
 pub use sweep::Object;
 pub(crate) use sweep::is_unfinished;

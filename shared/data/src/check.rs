@@ -18,6 +18,7 @@ pub(super) enum Object<'a> {
     Pixels(u32, &'a ObjectRef),
     Labels(&'a ObjectRef),
     Annotations(&'a ObjectRef),
+    Names(&'a ObjectRef),
     /// The JPEG files of the baseline.
     Files(&'a ObjectRef),
     /// Columns of a row group, with the header that the object must have.
@@ -54,6 +55,7 @@ pub(super) fn named(manifest: &Manifest) -> Vec<Object<'_>> {
                 .iter()
                 .map(|one| Object::Annotations(&one.object)),
         )
+        .chain(manifest.names.iter().map(Object::Names))
         .chain(files)
         .collect()
 }
@@ -105,6 +107,7 @@ impl Object<'_> {
             Object::Pixels(_, object)
             | Object::Labels(object)
             | Object::Annotations(object)
+            | Object::Names(object)
             | Object::Files(object) => object.bytes,
             Object::Columns { bytes, .. } => *bytes,
         }
@@ -120,6 +123,9 @@ impl Object<'_> {
             }
             Object::Annotations(_) => {
                 dataset::load_instances(base, manifest)?;
+            }
+            Object::Names(_) => {
+                dataset::load_image_names(base, manifest)?;
             }
             Object::Files(object) => {
                 let name = format!("{} in {}", object.key, base.url());

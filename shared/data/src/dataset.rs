@@ -138,6 +138,19 @@ pub fn load_instances(base: &Base, manifest: &Manifest) -> Result<Option<Vec<Vec
     })
 }
 
+/// The names that the images had in the source; `None` if the dataset does not record them.
+pub fn load_image_names(base: &Base, manifest: &Manifest) -> Result<Option<Vec<String>>, Failure> {
+    let Some(object) = &manifest.names else {
+        return Ok(None);
+    };
+    let refused =
+        |why| unreadable::failure(format!("the names {} in {}", object.key, base.url()), "are", &why);
+    manifest
+        .parse_image_names(&base.get_shared(object)?)
+        .map(Some)
+        .map_err(refused)
+}
+
 pub fn load_pictures(base: &Base, manifest: &Manifest, images: Range<u32>) -> Result<Vec<Picture>, Failure> {
     let mut pictures = Vec::with_capacity(images.len());
     for_each_group(base, manifest, images, |pixels| {
@@ -279,6 +292,8 @@ mod tests {
             labels: object("labels", 4),
             annotations: None,
             jpeg_files: None,
+            names: None,
+            fit: Default::default(),
             skipped: Vec::new(),
             skipped_count: 0,
             notes: Vec::new(),

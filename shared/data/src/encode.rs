@@ -6,6 +6,7 @@ use anyhow::Context;
 use imgcalc_codec::codebook::{Codebook, is_codebook};
 use imgcalc_codec::{encoded, psnr};
 use imgcalc_program::printable_path;
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::Package;
 use rayon::prelude::*;
@@ -34,6 +35,8 @@ const PACKAGE_BYTES_MAX: u64 = 2 << 30;
 pub enum Form<'a> {
     /// Files that need nothing else to be read. Images are scaled to the size, if there is one.
     SelfContained(Format, Option<Size>),
+    /// The same, for images that are cropped or padded to the size.
+    Fitted(Format, Size, Fit),
     /// Files that can be read only with this codebook.
     Small(&'a Codebook),
 }
@@ -66,15 +69,20 @@ pub fn encode(input: &Path, out: &Path, form: Form) -> anyhow::Result<Vec<anyhow
 
 fn encode_file(job: &Job, form: Form) -> anyhow::Result<Encoded> {
     let source = image_file::read(&job.input).map_err(anyhow::Error::msg)?;
-    let (size, channels) = match form {
-        Form::SelfContained(_, size) => (size, None),
-        Form::Small(codebook) => (Some(codebook.layout().size()), Some(codebook.layout().channels())),
+    let (size, fit, channels) = match form {
+        Form::SelfContained(_, size) => (size, Fit::Stretch, None),
+        Form::Fitted(_, size, fit) => (Some(size), fit, None),
+        Form::Small(codebook) => (
+            Some(codebook.layout().size()),
+            codebook.image_fit(),
+            Some(codebook.layout().channels()),
+        ),
     };
-    let picture = image_file::decode(&source, size, channels)
+    let picture = image_file::decode_fitted(&source, size, fit, channels)
         .map_err(anyhow::Error::msg)?
         .picture;
     let (bytes, whole) = match form {
-        Form::SelfContained(format, _) => {
+        Form::SelfContained(format, _) | Form::Fitted(format, ..) => {
             encoded::encode(&picture, format).map(|bytes| (bytes.clone(), bytes))?
         }
         Form::Small(codebook) => {

@@ -11,17 +11,64 @@ const HUB: &str = "https://huggingface.co";
 const PYTORCH: &str = "https://download.pytorch.org";
 const CONNECT_SECONDS_MAX: u64 = 15;
 const SILENT_SECONDS_MAX: u64 = 60;
+/// The Hub counts requests in windows of five minutes.
+const WAIT_SECONDS_MAX: u64 = 301;
 
-/// Whether a string is a valid model name: `owner/name`.
+/// The server asks for a pause.
+#[derive(Debug, thiserror::Error)]
+#[error("the server limits requests, and asks to wait {} s", .0.as_secs())]
+struct RateLimited(Duration);
+
+/// Whether a string is a valid model name: `owner/name`, or `owner/name@revision`.
 pub fn is_model(text: &str) -> bool {
-    matches!(text.split_once('/'), Some((owner, name)) if is_name(owner) && is_name(name))
+    let (model, revision) = with_revision(text);
+    matches!(model.split_once('/'), Some((owner, name)) if is_name(owner) && is_name(name))
+        && revision.split('/').all(is_name)
 }
 
-/// The latest version of a model file, or `None` if there is no such file. Must not be called in async code.
+fn with_revision(model: &str) -> (&str, &str) {
+    model.split_once('@').unwrap_or((model, "main"))
+}
+
+/// A file of a model, or `None` if there is no such file. Must not be called in async code.
 pub fn download(model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
-    let url = format!("{}/{model}/resolve/main/{file}", endpoint("HF_ENDPOINT", HUB));
-    let token = std::env::var("HF_TOKEN").unwrap_or_default();
-    get(&url, Some(token.trim()), bytes_max)
+    let (model, revision) = with_revision(model);
+    let url = format!(
+        "{}/{model}/resolve/{}/{file}",
+        endpoint("HF_ENDPOINT", HUB),
+        revision.replace('/', "%2F")
+    );
+    get(&url, Some(token().unwrap_or_default().trim()), bytes_max)
+}
+
+/// `HF_TOKEN`, or else the token that `hf auth login` has stored.
+fn token() -> Option<String> {
+    let set = |variable: &str| std::env::var(variable).ok().filter(|value| !value.is_empty());
+    let path = |variable: &str| imgcalc_program::arguments::local(set(variable)?).ok();
+    let stored = || {
+        let is_off = |value: String| ["1", "true", "on", "yes"].contains(&&*value.to_lowercase());
+        let cache = || path("XDG_CACHE_HOME").or_else(|| Some(std::env::home_dir()?.join(".cache")));
+        let home = || path("HF_HOME").or_else(|| Some(cache()?.join("huggingface")));
+        let file = path("HF_TOKEN_PATH").or_else(|| Some(home()?.join("token")))?;
+        std::fs::read_to_string(file)
+            .ok()
+            .filter(|_| !set("HF_HUB_DISABLE_IMPLICIT_TOKEN").is_some_and(is_off))
+    };
+    set("HF_TOKEN").or_else(stored)
+}
+
+/// The pause that a response asks for: `RateLimit: "resolvers";r=0;t=55`, or `Retry-After: 55`.
+fn pause(headers: &http::HeaderMap) -> Option<Duration> {
+    let header = |name: &str| headers.get(name)?.to_str().ok();
+    let window = header("ratelimit").and_then(|fields| {
+        fields
+            .split([';', ','])
+            .find_map(|field| field.trim().strip_prefix("t="))
+    });
+    let seconds: u64 = window.or(header("retry-after"))?.trim().parse().ok()?;
+    Some(Duration::from_secs(
+        seconds.saturating_add(1).min(WAIT_SECONDS_MAX),
+    ))
 }
 
 /// Like [`download`], for a file of torchvision's weights.
@@ -45,7 +92,16 @@ fn get(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result<Option<
         .enable_all()
         .build()?;
     let fetch = || fetch(url, token, bytes_max);
-    let fetched = fetch.retry(ExponentialBuilder::default()).when(is_transient);
+    let fetched = fetch
+        .retry(ExponentialBuilder::default())
+        .when(is_transient)
+        .adjust(|error, usual| {
+            let Some((limited, _)) = error.downcast_ref::<RateLimited>().zip(usual) else {
+                return usual;
+            };
+            imgcalc_program::note!("{limited}");
+            Some(limited.0)
+        });
     runtime
         .block_on(fetched)
         .with_context(|| format!("cannot download {url}"))
@@ -65,8 +121,11 @@ async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result
         StatusCode::NOT_FOUND => return Ok(None),
         status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) if token.is_some() => {
             bail!(
-                "{status}: check the name; if the model needs an account, set HF_TOKEN to your access token"
+                "{status}: check the name; if the model needs an account, run `hf auth login` or set HF_TOKEN"
             )
+        }
+        StatusCode::TOO_MANY_REQUESTS if let Some(pause) = pause(response.headers()) => {
+            bail!(RateLimited(pause))
         }
         _ => response = response.error_for_status()?,
     }
@@ -83,6 +142,9 @@ async fn fetch(url: &str, token: Option<&str>, bytes_max: u64) -> anyhow::Result
 
 /// Whether a retry can help: the connection failed, or the server reported an internal error or too many requests.
 fn is_transient(error: &anyhow::Error) -> bool {
+    if error.is::<RateLimited>() {
+        return true;
+    }
     let error = error.downcast_ref::<reqwest::Error>();
     error.is_some_and(|error| {
         let is_temporary =
@@ -96,11 +158,31 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_pause_comes_from_the_hubs_own_header_first() {
+        for (headers, seconds) in [
+            (
+                &[("ratelimit", r#""resolvers";r=0;t=55"#), ("retry-after", "9")][..],
+                Some(56),
+            ),
+            (&[("retry-after", "9")], Some(10)),
+            (&[("retry-after", "99999")], Some(WAIT_SECONDS_MAX)),
+            (&[("retry-after", "soon")], None),
+        ] {
+            let map = headers
+                .iter()
+                .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+            assert_eq!(pause(&map.collect()), seconds.map(Duration::from_secs));
+        }
+    }
+
+    #[test]
     fn names_of_models_have_an_owner() {
-        for name in ["timm/resnet18.a1_in1k", "microsoft/resnet-50"] {
+        for name in ["timm/resnet18.a1_in1k", "microsoft/resnet-50", "a/b@refs/pr/1"] {
             assert!(is_model(name), "{name}");
         }
-        for path in ["resnet18", "/a/b", "./b", "../b", "a/b/c", "a/", "a/b c", "~/b"] {
+        for path in [
+            "resnet18", "/a/b", "./b", "../b", "a/b/c", "a/", "a/b c", "~/b", "a/b@", "a/b@../c",
+        ] {
             assert!(!is_model(path), "{path}");
         }
     }

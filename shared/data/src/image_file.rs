@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-pub use imgcalc_codec::image_file::{Decoded, decode, jpeg};
+pub use imgcalc_codec::image_file::{Decoded, decode, decode_fitted, jpeg};
 
 /// Extensions that image files usually have.
 pub(crate) const EXTENSIONS: [&str; 15] = [
     "jpg", "jpeg", "jpe", "jfif", "mpo", "png", "apng", "webp", "bmp", "gif", "tif", "tiff", "heic", "heif",
     "avif",
 ];
-const FILE_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// Reads a file, or reports why it cannot be used.
 pub fn read(path: &Path) -> Result<Vec<u8>, String> {

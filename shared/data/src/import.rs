@@ -1,41 +1,55 @@
 //! Imports image files into a base as a dataset.
 //!
+//! ```text
+//! scan ─▶ containers ─▶ folders, tables or COCO files ─▶ one list of samples ─▶ plan ─▶ row groups ─▶ manifest
+//! ```
+//!
 //! Images are sorted by a hash of the seed and their name, and every class is divided among the splits. The
 //! same source therefore gives the same dataset on every machine. The dataset's name is written after the images; until
 //! then nothing is visible. An import may be interrupted at any moment: when run again, it resumes
 //! after the last row group that was written.
 
+mod blob;
 mod coco;
 mod columns;
+mod containers;
 mod copies;
 mod cursor;
-mod folder;
+mod doubts;
 mod groups;
 mod idx;
+mod index;
 mod layout;
 mod loaded;
+mod names;
 mod note;
+mod open;
 mod plan;
 mod record;
+mod samples;
 mod scan;
 mod source;
 mod split;
 mod survey;
 mod table;
 mod taker;
+mod text;
+mod unread;
+mod weigh;
 mod writer;
 
 use crate::sizes::ColumnsSizes;
 use crate::{Base, Observer, dataset};
-use anyhow::{Context, bail, ensure};
-use imgcalc_shared::dataset::{Manifest, NAME_RULE, is_name};
+use anyhow::{bail, ensure};
+use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, is_name};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
+use open::open_source;
 use plan::Plan;
 pub(crate) use record::RECORDS;
-use source::Source;
 pub use split::Split;
-use std::path::{Path, PathBuf};
-pub use survey::{Survey, survey};
+use std::path::PathBuf;
+pub use survey::{Example, Preview, Survey, preview, survey};
 
 /// Maximum length of a class name, in bytes.
 const CLASS_BYTES_MAX: usize = 1024;
@@ -45,14 +59,15 @@ pub const CONTENT: &str = "datasets/objects";
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// A folder with image files in class folders or listed in a table or in COCO's annotation files, or with
-    /// the IDX files of the MNIST family.
+    /// A folder, a zip, tar or Parquet file, or the URL of either in an object store.
     pub source: PathBuf,
     /// Name of the dataset. If the name already exists, it is reassigned to the new dataset.
     pub name: String,
-    /// Files are scaled to this size, even if that changes their aspect ratio; smaller IDX images are centred
-    /// and zero-padded. Defaults to 256x256 for files, and for IDX to their own size rounded up to a multiple of 8.
+    /// Defaults to 256x256 for files, and for IDX to their own size rounded up to a multiple of 8.
     pub size: Option<Size>,
+    /// By default, images are stretched, except that smaller IDX images get a border.
+    pub fit: Option<Fit>,
+    pub labels: Labels,
     /// Whether to store only luma. Defaults to true for IDX and to false for files.
     pub grey: Option<bool>,
     /// Applies only to the splits that the source lacks.
@@ -62,7 +77,7 @@ pub struct Options {
     /// Maximum number of images to import. It applies separately to the source's own
     /// validation and test images.
     pub limit: Option<u32>,
-    /// Class names of an IDX source, lowest label first. Defaults to the labels as digits.
+    /// Names for classes that are numbers, lowest label first. Defaults to the labels as digits.
     pub classes: Vec<String>,
     /// File name prefix of the IDX dataset to import, if a folder holds several.
     pub prefix: Option<String>,
@@ -72,9 +87,48 @@ pub struct Options {
     pub refuse_bad: bool,
 }
 
+/// Where the classes, splits and groups of a source are. Whatever is not given is worked out from the source. A column is named by
+/// its heading, or by its number from 1.
+#[derive(Clone, Debug, Default)]
+pub struct Labels {
+    /// The tables or COCO files to read, in the source or on this machine.
+    pub files: Vec<PathBuf>,
+    pub file_column: Option<String>,
+    /// One column with classes, or one for each class.
+    pub label_columns: Vec<String>,
+    /// `none` stands for no column.
+    pub split_column: Option<String>,
+    /// The values that mean training, validation and testing.
+    pub split_values: Vec<String>,
+    pub group_column: Option<String>,
+    /// The level of the class folders, from 1.
+    pub class_level: Option<u8>,
+    /// Whether COCO files give two corners of each box, instead of one corner and the sides.
+    pub corner_boxes: Option<bool>,
+}
+
+impl Labels {
+    /// The columns of classes, splits and groups that are named.
+    fn columns(&self) -> impl Iterator<Item = &str> {
+        let splits = self.split_column.iter().filter(|name| *name != "none");
+        self.label_columns
+            .iter()
+            .chain(splits)
+            .chain(&self.group_column)
+            .map(String::as_str)
+    }
+
+    fn names_a_table(&self) -> bool {
+        !self.files.is_empty() || self.columns().next().is_some() || self.file_column.is_some()
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct Imported {
     pub manifest: Manifest,
+    /// Those of the manifest's notes that give reason to doubt that the dataset is what the user meant.
+    pub warnings: Vec<Note>,
+    pub examples: Vec<Example>,
     /// Images decoded in this run.
     pub decoded: u64,
     /// Images that an earlier run had finished.
@@ -89,20 +143,13 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
         "{:?} cannot be the name of a dataset: {NAME_RULE}",
         options.name
     );
-    ensure!(
-        options.limit != Some(0),
-        "a limit of 0 leaves no images; use at least 1"
-    );
-    let source = open_source(options, base.folder().as_deref())
-        .with_context(|| format!("cannot import {}", options.source.display()))?;
-    source.classes.iter().try_for_each(|class| check_class(class))?;
-    let channels = if options.grey.unwrap_or(source.grey) { 1 } else { 3 };
-    let size = options.size.unwrap_or(source.size);
-    columns::check(&options.columns, size, channels)?;
+    let source = open_source(options, base.folder(), false, observer)?;
+    let shape = source.shape(options)?;
     let before = dataset::name_now(base, &options.name)?;
     base.check_conditions()?;
-    let plan = Plan::of(&source, options, observer)?;
-    let written = writer::write(base, &source, &plan, size, channels, options, observer)?;
+    let readers = source::readers(source.store.is_some())?;
+    let plan = Plan::of(&source, options, Some((&readers, observer)))?;
+    let written = writer::write(base, &source, &plan, shape, options, &readers, observer)?;
     let manifest = written.manifest;
     if let ([class], None) = (&manifest.classes[..], &manifest.annotations) {
         bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
@@ -122,6 +169,8 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     written.records.clear(base)?;
     Ok(Imported {
         manifest,
+        warnings: [&source.findings.warnings.0[..], &plan.warnings].concat(),
+        examples: survey::examples(&source, &plan),
         decoded: written.decoded,
         resumed: written.resumed,
         columns,
@@ -139,21 +188,25 @@ fn check_class(name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Opens the source of an import. `written` is the folder of the base, if it has one.
-fn open_source(options: &Options, written: Option<&Path>) -> anyhow::Result<Source> {
-    let path = &options.source;
-    let metadata = std::fs::metadata(path).context("it cannot be read")?;
-    if !metadata.is_dir() {
-        bail!("it is not a folder; import the folder that holds the class folders or IDX files");
+/// The name of each label from 0 to the largest.
+fn class_names(given: &[String], labels: impl Iterator<Item = usize> + Clone) -> anyhow::Result<Vec<String>> {
+    let (smallest, largest) = (labels.clone().min().unwrap_or(0), labels.max().unwrap_or(0));
+    if given.is_empty() {
+        return Ok((0..=largest).map(|label| label.to_string()).collect());
     }
-    if let Some(source) = idx::open(path, options)? {
-        return Ok(source);
+    for (place, name) in given.iter().enumerate() {
+        ensure!(!name.is_empty(), "one of the class names is empty");
+        ensure!(!given[..place].contains(name), "two classes are called {name:?}");
     }
-    if !options.classes.is_empty() {
-        bail!("class names are for IDX files; the classes of other files come from their folders or a table");
+    // The labels of EMNIST's letters begin at 1, and nobody names label 0.
+    if smallest == 1 && largest == given.len() {
+        return Ok([&["0".to_string()][..], given].concat());
     }
-    if let Some(prefix) = &options.prefix {
-        bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
-    }
-    folder::open(path, written)
+    ensure!(
+        largest < given.len(),
+        "there is a label {largest}, but the number of class names is {}; name all labels from {} to {largest}",
+        given.len(),
+        usize::from(smallest == 1)
+    );
+    Ok(given.to_vec())
 }

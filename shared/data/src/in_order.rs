@@ -12,13 +12,25 @@ use std::sync::mpsc::channel;
 pub(super) fn in_order<T: Send, E>(
     count: usize,
     ahead_max: usize,
+    wanted: usize,
+    work: impl Fn(usize) -> T + Sync,
+    take: impl FnMut(usize, T) -> Result<usize, E>,
+) -> Result<(), E> {
+    in_order_on(None, count, ahead_max, wanted, work, take)
+}
+
+/// Like [`in_order`], with these threads if there are any.
+pub(super) fn in_order_on<T: Send, E>(
+    threads: Option<&rayon::ThreadPool>,
+    count: usize,
+    ahead_max: usize,
     mut wanted: usize,
     work: impl Fn(usize) -> T + Sync,
     mut take: impl FnMut(usize, T) -> Result<usize, E>,
 ) -> Result<(), E> {
     let ended = AtomicBool::new(false);
     let (sender, results) = channel();
-    rayon::in_place_scope(|scope| {
+    in_scope(threads, |scope| {
         let mut started = 0;
         let mut waiting = BTreeMap::new();
         let mut take_all = || {
@@ -52,6 +64,13 @@ pub(super) fn in_order<T: Send, E>(
         ended.store(true, Relaxed);
         taken
     })
+}
+
+fn in_scope<'a, R>(threads: Option<&rayon::ThreadPool>, work: impl FnOnce(&rayon::Scope<'a>) -> R) -> R {
+    match threads {
+        Some(threads) => threads.in_place_scope(work),
+        None => rayon::in_place_scope(work),
+    }
 }
 
 #[cfg(test)]

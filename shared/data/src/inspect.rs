@@ -46,6 +46,14 @@ pub fn inspect(base: &Base, what: &str, deep: bool, observer: &dyn Observer) -> 
     let name = format!("{key} in {}", base.url());
     earlier::check(&name, &object)?;
     let mut report = kinds::report(&name, &object)?;
+    // Several names can refer to one manifest, which holds only the latest.
+    for (_, name) in report
+        .facts
+        .iter_mut()
+        .filter(|(fact, _)| *fact == "name" && is_name(what))
+    {
+        *name = what.into();
+    }
     if deep {
         manifest::check_objects(base, &object, &mut report, observer)?;
     }

@@ -223,6 +223,12 @@ pub(crate) fn has_extension(path: &Path, extensions: &[&str]) -> bool {
     extension.is_some_and(|extension| extensions.iter().any(|known| extension == *known))
 }
 
+fn starts_like_image(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(32).read_to_end(&mut start));
+    read.is_ok() && image::guess_format(&start).is_ok()
+}
+
 fn enter(folder: &Path, extensions: &[&str], found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     for entry in entries(folder)? {
         let path = entry.path();
@@ -231,7 +237,9 @@ fn enter(folder: &Path, extensions: &[&str], found: &mut Vec<PathBuf>) -> anyhow
             .with_context(|| format!("{} cannot be read", printable_path(&path)))?;
         if kind.is_dir() {
             enter(&path, extensions, found)?;
-        } else if kind.is_file() && has_extension(&path, extensions) {
+        } else if kind.is_file()
+            && (has_extension(&path, extensions) || extensions == EXTENSIONS && starts_like_image(&path))
+        {
             found.push(path);
         }
     }

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 pub const WEIGHTS_BYTES_MAX: u64 = 4 << 30;
 
 const WHAT: &str = "imgcalc-weights-file";
-const VERSION: u32 = 1;
+/// Only weights without an output layer need version 2.
+const VERSION: u32 = 2;
 
 /// Prefix of the keys that map names to weights files.
 pub const WEIGHTS_NAMES: &str = "weights/names";
@@ -32,7 +33,7 @@ pub struct WeightsFacts {
     pub net: Net,
     /// Number of input channels.
     pub channels: u16,
-    /// Number of outputs.
+    /// Number of outputs; 0 if the file has no output layer.
     pub classes: u16,
     /// What the net was trained on.
     pub representation: Representation,
@@ -68,8 +69,8 @@ impl WeightsFacts {
     }
 
     fn check(&self) -> Result<(), String> {
-        if self.channels == 0 || self.classes == 0 {
-            return Err("the number of channels or classes is 0".into());
+        if self.channels == 0 {
+            return Err("the number of channels is 0".into());
         }
         if !(1..=WEIGHTS_BYTES_MAX).contains(&self.bytes) {
             return Err(format!(
@@ -96,7 +97,7 @@ pub fn weights_name_key(name: &str) -> String {
 
 /// Serialises the facts for the object under [`weights_name_key`].
 pub fn seal_weights(facts: &WeightsFacts) -> Vec<u8> {
-    envelope::seal(WHAT, VERSION, facts)
+    envelope::seal(WHAT, if facts.classes == 0 { VERSION } else { 1 }, facts)
 }
 
 /// Reads the output of [`seal_weights`] and checks the values.

@@ -25,6 +25,7 @@ pub fn package(picture: &Picture, format: Format) -> anyhow::Result<Vec<u8>> {
         dataset: Digest::of(b"none"),
         task: TaskId(Digest::of(b"none")),
         codebook: None,
+        fit: Default::default(),
         first: None,
     };
     let net = Net::SmallResnet {

@@ -141,8 +141,7 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
         }
         let (name, stored) = (format!("images-{dataset}"), Stored::random(&mut dice));
         std::fs::write(site.join(&name), all)?;
-        let target =
-            json!({ "format": stored.format.to_string(), "size": stored.size, "channels": stored.channels });
+        let target = json!({ "format": stored.format.to_string(), "size": stored.size, "channels": stored.channels, "fit": stored.fit });
         let found = browser
             .execute_async(
                 ENCODE,

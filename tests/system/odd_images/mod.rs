@@ -7,6 +7,7 @@ use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{encoded, place};
 use imgcalc_data::import::Options;
 use imgcalc_data::{Base, columns};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size, Table};
 use imgcalc_tests::dice::Dice;
 use std::collections::BTreeSet;
@@ -24,6 +25,7 @@ pub struct Stored {
     pub format: Format,
     pub size: Size,
     pub channels: u16,
+    pub fit: Fit,
 }
 
 impl Stored {
@@ -55,13 +57,21 @@ impl Stored {
             format: family.format(keep, quant).expect("it is in range"),
             size,
             channels,
+            fit: [
+                Fit::Stretch,
+                Fit::Crop,
+                Fit::Pad,
+                Fit::Inset(Size { height: 6, width: 7 }),
+            ][dice.below(4) as usize],
         }
     }
 
     /// A codebook that is fitted to no images.
     pub fn codebook(self) -> Codebook {
         let layout = imgcalc_codec::Layout::new(self.format.family(), self.size, self.channels).unwrap();
-        Codebook::fit(layout, self.format, &[]).unwrap()
+        Codebook::fit(layout, self.format, &[])
+            .unwrap()
+            .with_image_fit(self.fit)
     }
 
     /// Checks that a client's `.ic` files contain exactly the integers that importing these image files gives.
@@ -70,6 +80,7 @@ impl Stored {
             format,
             size,
             channels,
+            ..
         } = self;
         let plane = format.plane(size);
         let values = usize::from(channels) * (plane.height * plane.width) as usize;
@@ -116,6 +127,7 @@ impl Stored {
             source: folder.path().into(),
             name: "odd".into(),
             size: Some(self.size),
+            fit: Some(self.fit),
             grey: Some(self.channels == 1),
             columns: vec![self.format],
             refuse_bad: true,

@@ -41,4 +41,4 @@ pub use shared_net::{SharedNet, TableLearner};
 pub use steps::step_times;
 pub use team::Team;
 pub use train::{Course, Init, Observer, Position, Trained, Wish, supernet, train};
-pub use weights::{as_safetensors, representation_of, weights_file_of};
+pub use weights::{Selected, as_safetensors, representation_of, select_weights, weights_file_of};

@@ -116,6 +116,7 @@ for name in sys.argv[1:]:
             dataset: Digest::of(b"d"),
             task: TaskId(Digest::of(b"t")),
             codebook: None,
+            fit: Default::default(),
             first: None,
         };
         let (shape, blocks, mut random) = (package.shape(), Blocks::from(format), Random::new(1, net.name()));

@@ -2,6 +2,7 @@
 
 mod file;
 mod pytorch;
+mod select;
 
 use crate::EngineError;
 use crate::container::{self, Refusal};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use file::read as read_file;
 pub use file::{representation_of, weights_file_of};
 pub use pytorch::as_safetensors;
+pub use select::{Selected, select as select_weights};
 
 const MAGIC: &str = "imgcalc-weights";
 const MEAN: &str = "input.mean";

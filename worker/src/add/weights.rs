@@ -1,18 +1,17 @@
 //! Checks a weights file and adds it to a base, for trainings to start from.
 
+mod model;
 mod torchvision;
 
 use anyhow::{Context, bail, ensure};
 use imgcalc_data::{Base, hub, local_files, nets};
-use imgcalc_engine::{Definition, as_safetensors, representation_of, weights_file_of};
+use imgcalc_engine::{
+    Definition, Selected, as_safetensors, representation_of, select_weights, weights_file_of,
+};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::{WEIGHTS_BYTES_MAX, WeightsFacts};
 use imgcalc_shared::training::{Net, Normalisation, Representation};
 use std::path::PathBuf;
-
-/// Name of a model's weights file on the Hub.
-const WEIGHTS_FILE: &str = "model.safetensors";
-const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
 /// Arguments that `imgcalc weights add` passes on; its help explains them.
 #[derive(Debug, clap::Args)]
@@ -28,6 +27,8 @@ pub struct Args {
     mean: Vec<f64>,
     #[arg(long, value_delimiter = ',')]
     std: Vec<f64>,
+    #[arg(long)]
+    prefix: Option<String>,
 }
 
 pub fn add(args: &Args) -> anyhow::Result<WeightsFacts> {
@@ -38,6 +39,8 @@ pub fn add(args: &Args) -> anyhow::Result<WeightsFacts> {
     let (bytes, expected) = args.load(definition.net())?;
     let refused = || format!("cannot add {}", args.file.display());
     let bytes = as_safetensors(bytes).with_context(refused)?;
+    let Selected { bytes, notes } =
+        select_weights(&definition, bytes, args.prefix.as_deref()).with_context(refused)?;
     let (channels, classes) = weights_file_of(&definition, known, &bytes).with_context(refused)?;
     let facts = WeightsFacts {
         digest: Digest::of(&bytes),
@@ -48,6 +51,9 @@ pub fn add(args: &Args) -> anyhow::Result<WeightsFacts> {
         representation: args.representation(&bytes, expected)?,
     };
     nets::publish_weights(&base, &args.name, &facts, bytes)?;
+    notes
+        .iter()
+        .for_each(|note| imgcalc_program::note!("{}", imgcalc_program::printable(note)));
     Ok(facts)
 }
 
@@ -62,14 +68,7 @@ impl Args {
         if self.file.exists() || !hub::is_model(&name) {
             return Ok((local_files::read(&self.file, WEIGHTS_BYTES_MAX)?, None));
         }
-        let missing = || {
-            format!(
-                "{name} is not a local file, and the Hugging Face Hub has no {WEIGHTS_FILE} in a model of that name"
-            )
-        };
-        let bytes = hub::download(&name, WEIGHTS_FILE, WEIGHTS_BYTES_MAX)?.with_context(missing)?;
-        let config = hub::download(&name, "config.json", CONFIG_BYTES_MAX)?.unwrap_or_default();
-        Ok((bytes, normalisation_of(&config)))
+        model::download(&name, net)
     }
 
     /// What the weights were trained on. For pictures, a normalisation given on the command line overrides the
@@ -104,16 +103,6 @@ impl Args {
         normalisation.check()?;
         Ok(Representation::Picture(normalisation))
     }
-}
-
-/// The normalisation in the `config.json` of a timm model.
-fn normalisation_of(config: &[u8]) -> Option<Normalisation> {
-    let config: serde_json::Value = serde_json::from_slice(config).ok()?;
-    serde_json::from_value(serde_json::json!({
-        "mean": config["pretrained_cfg"]["mean"],
-        "std": config["pretrained_cfg"]["std"],
-    }))
-    .ok()
 }
 
 /// The net given by name or as JSON. For a script, also its channels and classes.

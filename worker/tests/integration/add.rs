@@ -207,6 +207,10 @@ fn mirror(folder: &'static str, files: Vec<(&'static str, Vec<u8>)>) -> String {
             while lines.read_line(&mut request).unwrap() > 2 {}
             let expected = format!("GET /{folder}/{name} ");
             assert!(request.starts_with(&expected), "{request}");
+            assert_eq!(
+                request.contains("Bearer stored-token"),
+                folder.contains("resolve")
+            );
             let head = format!(
                 "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
                 bytes.len()
@@ -232,15 +236,21 @@ fn weights_from_the_hub_come_with_their_normalisation() {
     let weights = safetensors::serialize(arrays, None).unwrap();
     let config = br#"{"pretrained_cfg": {"mean": [0.5, 0.5, 0.4], "std": [0.25, 0.25, 0.5]}}"#;
     let hub = mirror(
-        "test/tiny/resolve/main",
-        vec![("model.safetensors", weights), ("config.json", config.into())],
+        "test/tiny/resolve/v2",
+        vec![("config.json", config.into()), ("model.safetensors", weights)],
     );
     let (net, url) = (serde_json::to_string(&net).unwrap(), world.url());
+    let home = tempfile::tempdir().unwrap();
+    std::fs::write(home.path().join("token"), "stored-token\n").unwrap();
     let output = program()
+        .env("HF_HOME", home.path())
+        .env_remove("HF_TOKEN")
+        .env_remove("HF_TOKEN_PATH")
+        .env_remove("HF_HUB_DISABLE_IMPLICIT_TOKEN")
         .env("HF_ENDPOINT", hub)
         .args([
             "add-weights",
-            "test/tiny",
+            "test/tiny@v2",
             "--base",
             &url,
             "--name",

@@ -2,33 +2,32 @@
 
 use super::progress::{Display, stopped};
 use super::sizes;
+use super::source::SourceArgs;
 use crate::output::{self, Output};
 use imgcalc_client::units::{self, parse_size};
 use imgcalc_data::Base;
-use imgcalc_data::import::{Imported, Options, Split};
-use imgcalc_shared::dataset::{ObjectRef, Skipped, Splits};
+use imgcalc_data::import::{Example, Imported, Options, Preview, Split, preview};
+use imgcalc_shared::dataset::{Note, ObjectRef, Skipped, Splits};
 use imgcalc_shared::format::{Format, Size};
 use serde_json::json;
-use std::path::PathBuf;
 
 /// Maximum number of skipped images named in the text output. The JSON output names more.
 const SHOWN_MAX: usize = 5;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Folder with one subfolder of image files per class, optionally grouped under folders such as train, val and
-    /// test; or a folder with images and a labels.csv table (file, class); or a folder with images and annotations
-    /// in COCO format; or a folder with IDX files of the MNIST family
-    /// (train-images-idx3-ubyte and so on, plain or .gz).
-    source: PathBuf,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Show how the source is understood, and write nothing.
+    #[arg(long)]
+    dry_run: bool,
     /// Base to write the dataset to: a folder or s3://bucket/prefix.
-    #[arg(long)]
-    base: String,
+    #[arg(long, required_unless_present = "dry_run")]
+    base: Option<String>,
     /// Name of the dataset; an existing name is reassigned to the new dataset.
-    #[arg(long)]
-    name: String,
-    /// Size of every image, HEIGHTxWIDTH or one number for both. Image files are scaled to it without
-    /// cropping; smaller IDX images are centred and padded with zeros [default: 256 for files; for IDX their own size,
+    #[arg(long, required_unless_present = "dry_run")]
+    name: Option<String>,
+    /// Size of every image, HEIGHTxWIDTH or one number for both. [default: 256 for files; for IDX their own size,
     /// rounded up to a multiple of 8].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     size: Option<Size>,
@@ -38,8 +37,8 @@ pub(super) struct Args {
     /// Store three channels; the default for files.
     #[arg(long, alias = "color")]
     colour: bool,
-    /// Percentages of each class for training, validation and testing. Splits that the source already has, as
-    /// folders or as IDX files (t10k), stay as they are; the others are taken from its training images.
+    /// Percentages of each class for training, validation and testing. Splits that the source already has
+    /// stay as they are; the others are taken from its training images.
     #[arg(long, value_name = "TRAIN/VALIDATION[/TEST]", default_value_t)]
     split: Split,
     /// Seed for the order of the images, which determines the split that each image goes to.
@@ -49,13 +48,6 @@ pub(super) struct Args {
     /// images, the limit applies to each of these splits separately.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
-    /// Class names of an IDX source, separated by commas, lowest label first [default: the labels as digits].
-    #[arg(long, value_name = "A,B,…", value_delimiter = ',')]
-    classes: Vec<String>,
-    /// If the folder contains several IDX datasets, import the one whose file names have this prefix, for example
-    /// emnist-letters.
-    #[arg(long)]
-    prefix: Option<String>,
     /// Also create the columns of these formats, for example 1x1-b8-k8-q50,1x1-b32-k16-q50. Columns also
     /// serve every smaller keep, and q1 columns serve every quantisation factor but are 3 to 18 times as large as q50
     /// columns. A build creates missing columns automatically.
@@ -77,20 +69,27 @@ enum OnBad {
 }
 
 pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
-    let base = Base::open(&arguments.base)?;
     let options = Options {
-        source: arguments.source,
-        name: arguments.name,
         size: arguments.size,
         grey: (arguments.grey || arguments.colour).then_some(arguments.grey),
         split: arguments.split,
         seed: arguments.seed,
         limit: arguments.limit,
-        classes: arguments.classes,
-        prefix: arguments.prefix,
         columns: arguments.columns,
         refuse_bad: arguments.on_bad == OnBad::Refuse,
+        ..arguments.source.options(arguments.name.unwrap_or_default())
     };
+    let base = arguments.base.unwrap_or_default();
+    if arguments.dry_run {
+        let folder = imgcalc_program::arguments::local(&base).ok();
+        let preview = preview(folder, &options, &Display::new())?;
+        arguments
+            .output
+            .print(&preview, |preview| output::facts(reading(preview, Vec::new())))?;
+        imgcalc_program::note!("nothing was written; only the import itself finds damaged images and copies");
+        return Ok(());
+    }
+    let base = Base::open(&base)?;
     let imported = with_progress(&base, &options)?;
 
     let manifest = &imported.manifest;
@@ -101,6 +100,7 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         "digest": manifest.digest,
         "base": base.url(),
         "size": manifest.size,
+        "fit": manifest.fit,
         "channels": manifest.channels,
         "classes": manifest.classes,
         "splits": manifest.splits,
@@ -113,6 +113,8 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         "skipped_count": manifest.skipped_count,
         "skipped": manifest.skipped,
         "notes": manifest.notes,
+        "warnings": imported.warnings,
+        "examples": imported.examples,
         "decoded": imported.decoded,
         "resumed": imported.resumed,
         "columns": imported.columns,
@@ -133,65 +135,108 @@ pub(crate) fn with_progress(base: &Base, options: &Options) -> anyhow::Result<Im
 
 pub(crate) fn text(imported: &Imported, url: &str) -> String {
     let manifest = &imported.manifest;
-    let Splits {
-        train,
-        validation,
-        test,
-    } = manifest.splits;
-    let Size { height, width } = manifest.size;
-    let colour = if manifest.channels == 1 { "grey" } else { "colour" };
-    let classes = &manifest.classes;
-    let named = classes.iter().take(10).map(String::as_str);
-    let more = (classes.len() > 10).then_some("…");
-    let named: Vec<&str> = named.chain(more).collect();
     let stored = manifest.images.iter().chain([&manifest.labels]);
-    let stored = stored.map(|object| object.bytes as f64).sum();
-    let mut facts = vec![
-        ("dataset", manifest.name.clone()),
-        ("digest", manifest.digest.to_string()),
-        ("base", url.to_string()),
-        (
-            "images",
-            format!("{train} train, {validation} validation, {test} test"),
-        ),
-        ("size", format!("{height}x{width} {colour}")),
-        ("classes", format!("{} ({})", classes.len(), named.join(", "))),
-        ("source files", units::bytes(manifest.source_bytes as f64)),
-        ("stored", units::bytes(stored)),
-    ];
+    let mut more = vec![(
+        "stored",
+        units::bytes(stored.map(|object| object.bytes as f64).sum()),
+    )];
     if let Some(annotations) = &manifest.annotations {
-        facts.push((
+        more.push((
             "boxes",
             format!("{} ({} with masks)", annotations.instances, annotations.masks),
         ));
     }
     if imported.resumed > 0 {
-        facts.push(("not decoded again", format!("{} images", imported.resumed)));
+        more.push(("not decoded again", format!("{} images", imported.resumed)));
     }
-    facts.extend(
+    more.extend(
         manifest
             .jpeg_files
             .iter()
             .map(|files| ("kept files", units::bytes(files.bytes as f64))),
     );
-    facts.push(("skipped", manifest.skipped_count.to_string()));
-    let shown = examples(&manifest.skipped);
-    let more = manifest.skipped_count - shown.len() as u64;
-    facts.extend(
-        shown
+    let result = Preview {
+        size: manifest.size,
+        fit: manifest.fit,
+        channels: manifest.channels,
+        classes: manifest.classes.clone(),
+        splits: manifest.splits,
+        source_bytes: manifest.source_bytes,
+        skipped_count: manifest.skipped_count,
+        skipped: manifest.skipped.clone(),
+        notes: manifest
+            .notes
             .iter()
-            .map(|skipped| ("", format!("{}: {}", skipped.name, skipped.reason))),
-    );
-    if more > 0 {
-        facts.push(("", format!("and {more} more")));
-    }
-    let headings = std::iter::once("notes").chain(std::iter::repeat(""));
-    facts.extend(
-        headings
-            .zip(&manifest.notes)
-            .map(|(heading, note)| (heading, note.to_string())),
-    );
+            .filter(|note| !imported.warnings.contains(note))
+            .cloned()
+            .collect(),
+        warnings: imported.warnings.clone(),
+        examples: imported.examples.clone(),
+    };
+    let mut facts = vec![
+        ("dataset", manifest.name.clone()),
+        ("digest", manifest.digest.to_string()),
+        ("base", url.to_string()),
+    ];
+    facts.extend(reading(&result, more));
     output::sections([output::facts(facts), sizes::table(&imported.columns)])
+}
+
+/// How a source was understood. `more` is what only a real import knows.
+fn reading(result: &Preview, more: Vec<(&'static str, String)>) -> Vec<(&'static str, String)> {
+    let Splits {
+        train,
+        validation,
+        test,
+    } = result.splits;
+    let (Size { height, width }, classes) = (result.size, &result.classes);
+    let colour = if result.channels == 1 { "grey" } else { "colour" };
+    let named = classes.iter().take(10).map(String::as_str);
+    let named = Vec::from_iter(named.chain((classes.len() > 10).then_some("…")));
+    let mut facts = vec![
+        (
+            "images",
+            format!("{train} train, {validation} validation, {test} test"),
+        ),
+        ("size", format!("{height}x{width} {colour}")),
+        ("fit", result.fit.to_string()),
+        ("classes", format!("{} ({})", classes.len(), named.join(", "))),
+        ("source files", units::bytes(result.source_bytes as f64)),
+    ];
+    facts.extend(more);
+    let mut add = |heading: &'static str, lines: Vec<String>| {
+        facts.extend(std::iter::once(heading).chain(std::iter::repeat("")).zip(lines));
+    };
+    let example = |one: &Example| {
+        let group = one
+            .group
+            .as_ref()
+            .map_or(String::new(), |group| format!(", group {group}"));
+        let classes = if one.classes.is_empty() {
+            "no boxes".into()
+        } else {
+            one.classes.join(", ")
+        };
+        format!("{}: {classes} ({}{group})", one.name, one.split)
+    };
+    add("examples", result.examples.iter().map(example).collect());
+    let shown = examples(&result.skipped);
+    let rest = result.skipped_count - shown.len() as u64;
+    let shown = shown
+        .iter()
+        .map(|skipped| format!("{}: {}", skipped.name, skipped.reason));
+    let rest = (rest > 0).then(|| format!("and {rest} more"));
+    add(
+        "skipped",
+        [result.skipped_count.to_string()]
+            .into_iter()
+            .chain(shown)
+            .chain(rest)
+            .collect(),
+    );
+    add("notes", result.notes.iter().map(Note::to_string).collect());
+    add("warnings", result.warnings.iter().map(Note::to_string).collect());
+    facts
 }
 
 /// A few skipped images, with as many different reasons as possible.

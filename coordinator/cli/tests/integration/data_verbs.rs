@@ -91,10 +91,10 @@ fn verify_reads_everything_and_names_every_damaged_object() {
     let pets = pets();
     let verify = ["data", "verify", "pets", "--base", &pets.url];
     let good = json(&verify);
-    // Manifest, pixels, labels, kept files and two columns.
+    // Manifest, pixels, labels, names, kept files and two columns.
     assert_eq!(
         (&good["objects"], good["damaged"].as_array().unwrap().len()),
-        (&6.into(), 0)
+        (&7.into(), 0)
     );
     assert!(stdout(&verify).contains("nothing"));
 
@@ -102,6 +102,7 @@ fn verify_reads_everything_and_names_every_damaged_object() {
     let objects = [
         pets.manifest.images[0].key.clone(),
         pets.manifest.labels.key.clone(),
+        pets.manifest.names.clone().unwrap().key,
         jpeg_files.key.clone(),
         pets.column("1x1-b8-k6-q1"),
         pets.column("1x1-b16-k3-q20"),

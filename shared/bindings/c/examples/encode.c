@@ -2,6 +2,8 @@
  *
  *     encode photo.ppm 1x1-b32-k8-q50 256x256x3 photo.ic
  *
+ * If its images were cropped or padded, add its fit, as in 256x256x3,crop.
+ *
  * For a small file, give the net's codebook and a dash instead:
  *
  *     encode photo.ppm net.codebook - photo.ic
@@ -52,7 +54,8 @@ int main(int count, char **arguments) {
     }
     for (char **photo = arguments + 1; photo + 3 < arguments + count; photo += 4) {
         size_t rows = 0, columns = 0, channels = 0;
-        sscanf(photo[2], "%zux%zux%zu", &rows, &columns, &channels);
+        char fit[32] = "";
+        sscanf(photo[2], "%zux%zux%zu,%31s", &rows, &columns, &channels, fit);
         imgcalc_image image = read_image(photo[0]);
         if (!image.pixels) {
             fprintf(stderr, "%s: cannot be read as a binary PPM or PGM file with 8 bits per value\n", photo[0]);
@@ -60,7 +63,8 @@ int main(int count, char **arguments) {
             continue;
         }
         imgcalc_file encoded = strcmp(photo[2], "-") == 0 ? encode_small(image, photo[1])
-                                                          : imgcalc_encode(image, photo[1], rows, columns, channels);
+                               : fit[0] ? imgcalc_encode_fitted(image, photo[1], fit, rows, columns, channels)
+                                        : imgcalc_encode(image, photo[1], rows, columns, channels);
         FILE *out = encoded.error ? NULL : fopen(photo[3], "wb");
         int written = out && fwrite(encoded.bytes, 1, encoded.length, out) == encoded.length;
         if (out && fclose(out) != 0)

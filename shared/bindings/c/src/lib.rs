@@ -3,6 +3,7 @@
 use imgcalc_codec::Picture;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::encoded::{self, EncodedError};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use safer_ffi::prelude::*;
 
@@ -32,7 +33,21 @@ fn imgcalc_encode(
     columns: usize,
     channels: usize,
 ) -> File {
-    file(encode(image, format, [rows, columns, channels]))
+    file(encode(image, format, Fit::Stretch, [rows, columns, channels]))
+}
+
+#[ffi_export]
+fn imgcalc_encode_fitted(
+    image: Image<'_>,
+    format: Option<char_p::Ref<'_>>,
+    fit: Option<char_p::Ref<'_>>,
+    rows: usize,
+    columns: usize,
+    channels: usize,
+) -> File {
+    let fit = fit.ok_or("the pointer to the fit is NULL".to_string());
+    let fit = fit.and_then(|fit| String::from_utf8_lossy(fit.to_bytes()).parse());
+    file(fit.and_then(|fit| encode(image, format, fit, [rows, columns, channels])))
 }
 
 #[ffi_export]
@@ -58,7 +73,12 @@ fn imgcalc_free(file: File) {
     drop(file);
 }
 
-fn encode(image: Image<'_>, format: Option<char_p::Ref<'_>>, to: [usize; 3]) -> Result<Vec<u8>, String> {
+fn encode(
+    image: Image<'_>,
+    format: Option<char_p::Ref<'_>>,
+    fit: Fit,
+    to: [usize; 3],
+) -> Result<Vec<u8>, String> {
     let picture = picture(image)?;
     let format = format.ok_or("the pointer to the format is NULL")?;
     // C strings are not guaranteed to be UTF-8.
@@ -69,7 +89,7 @@ fn encode(image: Image<'_>, format: Option<char_p::Ref<'_>>, to: [usize; 3]) -> 
     let encode = || -> Result<Vec<u8>, EncodedError> {
         // Scales first and then converts the channels, as hosts and imports do. The other order would round differently.
         let picture = picture
-            .scaled(size(rows, columns))?
+            .fitted(size(rows, columns), fit)?
             .with_channels(narrow(channels))?;
         encoded::encode(&picture, format)
     };

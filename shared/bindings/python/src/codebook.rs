@@ -27,6 +27,12 @@ impl PyCodebook {
         (PyFormat(self.0.format()), (height, width), layout.channels())
     }
 
+    /// How images are brought to its size.
+    #[getter]
+    fn image_fit(&self) -> String {
+        self.0.image_fit().to_string()
+    }
+
     /// Encodes pixels (rows × columns × channels) as a small file.
     fn encode(&self, py: Python<'_>, image: PyReadonlyArray3<'_, u8>) -> PyResult<Vec<u8>> {
         let picture = picture(&image)?;
@@ -40,17 +46,19 @@ impl PyCodebook {
 }
 
 /// The bytes of the codebook that suits images with these values (images × values).
-#[pyfunction]
+#[pyfunction(signature = (values, format, size, channels, fit = "stretch"))]
 pub fn fit_codebook(
     values: PyReadonlyArray2<'_, i16>,
     format: &PyFormat,
     size: (u32, u32),
     channels: u16,
+    fit: &str,
 ) -> PyResult<Vec<u8>> {
     let (height, width) = size;
     let layout = Layout::new(format.0.family(), Size { height, width }, channels).map_err(data_error)?;
     let images = Vec::from_iter(values.as_array().rows().into_iter().map(|row| row.to_vec()));
     Ok(Codebook::fit(layout, format.0, &images)
         .map_err(data_error)?
+        .with_image_fit(fit.parse().map_err(data_error)?)
         .to_bytes())
 }

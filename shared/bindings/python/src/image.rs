@@ -48,16 +48,31 @@ pub fn is_encoded(file: &[u8]) -> bool {
 }
 
 /// Decodes an image file to pixels (rows × columns × channels), then scales and converts them, exactly as an import does.
-#[pyfunction]
+#[pyfunction(signature = (file, size, channels, fit = "stretch"))]
 pub fn read_image<'py>(
     py: Python<'py>,
     file: &[u8],
     size: Option<(u32, u32)>,
     channels: Option<u16>,
+    fit: &str,
 ) -> PyResult<Bound<'py, PyArray3<u8>>> {
+    let fit = fit.parse().map_err(data_error)?;
     let size = size.map(|(height, width)| Size { height, width });
-    let decoded = py.detach(|| image_file::decode(file, size, channels));
+    let decoded = py.detach(|| image_file::decode_fitted(file, size, fit, channels));
     pixels(py, decoded.map_err(data_error)?.picture)
+}
+
+/// Stretches, crops or pads pixels (rows × columns × channels) to a size (rows, columns).
+#[pyfunction]
+pub fn fit_image<'py>(
+    py: Python<'py>,
+    image: PyReadonlyArray3<'_, u8>,
+    size: (u32, u32),
+    fit: &str,
+) -> PyResult<Bound<'py, PyArray3<u8>>> {
+    let (picture, fit, (height, width)) = (picture(&image)?, fit.parse().map_err(data_error)?, size);
+    let fitted = py.detach(|| picture.fitted(Size { height, width }, fit));
+    pixels(py, fitted.map_err(data_error)?)
 }
 
 /// Encodes pixels (rows × columns × channels) as an `.ic` file, after scaling them to a size (rows, columns) and converting

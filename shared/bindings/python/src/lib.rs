@@ -37,7 +37,9 @@ mod _imgcalc {
     #[pymodule_export]
     use super::format::PyFormat;
     #[pymodule_export]
-    use super::image::{decode, decode_image, encode, encode_batch, is_encoded, read_image, values};
+    use super::image::{
+        decode, decode_image, encode, encode_batch, fit_image, is_encoded, read_image, values,
+    };
     #[pymodule_export]
     use super::location::{folder_url, location};
     #[pymodule_export]

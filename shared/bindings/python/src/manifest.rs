@@ -75,6 +75,12 @@ impl PyManifest {
         (self.0.size.height, self.0.size.width)
     }
 
+    /// How the images were brought to that size.
+    #[getter]
+    fn fit(&self) -> String {
+        self.0.fit.to_string()
+    }
+
     /// 1 (grey) or 3 (colour).
     #[getter]
     fn channels(&self) -> u16 {

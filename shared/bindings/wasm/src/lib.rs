@@ -7,6 +7,7 @@
 
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Picture, encoded, image_file};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use std::sync::{Mutex, MutexGuard};
 
@@ -34,7 +35,7 @@ pub extern "C" fn length() -> usize {
 }
 
 /// The buffer starts with the image: the contents of a file, or RGBA pixels if `rows` is not 0. The format name
-/// follows. Returns whether encoding succeeded.
+/// follows, then a line break and the fit. Returns whether encoding succeeded.
 #[unsafe(no_mangle)]
 pub extern "C" fn encode(
     bytes: usize,
@@ -79,6 +80,7 @@ fn encoded_small(image: &[u8], from: Size, codebook: &[u8]) -> Result<Vec<u8>, S
         image,
         from,
         codebook.layout().size(),
+        codebook.image_fit(),
         codebook.layout().channels(),
     )?;
     codebook.encode(picture).map_err(|error| error.to_string())
@@ -86,17 +88,19 @@ fn encoded_small(image: &[u8], from: Size, codebook: &[u8]) -> Result<Vec<u8>, S
 
 fn encoded_as(image: &[u8], from: Size, format: &[u8], to: Size, channels: u16) -> Result<Vec<u8>, String> {
     let format = String::from_utf8_lossy(format);
+    let (format, fit) = format.rsplit_once('\n').unwrap_or((&format, "stretch"));
     let format: Format = format.parse().map_err(|error| format!("{error}"))?;
-    encoded::encode(&picture(image, from, to, channels)?, format).map_err(|error| error.to_string())
+    encoded::encode(&picture(image, from, to, fit.parse()?, channels)?, format)
+        .map_err(|error| error.to_string())
 }
 
-fn picture(image: &[u8], from: Size, to: Size, channels: u16) -> Result<Picture, String> {
+fn picture(image: &[u8], from: Size, to: Size, fit: Fit, channels: u16) -> Result<Picture, String> {
     if from.height > 0 {
         // Scales first and then converts the channels, as hosts and imports do. The other order would round differently.
-        let scaled = image_file::opaque(image, from).scaled(to);
+        let scaled = image_file::opaque(image, from).fitted(to, fit);
         let picture = scaled.and_then(|scaled| scaled.with_channels(channels));
         picture.map_err(|error| error.to_string())
     } else {
-        Ok(image_file::decode(image, Some(to), Some(channels))?.picture)
+        Ok(image_file::decode_fitted(image, Some(to), fit, Some(channels))?.picture)
     }
 }

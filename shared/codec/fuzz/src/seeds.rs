@@ -208,6 +208,8 @@ pub fn manifests() -> Vec<Vec<u8>> {
         labels: object("labels", 22),
         annotations: None,
         jpeg_files: Some(object("jpeg", 9)),
+        names: None,
+        fit: Default::default(),
         skipped: vec![Skipped {
             name: "d.png".into(),
             reason: "it is empty".into(),
@@ -267,6 +269,7 @@ pub fn packages() -> Vec<Vec<u8>> {
         dataset: Digest::of(b"d"),
         task: TaskId(Digest::of(b"t")),
         codebook: None,
+        fit: Default::default(),
         first: Some(First {
             model: "first".into(),
             keep: 1,

@@ -98,6 +98,8 @@ fn the_bytes_of_manifests_are_unchanged() {
         labels: object("labels/0", 16),
         annotations: None,
         jpeg_files: Some(object("jpeg/0", 7)),
+        names: None,
+        fit: Default::default(),
         skipped: vec![],
         skipped_count: 3,
         notes: vec![],

@@ -100,6 +100,15 @@ fn taken_literally<'a>(text: &'a str, path: &Path) -> Option<&'a Path> {
         .then_some(literal)
 }
 
+/// Like [`without_secret`], but a path stays as it is.
+pub(crate) fn without_secret_in_url(text: &str) -> String {
+    if text.contains("://") {
+        without_secret(text)
+    } else {
+        text.into()
+    }
+}
+
 /// The text without the user name, password, query and fragment, even if it is not a valid URL.
 fn without_secret(text: &str) -> String {
     let text = text.split(['?', '#']).next().unwrap_or_default();

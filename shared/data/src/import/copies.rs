@@ -7,6 +7,7 @@ use super::source::{Part, Source};
 use crate::observer::{Observer, Step};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::Failure;
+use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::BTreeMap;
 
@@ -20,6 +21,7 @@ pub(super) type Id = (Part, u32);
 pub(super) fn find(
     source: &Source,
     images: Vec<Id>,
+    readers: &ThreadPool,
     observer: &dyn Observer,
 ) -> Result<Vec<Vec<Id>>, Failure> {
     let mut of_length: BTreeMap<u64, Vec<Id>> = BTreeMap::new();
@@ -28,10 +30,10 @@ pub(super) fn find(
         of_length.entry(length).or_default().push((part, index));
     }
     let groups: Vec<Vec<Id>> = of_length.into_values().filter(|group| group.len() > 1).collect();
-    let groups = refine(groups, observer, |(part, index)| {
+    let groups = refine(groups, readers, observer, |(part, index)| {
         source.pixels.sample(part, index)
     })?;
-    refine(groups, observer, |(part, index)| {
+    refine(groups, readers, observer, |(part, index)| {
         source.pixels.content(part, index)
     })
 }
@@ -39,6 +41,7 @@ pub(super) fn find(
 /// Divides groups into smaller ones with equal digests. Drops images that have no digest or a unique one.
 fn refine(
     groups: Vec<Vec<Id>>,
+    readers: &ThreadPool,
     observer: &dyn Observer,
     digest: impl Fn(Id) -> Option<Digest> + Sync,
 ) -> Result<Vec<Vec<Id>>, Failure> {
@@ -52,7 +55,8 @@ fn refine(
     let mut all: Vec<((usize, Digest), Id)> = Vec::with_capacity(members.len());
     for members in members.chunks(AT_ONCE) {
         step.check()?;
-        let digests: Vec<Option<Digest>> = members.par_iter().map(|(_, id)| digest(*id)).collect();
+        let digests: Vec<Option<Digest>> =
+            readers.install(|| members.par_iter().map(|(_, id)| digest(*id)).collect());
         for ((group, id), digest) in members.iter().zip(digests) {
             if let Some(digest) = digest {
                 all.push(((*group, digest), *id));

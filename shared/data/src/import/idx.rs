@@ -13,9 +13,9 @@ mod read;
 
 use super::Options;
 use super::loaded::Loaded;
-use super::note::note;
+use super::note::Findings;
 use super::scan::changed;
-use super::source::{Candidate, Part, Pixels, Source};
+use super::source::{Candidate, Part, Pixels, Shape, Source};
 use crate::local_files::entries;
 use anyhow::{Context, bail, ensure};
 use files::Files;
@@ -62,11 +62,20 @@ pub(super) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
         .strip_prefix(source)
         .ok()
         .filter(|inside| !inside.as_os_str().is_empty());
-    let notes = note("files are read from", inside.map(Path::display));
+    let mut findings = Findings::default();
+    findings
+        .notes
+        .add_all("files are read from", inside.map(Path::display));
+    let labels = candidates
+        .iter()
+        .flatten()
+        .map(|candidate| usize::from(candidate.label));
     Ok(Some(Source {
-        classes: class_names(&options.classes, &candidates)?,
+        classes: super::class_names(&options.classes, labels)?,
         skipped: Vec::new(),
-        notes: Vec::from_iter(notes),
+        findings,
+        groups: Vec::new(),
+        store: None,
         candidates,
         // The smallest block has a side of 8 pixels.
         size: Size {
@@ -103,18 +112,24 @@ fn find_folder(source: &Path) -> anyhow::Result<Option<PathBuf>> {
 }
 
 impl Pixels for Idx {
-    fn load(&self, part: Part, index: u32, size: Size, channels: u16) -> Result<Loaded, String> {
-        let pixels = self.image(part, index)?;
-        let fits = size.height >= self.size.height && size.width >= self.size.width;
-        let grey = if fits {
-            self.centred(&pixels, size)
-        } else {
-            self.shrunk(&pixels, size)
+    fn load(&self, part: Part, index: u32, shape: Shape) -> Result<Loaded, String> {
+        let picture = Picture {
+            size: self.size,
+            channels: 1,
+            samples: self.image(part, index)?.into_owned(),
         };
-        let samples = grey
-            .iter()
-            .flat_map(|&sample| std::iter::repeat_n(sample, channels.into()));
-        Ok(Loaded::of_pixels(samples.collect(), channels))
+        let picture = picture
+            .fitted(shape.size, shape.fit)
+            .and_then(|grey| grey.with_channels(shape.channels));
+        Ok(Loaded::of_pixels(
+            picture.map_err(|error| error.to_string())?.samples,
+            self.size,
+            shape,
+        ))
+    }
+
+    fn own_size(&self) -> Option<Size> {
+        Some(self.size)
     }
 
     fn content(&self, part: Part, index: u32) -> Option<Digest> {
@@ -127,28 +142,6 @@ impl Idx {
         let area = self.size.height as usize * self.size.width as usize;
         let image = self.pixels[part as usize].part(index, area);
         image.map_err(|error| format!("it cannot be read: {error}"))
-    }
-
-    /// Centres an image on zeros, the background of these datasets. If the padding is odd, the extra row or column
-    /// goes below or to the right.
-    fn centred(&self, pixels: &[u8], size: Size) -> Vec<u8> {
-        let Size { height, width } = self.size;
-        let (top, left) = ((size.height - height) / 2, (size.width - width) / 2);
-        let mut canvas = vec![0; size.height as usize * size.width as usize];
-        for (row, line) in pixels.chunks_exact(width as usize).enumerate() {
-            let start = (top as usize + row) * size.width as usize + left as usize;
-            canvas[start..start + line.len()].copy_from_slice(line);
-        }
-        canvas
-    }
-
-    fn shrunk(&self, pixels: &[u8], size: Size) -> Vec<u8> {
-        let picture = Picture {
-            size: self.size,
-            channels: 1,
-            samples: pixels.to_vec(),
-        };
-        picture.scaled(size).expect("both sizes are valid").samples
     }
 }
 
@@ -183,6 +176,7 @@ impl Images {
             name: format!("{part} image {index}"),
             label: label.iter().fold(0, |high, &low| high << 8 | u16::from(low)),
             bytes,
+            group: None,
         };
         Ok(Images {
             size: Size {
@@ -193,35 +187,6 @@ impl Images {
             candidates: values.chunks(width).enumerate().map(candidate).collect(),
         })
     }
-}
-
-/// The name of each label from 0 to the largest.
-fn class_names(given: &[String], candidates: &[Vec<Candidate>; 3]) -> anyhow::Result<Vec<String>> {
-    let labels = || {
-        candidates
-            .iter()
-            .flatten()
-            .map(|candidate| usize::from(candidate.label))
-    };
-    let (smallest, largest) = (labels().min().unwrap_or(0), labels().max().unwrap_or(0));
-    if given.is_empty() {
-        return Ok((0..=largest).map(|label| label.to_string()).collect());
-    }
-    for (place, name) in given.iter().enumerate() {
-        ensure!(!name.is_empty(), "one of the class names is empty");
-        ensure!(!given[..place].contains(name), "two classes are called {name:?}");
-    }
-    // The labels of EMNIST's letters begin at 1, and nobody names label 0.
-    if smallest == 1 && largest == given.len() {
-        return Ok([&["0".to_string()][..], given].concat());
-    }
-    ensure!(
-        largest < given.len(),
-        "there is a label {largest}, but the number of class names is {}; name all labels from {} to {largest}",
-        given.len(),
-        usize::from(smallest == 1)
-    );
-    Ok(given.to_vec())
 }
 
 /// A digest of the names, lengths and modification times of these files.

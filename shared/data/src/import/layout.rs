@@ -7,19 +7,20 @@
 //! pets/images/{cat,dog}         a folder above the classes
 //! ```
 
+use super::doubts::are_parts;
+use super::names::{components, folder_of, split_in, split_of, split_word, words};
+use super::scan::Entry;
 use super::source::Part;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// Words that do not help to identify a split, such as `set` in `training_set`.
-const FILLERS: [&str; 10] = [
-    "set", "data", "dataset", "image", "images", "img", "photos", "split", "label", "labels",
-];
-
-/// The meaning of the folders that directly contain images, in the order in which they were given.
 pub(super) struct Layout {
-    pub(super) roles: Vec<FolderRole>,
-    /// Names of the folders that stand for splits.
-    pub(super) splits: BTreeSet<String>,
+    /// One for each folder or image, in the order in which they were given.
+    pub(super) roles: Vec<Role>,
+    /// Names of the folders at the level of the splits, and what they stand for.
+    pub(super) splits: BTreeMap<String, Option<Part>>,
+    /// Whether folders or containers stand for splits.
+    pub(super) is_divided: bool,
     /// Names of the folders that merely contain all the others.
     pub(super) above: Vec<String>,
     /// Number of folders above the class folders.
@@ -27,77 +28,124 @@ pub(super) struct Layout {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FolderRole {
+pub(super) struct Role {
     /// `None` if its split is unknown although others have one.
     pub(super) part: Option<Part>,
-    pub(super) class: Option<String>,
+    pub(super) class: Option<Arc<str>>,
+    /// The folder inside the class folder.
+    inside: Option<Arc<str>>,
+}
+
+impl Layout {
+    /// The classes of the training images, or of all images if there are none, each with its subfolders.
+    pub(super) fn classes(&self) -> BTreeMap<&str, BTreeSet<&str>> {
+        let has_main = self.roles.iter().any(|role| role.part == Some(Part::Main));
+        let mut classes: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for role in self
+            .roles
+            .iter()
+            .filter(|role| !has_main || role.part == Some(Part::Main))
+        {
+            if let Some(class) = &role.class {
+                classes.entry(class).or_default().extend(role.inside.as_deref());
+            }
+        }
+        classes
+    }
+}
+
+/// Interprets the folders and containers of images. `class_level` counts from 1.
+pub(super) fn of_images(images: &[Entry], class_level: Option<u8>) -> Layout {
+    let folders = BTreeSet::from_iter(images.iter().map(|image| folder_of(image.path())));
+    let names = Vec::from_iter(folders.iter().map(|folder| components(folder)));
+    let layout = of(
+        &names,
+        class_level.map(|level| usize::from(level.saturating_sub(1))),
+    );
+    let roles = BTreeMap::from_iter(folders.into_iter().zip(&layout.roles));
+    let by_container = images.iter().any(|image| image.part.is_some());
+    // `images.zip` beside `test.zip` holds the training images.
+    let has_rest = layout.is_divided || !images.iter().any(|image| image.part == Some(Part::Main));
+    let role = |image: &Entry| {
+        let role = roles[folder_of(image.path())];
+        Role {
+            part: image.part.or(role.part.filter(|_| has_rest)),
+            ..role.clone()
+        }
+    };
+    Layout {
+        roles: images.iter().map(role).collect(),
+        is_divided: layout.is_divided || by_container,
+        ..layout
+    }
 }
 
 /// Interprets folders. Each is given as a list of path components.
-pub(super) fn of(folders: &[Vec<&str>]) -> Layout {
+fn of(folders: &[Vec<&str>], class_level: Option<usize>) -> Layout {
     let mut parts = vec![Some(Part::Main); folders.len()];
-    let (mut splits, mut above) = (BTreeSet::new(), Vec::new());
+    let (mut splits, mut above) = (BTreeMap::new(), Vec::new());
     let mut level = 0;
-    loop {
-        if splits.is_empty() && are_splits(folders, level) {
-            splits = assign(folders, level, &mut parts);
+    while class_level != Some(level) {
+        let names = BTreeSet::from_iter(folders.iter().filter_map(|names| names.get(level).copied()));
+        if let Some(found) = splits_at(folders, level).filter(|_| splits.is_empty()) {
+            splits = assign(folders, level, found, &mut parts);
         } else if let Some(name) = only_name(folders, level, &parts) {
             above.push(name.to_string());
+        } else if are_parts(&names) && folders.iter().all(|names| names.len() >= level + 2) {
+            above.push(format!("{} and the like", names.first().unwrap_or(&"")));
+        } else if class_level.is_some() {
+            above.push("*".into());
         } else {
             break;
         }
         level += 1;
     }
     let inside = folders.iter().all(|names| names.len() >= level + 2);
-    if splits.is_empty() && inside && are_splits(folders, level + 1) {
-        splits = assign(folders, level + 1, &mut parts);
+    if let Some(found) = splits_at(folders, level + 1).filter(|_| splits.is_empty() && inside) {
+        splits = assign(folders, level + 1, found, &mut parts);
     }
-    let class = |names: &Vec<&str>| names.get(level).map(|name| name.to_string());
-    let roles = folders.iter().map(class).zip(parts);
+    let role = |(names, part): (&Vec<&str>, Option<Part>)| {
+        let [class, inside] = [level, level + 1].map(|level| names.get(level).map(|&name| name.into()));
+        Role { part, class, inside }
+    };
     Layout {
-        roles: roles.map(|(class, part)| FolderRole { part, class }).collect(),
+        roles: folders.iter().zip(parts).map(role).collect(),
+        is_divided: !splits.is_empty(),
         splits,
         above,
         level,
     }
 }
 
-/// The split that a name stands for.
-pub(super) fn split_of(name: &str) -> Option<Part> {
-    let name = name.to_lowercase();
-    let words = name.split(|c: char| !c.is_alphanumeric());
-    let mut words = words.filter(|word| !word.is_empty() && !FILLERS.contains(word));
-    let (word, None) = (words.next()?, words.next()) else {
-        return None;
-    };
-    match word
-        .trim_end_matches(|c: char| c.is_ascii_digit())
-        .trim_end_matches("set")
-    {
-        "train" | "training" | "trn" => Some(Part::Main),
-        "val" | "valid" | "validation" | "validate" | "dev" | "eval" => Some(Part::Validation),
-        "test" | "testing" | "tst" => Some(Part::Test),
-        _ => None,
-    }
-}
-
-/// Whether the folders at a level are splits. If only one is named like a split, it may well be a class:
-/// `car`, `plane`, `train`.
-fn are_splits(folders: &[Vec<&str>], level: usize) -> bool {
-    let names = folders.iter().filter_map(|names| names.get(level));
-    let found: BTreeSet<Option<Part>> = names.map(|name| split_of(name)).collect();
+/// What the folders at a level stand for, if they are splits. If only one is named like a split, it may well be a class: `car`,
+/// `plane`, `train`. Names with more words must be the same but for the split, unlike `train-station` and `test-tube`.
+fn splits_at<'n>(folders: &[Vec<&'n str>], level: usize) -> Option<BTreeMap<&'n str, Option<Part>>> {
+    let names = BTreeSet::from_iter(folders.iter().filter_map(|names| names.get(level).copied()));
+    let rests = names
+        .iter()
+        .filter(|name| split_in(name).is_some())
+        .map(|name| Vec::from_iter(words(name).into_iter().filter(|word| split_word(word).is_none())));
+    let are_alike = BTreeSet::from_iter(rests).len() == 1;
+    let part = |name: &str| split_of(name).or(split_in(name).filter(|_| are_alike));
+    let splits = BTreeMap::from_iter(names.into_iter().map(|name| (name, part(name))));
+    let found = BTreeSet::from_iter(splits.values().copied());
     let known = found.iter().flatten().count();
-    known >= 2 && (found.contains(&Some(Part::Main)) || known == found.len())
+    (known >= 2 && (found.contains(&Some(Part::Main)) || known == found.len())).then_some(splits)
 }
 
-/// Assigns the splits that the folders at a level stand for, and returns their names.
-fn assign(folders: &[Vec<&str>], level: usize, parts: &mut [Option<Part>]) -> BTreeSet<String> {
-    let mut splits = BTreeSet::new();
+fn assign(
+    folders: &[Vec<&str>],
+    level: usize,
+    splits: BTreeMap<&str, Option<Part>>,
+    parts: &mut [Option<Part>],
+) -> BTreeMap<String, Option<Part>> {
     for (names, part) in folders.iter().zip(parts) {
-        *part = names.get(level).and_then(|name| split_of(name));
-        splits.extend(part.and_then(|_| names.get(level)).map(|name| name.to_string()));
+        *part = names.get(level).and_then(|name| splits[name]);
     }
     splits
+        .into_iter()
+        .map(|(name, part)| (name.into(), part))
+        .collect()
 }
 
 /// The name of the folder that all training images share at a level, if there are folders below it. The
@@ -131,8 +179,8 @@ mod tests {
             .split(' ')
             .map(|folder| folder.split('/').collect())
             .collect();
-        let layout = of(&folders);
-        let role = |role: &FolderRole| {
+        let layout = of(&folders, None);
+        let role = |role: &Role| {
             let part = match role.part {
                 Some(Part::Main) => "",
                 Some(Part::Validation) => "v:",
@@ -174,6 +222,21 @@ mod tests {
             ("train/cat train/dog", "cat dog", "train"),
             ("train/cat train/dog val/cat extra", "cat dog v:cat ?:-", ""),
             ("val/cat test/cat", "v:cat t:cat", ""),
+            (
+                "seg_train/a/cat seg_train/a/dog seg_test/b/cat seg_pred/c",
+                "cat dog t:cat ?:-",
+                "a",
+            ),
+            (
+                "FinalTraining/cat FinalTraining/dog FinalTest/cat",
+                "cat dog t:cat",
+                "",
+            ),
+            (
+                "part_1/cat part_1/dog part_2/cat",
+                "cat dog cat",
+                "part_1 and the like",
+            ),
             // Classes whose names look like split names.
             ("car plane train", "car plane train", ""),
             ("train-station test-tube", "train-station test-tube", ""),

@@ -1,17 +1,23 @@
 //! An image as loaded from the source of an import.
 
+use super::source::Shape;
 use crate::image_file;
 use crate::pixels::Image;
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// An image counts as a single colour if the levels of each channel differ by less than this.
 const LEVELS_MIN: u8 = 16;
+/// Proportions that differ from the dataset's by this factor are noted.
+const DISTORTION_MIN: f64 = 1.5;
 
 pub(super) struct Loaded {
     pub(super) image: Image,
     pub(super) remarks: Vec<Remark>,
+    /// Size of the upright image in its source.
+    pub(super) source_size: Size,
 }
 
 /// Something about an image that the user may not expect.
@@ -19,6 +25,9 @@ pub(super) struct Loaded {
 pub(super) enum Remark {
     OneColour,
     FewBits,
+    Stretched,
+    Cropped,
+    Padded,
 }
 
 /// Names of the images with each remark.
@@ -30,28 +39,59 @@ impl Remark {
         match self {
             Remark::OneColour => "images that are entirely or almost entirely one colour",
             Remark::FewBits => "16-bit images that use only 8, 10 or 12 bits, and were read as such",
+            Remark::Stretched => {
+                "images whose proportions change by a factor of 1.5 or more (--fit crop or --fit pad keeps them)"
+            }
+            Remark::Cropped => "images of which a third or more is cropped away (--fit pad keeps all of it)",
+            Remark::Padded => "images that leave a third or more of the size black (--fit crop fills it)",
         }
     }
 }
 
 impl Loaded {
     /// Decodes an image file, which also shows whether it can be used.
-    pub(super) fn of_file(file: Vec<u8>, size: Size, channels: u16) -> Result<Loaded, String> {
-        let decoded = image_file::decode(&file, Some(size), Some(channels))?;
-        let mut remarks = remarks(&decoded.picture.samples, channels);
+    pub(super) fn of_file(file: Vec<u8>, shape: Shape) -> Result<Loaded, String> {
+        let decoded = image_file::decode_fitted(&file, Some(shape.size), shape.fit, Some(shape.channels))?;
+        let source_size = decoded.source_size;
+        let mut remarks = remarks(&decoded.picture.samples, shape.channels);
         remarks.extend(decoded.few_bits.then_some(Remark::FewBits));
+        remarks.extend(distortion(source_size, shape));
+        // The readers of a pixel object stretch its files.
+        let is_whole = shape.fit.is_whole(source_size, shape.size);
+        let image = if is_whole {
+            Image::smaller(file, decoded)
+        } else {
+            Image::Pixels(decoded.picture.samples)
+        };
         Ok(Loaded {
-            image: Image::smaller(file, decoded),
+            image,
             remarks,
+            source_size,
         })
     }
 
-    pub(super) fn of_pixels(samples: Vec<u8>, channels: u16) -> Loaded {
+    pub(super) fn of_pixels(samples: Vec<u8>, source_size: Size, shape: Shape) -> Loaded {
+        let mut remarks = remarks(&samples, shape.channels);
+        remarks.extend(distortion(source_size, shape));
         Loaded {
-            remarks: remarks(&samples, channels),
             image: Image::Pixels(samples),
+            remarks,
+            source_size,
         }
     }
+}
+
+/// What happens to an image of this size, if its proportions are far from those of the dataset.
+pub(super) fn distortion(own: Size, shape: Shape) -> Option<Remark> {
+    let (remark, size) = match shape.fit {
+        Fit::Stretch => (Remark::Stretched, shape.size),
+        Fit::Inset(inner) => (Remark::Stretched, inner),
+        Fit::Crop => (Remark::Cropped, shape.size),
+        Fit::Pad => (Remark::Padded, shape.size),
+    };
+    let [one, other] =
+        [(own.width, size.height), (own.height, size.width)].map(|(a, b)| f64::from(a) * f64::from(b));
+    (own != shape.size && one.max(other) >= DISTORTION_MIN * one.min(other)).then_some(remark)
 }
 
 /// Stops at the first block of values that shows that the image is not a single colour.

@@ -1,22 +1,95 @@
-//! Notes for the manifest about what an import found or did.
+//! What an import found or did, for its summary and the manifest.
 
+use imgcalc_program::printable;
 use imgcalc_shared::dataset::Note;
 use imgcalc_shared::envelope::shortened;
 
 /// Maximum number of cases that a note lists.
-pub(super) const EXAMPLES_MAX: usize = 20;
+const EXAMPLES_MAX: usize = 20;
+/// Text from a source is cut to this many characters in messages.
+const SHOWN_CHARS_MAX: usize = 200;
+/// Maximum number of items in a list within a sentence.
+const LISTED_MAX: usize = 12;
+
+/// Notes in the order in which they first applied.
+#[derive(Clone, Default)]
+pub(super) struct Notes(pub(super) Vec<Note>);
+
+/// How a source was understood.
+#[derive(Clone, Default)]
+pub(super) struct Findings {
+    pub(super) notes: Notes,
+    /// Reasons to doubt that the dataset is what the user meant. Each says what would decide.
+    pub(super) warnings: Notes,
+}
+
+impl Notes {
+    /// Counts a case. Only the first few are kept, because a file may cause millions.
+    pub(super) fn add(&mut self, what: &str, case: impl ToString) {
+        let known = self.0.iter().position(|note| note.what == what);
+        let at = known.unwrap_or_else(|| {
+            let (what, count, examples) = (what.into(), 0, Vec::new());
+            self.0.push(Note {
+                what,
+                count,
+                examples,
+            });
+            self.0.len() - 1
+        });
+        let note = &mut self.0[at];
+        note.count += 1;
+        if note.examples.len() < EXAMPLES_MAX {
+            note.examples.push(printable(shortened(case.to_string())));
+        }
+    }
+
+    pub(super) fn add_all<T: ToString>(&mut self, what: &str, cases: impl IntoIterator<Item = T>) {
+        cases.into_iter().for_each(|case| self.add(what, case));
+    }
+
+    /// Like [`Notes::add`], for a case that many tables of one source may share.
+    pub(super) fn add_once(&mut self, what: &str, case: &str) {
+        let shown = printable(shortened(case.into()));
+        if !self
+            .0
+            .iter()
+            .any(|note| note.what == what && note.examples.contains(&shown))
+        {
+            self.add(what, case);
+        }
+    }
+}
+
+impl Findings {
+    /// The error, followed by the findings, because these often hold its cause.
+    pub(super) fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        let all = self.warnings.0.iter().chain(&self.notes.0);
+        let lines: String = all.map(|note| format!("\n  {note}")).collect();
+        if lines.is_empty() || error.is::<imgcalc_shared::task::Failure>() {
+            return error;
+        }
+        anyhow::anyhow!("{error:#}{lines}")
+    }
+}
 
 /// A note on these cases, unless there are none.
 pub(super) fn note<T: ToString>(what: &str, cases: impl IntoIterator<Item = T>) -> Option<Note> {
-    let mut cases = cases.into_iter();
-    let examples: Vec<String> = cases
-        .by_ref()
-        .take(EXAMPLES_MAX)
-        .map(|case| shortened(case.to_string()))
-        .collect();
-    (!examples.is_empty()).then(|| Note {
-        what: what.into(),
-        count: (examples.len() + cases.count()) as u64,
-        examples,
-    })
+    let mut notes = Notes::default();
+    notes.add_all(what, cases);
+    notes.0.pop()
+}
+
+/// Text from a source, made short and safe enough for a message.
+pub(super) fn shown(text: &str) -> String {
+    let start: String = text.chars().take(SHOWN_CHARS_MAX).collect();
+    let rest = if start.len() < text.len() { "…" } else { "" };
+    printable(start) + rest
+}
+
+/// The first few items, separated by commas.
+pub(super) fn listed<T: AsRef<str>>(items: impl IntoIterator<Item = T>) -> String {
+    let mut items = items.into_iter();
+    let mut first = Vec::from_iter(items.by_ref().take(LISTED_MAX).map(|item| shown(item.as_ref())));
+    first.extend(items.next().map(|_| "…".to_string()));
+    first.join(", ")
 }

@@ -9,6 +9,7 @@ use crate::Observer;
 use anyhow::ensure;
 use imgcalc_shared::dataset::{Note, class_sizes};
 use imgcalc_shared::digest::Digest;
+use rayon::ThreadPool;
 use rayon::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -23,10 +24,16 @@ pub(super) struct Plan {
     /// Candidates beyond the limit, by part and label. They replace unusable ones.
     pub(super) spare: BTreeMap<(Part, u16), Vec<u32>>,
     pub(super) notes: Vec<Note>,
+    pub(super) warnings: Vec<Note>,
 }
 
 impl Plan {
-    pub(super) fn of(source: &Source, options: &Options, observer: &dyn Observer) -> anyhow::Result<Plan> {
+    /// Copies are looked for only if there are threads to read the images.
+    pub(super) fn of(
+        source: &Source,
+        options: &Options,
+        readers: Option<(&ThreadPool, &dyn Observer)>,
+    ) -> anyhow::Result<Plan> {
         ensure!(
             !source.has(Part::Test) || options.split.test == 0,
             "the source has test images of its own; divide the others in two, for example 80/20"
@@ -40,7 +47,13 @@ impl Plan {
         let ids = ids
             .flat_map(|(part, order)| order.iter().map(move |&index| (part, index)))
             .collect();
-        let copies = copies::find(source, ids, observer)?;
+        let copies = match readers {
+            Some((readers, observer)) => copies::find(source, ids, readers, observer)?,
+            None => Vec::new(),
+        };
+        source.check_store()?;
+        // A spare image could belong to a group in another split.
+        spare.retain(|_, _| source.groups.is_empty());
 
         let own = |part: Part| if source.has(part) { part } else { Part::Main };
         let percent = |part: Part, percent: u8| if source.has(part) { 0 } else { percent };
@@ -64,6 +77,7 @@ impl Plan {
             parts: Part::ALL.map(own),
             spare,
             notes: notes(source, &copies),
+            warnings: Vec::from_iter(divided_groups(source)),
         })
     }
 }
@@ -137,13 +151,13 @@ fn choose(
     order
 }
 
-/// The groups of identical images in each class. Images that appear in several classes form a class of their own.
+/// The groups in each class. Copies in several classes form a class of their own; the source's groups go by their commonest class.
 fn classes(source: &Source, order: &[u32], copies: &[Vec<Id>]) -> Vec<Vec<Group>> {
     let of_main = |group: &Vec<Id>| -> Group {
         let ids = group.iter().filter(|(part, _)| *part == Part::Main);
         ids.map(|(_, index)| *index).collect()
     };
-    let groups: Vec<Group> = copies.iter().map(of_main).collect();
+    let groups = joined(source, order, copies.iter().map(of_main));
     let members = groups.iter().enumerate();
     let group_of: HashMap<u32, usize> = members
         .flat_map(|(group, members)| members.iter().map(move |&index| (index, group)))
@@ -156,13 +170,81 @@ fn classes(source: &Source, order: &[u32], copies: &[Vec<Id>]) -> Vec<Vec<Group>
             Some(&group) if groups[group][0] == index => groups[group].clone(),
             Some(_) => continue,
         };
-        let labels = group
-            .iter()
-            .map(|&index| source.candidate(Part::Main, index).label)
-            .collect();
+        let labels = Vec::from_iter(
+            group
+                .iter()
+                .map(|&index| source.candidate(Part::Main, index).label),
+        );
+        let labels = if source.groups.is_empty() {
+            labels.into_iter().collect()
+        } else {
+            commonest(&labels)
+        };
         classes.entry(labels).or_default().push(group);
     }
     classes.into_values().collect()
+}
+
+fn commonest(labels: &[u16]) -> BTreeSet<u16> {
+    let mut counts: BTreeMap<u16, usize> = BTreeMap::new();
+    labels
+        .iter()
+        .for_each(|&label| *counts.entry(label).or_default() += 1);
+    counts
+        .into_iter()
+        .max_by_key(|(_, count)| *count)
+        .map(|(label, _)| label)
+        .into_iter()
+        .collect()
+}
+
+/// The sets of images that must share a split, each in this order: copies, the source's groups, and chains of both.
+fn joined(source: &Source, order: &[u32], copies: impl Iterator<Item = Group>) -> Vec<Group> {
+    let mut stated = vec![Group::new(); source.groups.len()];
+    for &index in order {
+        if let Some(group) = source.candidate(Part::Main, index).group {
+            stated[group as usize].push(index);
+        }
+    }
+    // Each image points towards the one that stands for its set.
+    let mut parents = Vec::from_iter(0..source.candidates[Part::Main as usize].len() as u32);
+    let root = |parents: &mut [u32], mut index: u32| {
+        while parents[index as usize] != index {
+            parents[index as usize] = parents[parents[index as usize] as usize];
+            index = parents[index as usize];
+        }
+        index
+    };
+    let mut members = BTreeSet::new();
+    for group in copies.chain(stated) {
+        for &index in &group {
+            let (own, first) = (root(&mut parents, index), root(&mut parents, group[0]));
+            parents[own as usize] = first;
+            members.insert(index);
+        }
+    }
+    let mut sets: BTreeMap<u32, Group> = BTreeMap::new();
+    for &index in order.iter().filter(|index| members.contains(index)) {
+        sets.entry(root(&mut parents, index)).or_default().push(index);
+    }
+    sets.into_values().collect()
+}
+
+fn divided_groups(source: &Source) -> Option<Note> {
+    let mut parts = vec![BTreeSet::new(); source.groups.len()];
+    for (part, candidates) in Part::ALL.into_iter().zip(&source.candidates) {
+        for group in candidates.iter().filter_map(|candidate| candidate.group) {
+            parts[group as usize].insert(part);
+        }
+    }
+    let divided = source
+        .groups
+        .iter()
+        .zip(parts)
+        .filter(|(_, parts)| parts.len() > 1);
+    let what =
+        "groups that the source itself puts into several splits; to divide anew, use --split-column none";
+    note(what, divided.map(|(name, _)| name))
 }
 
 fn notes(source: &Source, copies: &[Vec<Id>]) -> Vec<Note> {

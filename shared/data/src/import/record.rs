@@ -7,13 +7,12 @@
 //! checked, and everything from the first invalid one on is imported again. A record from a newer release stops the import.
 
 use super::loaded::Remarks;
-use super::source::{Part, Source};
+use super::source::{Part, Shape, Source};
 use super::{CONTENT, Options};
 use crate::{Base, unreadable};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
-use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
 use serde::{Deserialize, Serialize};
 
@@ -58,15 +57,16 @@ pub(super) struct Records {
 
 impl Records {
     /// The records for this source and these options.
-    pub(super) fn of(
-        source: &Source,
-        size: Size,
-        channels: u16,
-        row_group: u32,
-        options: &Options,
-    ) -> Records {
+    pub(super) fn of(source: &Source, shape: Shape, row_group: u32, options: &Options) -> Records {
         let program = env!("CARGO_PKG_VERSION");
-        let inputs = (program, source.listing, size, channels, row_group);
+        let inputs = (
+            program,
+            source.listing,
+            shape.size,
+            shape.fit,
+            shape.channels,
+            row_group,
+        );
         let options = (
             options.seed,
             options.limit,

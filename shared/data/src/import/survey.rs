@@ -1,13 +1,21 @@
-//! A quick look at a source, for choosing how to import it.
+//! Shows how a source is understood, without writing anything.
 
-use super::source::Part;
-use super::{Options, open_source};
-use crate::{Base, image_file};
-use anyhow::Context;
-use imgcalc_shared::dataset::Splits;
+use super::plan::Plan;
+use super::source::{Part, Source};
+use super::{Options, loaded, open_source};
+use crate::{Base, Observer, image_file};
+use imgcalc_shared::dataset::{Note, Skipped, Splits};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
+use rayon::prelude::*;
+use serde::Serialize;
 
-/// Number of images whose size is looked at.
-const SAMPLE: usize = 9;
+/// Number of images that are decoded.
+const SAMPLE: usize = 16;
+/// Number of examples from the training images; the other splits give half as many.
+const EXAMPLES: usize = 4;
+/// Maximum number of left-out images that a dry run lists.
+const SKIPPED_MAX: usize = 100;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Survey {
@@ -20,19 +28,42 @@ pub struct Survey {
     pub grey: bool,
 }
 
-/// Lists a source and decodes a few of its images. Nothing is written.
+/// The result that an import would have if all images could be decoded and none were a copy.
+#[derive(Clone, Debug, Serialize)]
+pub struct Preview {
+    pub size: Size,
+    pub fit: Fit,
+    pub channels: u16,
+    pub classes: Vec<String>,
+    pub splits: Splits,
+    pub source_bytes: u64,
+    pub skipped_count: u64,
+    pub skipped: Vec<Skipped>,
+    pub notes: Vec<Note>,
+    /// Reasons to doubt that the dataset is what the user meant.
+    pub warnings: Vec<Note>,
+    pub examples: Vec<Example>,
+}
+
+/// One sample of a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Example {
+    pub name: String,
+    pub split: &'static str,
+    /// Its class, or the classes of its boxes.
+    pub classes: Vec<String>,
+    pub group: Option<String>,
+}
+
+/// Lists a source and decodes a few of its images.
 pub fn survey(base: &Base, options: &Options) -> anyhow::Result<Survey> {
-    let source = open_source(options, base.folder().as_deref())
-        .with_context(|| format!("cannot import {}", options.source.display()))?;
+    let source = open_source(options, base.folder(), true, &())?;
     let [train, validation, test] = source.candidates.each_ref().map(|all| all.len() as u32);
-    let main = &source.candidates[Part::Main as usize];
-    let sample = main.iter().step_by(main.len().div_ceil(SAMPLE).max(1));
-    let sides = sample.filter_map(|candidate| {
-        let file = image_file::read(&options.source.join(&candidate.name)).ok()?;
-        let size = image_file::decode(&file, None, None).ok()?.picture.size;
-        Some(size.height.min(size.width))
-    });
-    let mut sides = Vec::from_iter(sides);
+    let mut sides = Vec::from_iter(
+        sizes(&source)
+            .into_iter()
+            .map(|(_, size)| size.height.min(size.width)),
+    );
     sides.sort_unstable();
     Ok(Survey {
         images: Splits {
@@ -48,4 +79,96 @@ pub fn survey(base: &Base, options: &Options) -> anyhow::Result<Survey> {
             .unwrap_or(source.size.height.min(source.size.width)),
         grey: source.grey,
     })
+}
+
+/// A dry run. `base` is the folder of the base, which may lie inside the source.
+pub fn preview(
+    base: Option<std::path::PathBuf>,
+    options: &Options,
+    observer: &dyn Observer,
+) -> anyhow::Result<Preview> {
+    let source = open_source(options, base, true, observer)?;
+    let shape = source.shape(options)?;
+    let plan = Plan::of(&source, options, None)?;
+    let [train, validation, test] = plan.splits.each_ref().map(|split| split.len() as u32);
+    let chosen = plan
+        .parts
+        .iter()
+        .zip(&plan.splits)
+        .flat_map(|(&part, split)| split.iter().map(move |&index| (part, index)));
+    let mut findings = source.findings.clone();
+    let sizes = sizes(&source);
+    let distorted = sizes
+        .iter()
+        .filter_map(|&(name, size)| Some((name, loaded::distortion(size, shape)?)));
+    for (name, remark) in distorted {
+        findings.notes.add(
+            &format!("of {} images that were tried, {}", sizes.len(), remark.what()),
+            name,
+        );
+    }
+    source.check_store()?;
+    Ok(Preview {
+        size: shape.size,
+        fit: shape.fit,
+        channels: shape.channels,
+        classes: source.classes.clone(),
+        splits: Splits {
+            train,
+            validation,
+            test,
+        },
+        source_bytes: chosen
+            .map(|(part, index)| source.candidate(part, index).bytes)
+            .sum(),
+        skipped_count: source.skipped.len() as u64,
+        skipped: source.skipped.iter().take(SKIPPED_MAX).cloned().collect(),
+        notes: findings.notes.0,
+        warnings: [findings.warnings.0, plan.warnings.clone()].concat(),
+        examples: examples(&source, &plan),
+    })
+}
+
+/// The first few samples of each split.
+pub(super) fn examples(source: &Source, plan: &Plan) -> Vec<Example> {
+    let mut examples = Vec::new();
+    for ((split, &part), indices) in Part::ALL.into_iter().zip(&plan.parts).zip(&plan.splits) {
+        for &index in indices.iter().take(if split == Part::Main {
+            EXAMPLES
+        } else {
+            EXAMPLES / 2
+        }) {
+            let candidate = source.candidate(part, index);
+            let boxes = source.pixels.instances(part, index, source.size, Fit::Stretch);
+            let labels = boxes.map_or(vec![candidate.label], |(boxes, _)| {
+                boxes.iter().map(|one| one.class).collect()
+            });
+            let labels = std::collections::BTreeSet::from_iter(labels);
+            examples.push(Example {
+                name: candidate.name.clone(),
+                split: split.name(),
+                classes: labels
+                    .into_iter()
+                    .map(|label| source.classes[usize::from(label)].clone())
+                    .collect(),
+                group: candidate.group.map(|group| source.groups[group as usize].clone()),
+            });
+        }
+    }
+    examples
+}
+
+/// The names and sizes of a few training images from all over the source.
+fn sizes(source: &Source) -> Vec<(&str, Size)> {
+    let main = &source.candidates[Part::Main as usize];
+    let is_there = |index: &u32| source.pixels.is_readable(Part::Main, *index);
+    let readable = Vec::from_iter((0..main.len() as u32).filter(is_there));
+    let sample = readable
+        .par_iter()
+        .step_by(readable.len().div_ceil(SAMPLE).max(1));
+    let size = |&index: &u32| {
+        let decoded = image_file::decode(&source.pixels.file(Part::Main, index)?, None, None).ok()?;
+        Some((&*main[index as usize].name, decoded.source_size))
+    };
+    sample.filter_map(size).collect()
 }

@@ -1,269 +1,181 @@
-//! Reads the classes of images from tables such as `labels.csv`: a column with file names, and one with classes.
+//! Tables of labels, from any kind of file to what they say about each image.
+//!
+//! ```text
+//! file ─▶ Cells ─▶ Table: the image of each row ─▶ Columns: classes, splits, groups ─▶ Listing of all tables
+//! ```
 
-use super::layout::split_of;
-use super::note::note;
-use super::scan::{Found, folded};
+mod columns;
+mod delimited;
+mod json;
+mod link;
+mod listing;
+mod sidecars;
+
+pub(super) use listing::{Listed, Listing};
+pub(super) use sidecars::take_sidecars;
+
+use super::containers::{self, Rows, Spool};
+use super::index::{Index, Match, Scope};
+use super::names::{self, ends_in, folder_of, is_number, last, plain, split_in};
+use super::note::{Findings, listed};
+use super::scan::Entry;
 use super::source::Part;
-use crate::local_files;
-use anyhow::{Context, bail, ensure};
-use csv::{ReaderBuilder, StringRecord, Trim};
-use imgcalc_program::printable;
-use imgcalc_shared::dataset::Note;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use super::{Labels, text};
+use csv::StringRecord;
 
 /// Maximum size of a table, in bytes.
 const BYTES_MAX: u64 = 1 << 30;
-/// Headings of the column with the classes.
-const HEADINGS: [&str; 8] = [
-    "class",
-    "classes",
-    "class_name",
-    "classname",
-    "label",
-    "labels",
-    "category",
-    "target",
-];
+/// Maximum number of columns in a table: one for each class, and a few more.
+const COLUMNS_MAX: usize = 66_000;
 
-/// The image labels found in the tables.
-pub(super) struct Labels {
-    /// The class of each image, or why it has none.
-    pub(super) classes: Vec<Result<Label, String>>,
-    pub(super) notes: Vec<Note>,
+/// The text in a table.
+#[derive(Default)]
+pub(super) struct Cells {
+    /// Empty if the table has none.
+    pub(super) headings: Vec<String>,
+    pub(super) rows: Vec<StringRecord>,
+    /// For each column, the names that the file gives to its numbers.
+    pub(super) class_names: Vec<Option<Vec<String>>>,
+    /// The column with the names of the images.
+    pub(super) files: Option<usize>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Label {
-    pub(super) class: String,
-    /// The split implied by the table's name, as in `val.csv`.
-    pub(super) part: Option<Part>,
+/// A table whose rows are known to mean images.
+pub(super) struct Table {
+    name: String,
+    /// The split that its name stands for, as in `val.csv`.
+    part: Option<Part>,
+    cells: Cells,
+    /// One for each row.
+    images: Vec<Match>,
 }
 
-/// A table that names images and their classes.
-struct Table {
-    rows: Vec<(usize, String)>,
-    /// File names that match no image.
-    missing: Vec<String>,
-}
+impl Cells {
+    pub(super) fn headed(headings: Vec<String>) -> Cells {
+        Cells {
+            headings,
+            ..Cells::default()
+        }
+    }
 
-/// Reads the classes of these images, each with its split. `None` if no table names any of them.
-pub(super) fn labels(tables: &[Found], images: &[(&str, Option<Part>)]) -> anyhow::Result<Option<Labels>> {
-    let divided = images.iter().any(|(_, part)| *part != Some(Part::Main));
-    let mut found: Vec<Option<(&str, Label)>> = vec![None; images.len()];
-    let mut twice: HashMap<usize, String> = HashMap::new();
-    let (mut used, mut missing, mut refused) = (Vec::new(), Vec::new(), Vec::new());
-    for file in tables {
-        let part = last(&file.name).split('.').next().and_then(split_of);
-        let index = Index::of(images, part.filter(|_| divided));
-        let table = match read(file, &index) {
-            Ok(Some(table)) => table,
-            Ok(None) => continue,
-            Err(error) => {
-                refused.push(error);
-                continue;
-            }
+    fn width(&self) -> usize {
+        let widths = self.rows.iter().map(StringRecord::len);
+        widths.fold(self.headings.len(), usize::max)
+    }
+
+    fn column(&self, column: usize) -> impl Iterator<Item = &str> + Clone {
+        self.rows
+            .iter()
+            .map(move |row| row.get(column).unwrap_or_default())
+    }
+
+    /// The heading in the form of [`plain`]; empty if there is none.
+    fn key(&self, column: usize) -> String {
+        self.headings
+            .get(column)
+            .map_or(String::new(), |heading| plain(heading))
+    }
+
+    /// How messages call a column.
+    fn title(&self, column: usize) -> String {
+        match self.headings.get(column).filter(|heading| !heading.is_empty()) {
+            Some(heading) => format!("`{heading}`"),
+            None => format!("column {}", column + 1),
+        }
+    }
+
+    fn titles(&self, columns: impl IntoIterator<Item = usize>) -> String {
+        listed(columns.into_iter().map(|column| self.title(column)))
+    }
+
+    /// The column that an option names by its heading, or by its number from 1.
+    fn named(&self, name: &str) -> Option<usize> {
+        let exact = self.headings.iter().position(|heading| heading == name);
+        let alike = || {
+            (0..self.headings.len())
+                .find(|&column| !plain(name).is_empty() && self.key(column) == plain(name))
         };
-        for (image, class) in table.rows {
-            let before = found[image].as_ref();
-            // An empty class cell is ignored.
-            match before.filter(|(_, before)| !before.class.is_empty()) {
-                None => found[image] = Some((file.name.as_str(), Label { class, part })),
-                Some((_, before)) if class.is_empty() || before.class == class => {}
-                Some((table, Label { class: before, .. })) if *table == file.name => {
-                    twice.insert(
-                        image,
-                        format!("{table} gives it two classes: {before} and {class}"),
-                    );
+        let numbered = || {
+            name.parse::<usize>()
+                .ok()
+                .filter(|_| is_number(name))?
+                .checked_sub(1)
+        };
+        exact
+            .or_else(alike)
+            .or_else(numbered)
+            .filter(|&column| column < self.width())
+    }
+}
+
+impl Table {
+    /// Reads a file. `None` if it names no image.
+    pub(super) fn read(
+        file: &Entry,
+        index: &Index<'_>,
+        choice: &Labels,
+        spool: &Spool,
+        findings: &mut Findings,
+    ) -> anyhow::Result<Option<Table>> {
+        let part = split_in(last(&file.name));
+        let folder = folder_of(file.path());
+        let home = || folder.rsplit('/').find_map(names::split_of).or(file.part);
+        let scope = Scope {
+            folder,
+            part: part.or_else(home),
+        };
+        let (cells, encoding) = if ends_in(&file.name, &["parquet", "pq"]) {
+            let cells = containers::table_of(&file.blob, spool);
+            (
+                cells.map_err(|error| error.context(format!("{} cannot be read", file.name)))?,
+                None,
+            )
+        } else {
+            let (text, encoding) = text::read(file, BYTES_MAX)?;
+            let is_json = ends_in(&file.name, &["json", "jsonl", "ndjson", "jsonl.gz"]);
+            let cells = if is_json {
+                json::cells(&file.name, &text)?
+            } else {
+                Some(delimited::cells(&text, index, scope))
+            };
+            (cells, Some(encoding))
+        };
+        let Some(cells) = cells else { return Ok(None) };
+        anyhow::ensure!(
+            cells.width() <= COLUMNS_MAX,
+            "{} has more than {COLUMNS_MAX} columns",
+            file.name
+        );
+        let table = link::link(&file.name, cells, index, scope, choice)?;
+        if let (Some(_), Some(encoding)) = (&table, encoding) {
+            text::note_guess(&file.name, encoding, findings);
+        }
+        Ok(table.map(|table| Table { part, ..table }))
+    }
+
+    /// The tables of Parquet files with images. Files with the same columns give one table. `position` turns the number of an
+    /// image in the scan into its present one.
+    pub(super) fn of_rows(files: Vec<(Entry, usize, Rows)>, position: impl Fn(usize) -> Match) -> Vec<Table> {
+        let mut tables: Vec<Table> = Vec::new();
+        for (file, first, Rows { cells, .. }) in files {
+            let images = (first..first + cells.rows.len()).map(&position);
+            let is_alike = |table: &&mut Table| {
+                (&table.cells.headings, &table.cells.class_names) == (&cells.headings, &cells.class_names)
+            };
+            match tables.iter_mut().find(is_alike) {
+                Some(table) => {
+                    table.name = "the Parquet files".into();
+                    table.images.extend(images);
+                    table.cells.rows.extend(cells.rows);
                 }
-                Some((table, Label { class: before, .. })) => bail!(
-                    "{table} and {} disagree: {} is {before} in one and {class} in the other; keep only one of them",
-                    file.name,
-                    images[image].0
-                ),
+                None => tables.push(Table {
+                    name: file.name,
+                    part: None,
+                    images: images.collect(),
+                    cells,
+                }),
             }
         }
-        missing.extend(table.missing);
-        used.push(file.name.as_str());
-    }
-    if used.is_empty() {
-        return refused.into_iter().next().map_or(Ok(None), Err);
-    }
-    let class = |(image, found): (usize, Option<(&str, Label)>)| match (twice.remove(&image), found) {
-        (Some(reason), _) => Err(reason),
-        (None, None) => Err(format!("it is not listed in {}", used.join(", "))),
-        (None, Some((table, label))) if label.class.is_empty() => Err(format!("{table} gives it no class")),
-        (None, Some((_, label))) => Ok(label),
-    };
-    let classes = found.into_iter().enumerate().map(class).collect();
-    let notes = [
-        note("classes are read from", &used),
-        note(
-            "tables that are not used",
-            refused.iter().map(|why| format!("{why:#}")),
-        ),
-        note("names in tables that match no image", missing),
-    ];
-    Ok(Some(Labels {
-        classes,
-        notes: notes.into_iter().flatten().collect(),
-    }))
-}
-
-/// Reads a table. `None` if it names no image.
-fn read(file: &Found, index: &Index<'_>) -> anyhow::Result<Option<Table>> {
-    // Competition datasets include a table that shows how to submit results. Its classes are made up.
-    if file.name.to_lowercase().contains("submission") {
-        return Ok(None);
-    }
-    let bytes = local_files::read(&file.path, BYTES_MAX)?;
-    let is_utf16 = bytes.starts_with(b"\xFF\xFE") || bytes.starts_with(b"\xFE\xFF");
-    ensure!(!is_utf16, "{} is UTF-16; save it as UTF-8", file.name);
-    let bytes = bytes.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(&bytes);
-    // The right separator is the one with which the table names the most images.
-    let ways = [b',', b';', b'\t'].map(|separator| {
-        let rows = rows(bytes, separator);
-        let column = index.column(&rows);
-        (rows, column)
-    });
-    let named = ways
-        .into_iter()
-        .filter_map(|(rows, column)| Some((rows, column?)));
-    let Some((rows, (column, _))) = named.max_by_key(|(_, (_, images))| *images) else {
-        return Ok(None);
-    };
-    ensure!(
-        std::str::from_utf8(bytes).is_ok(),
-        "{} is not UTF-8; save it as UTF-8",
-        file.name
-    );
-    let is_heading = |row: &&StringRecord| row.get(column).and_then(|name| index.find(name)).is_none();
-    let headings = rows.first().filter(is_heading);
-    let classes = class_column(&file.name, &rows, column, headings)?;
-    let mut table = Table {
-        rows: Vec::new(),
-        missing: Vec::new(),
-    };
-    for row in rows.iter().skip(usize::from(headings.is_some())) {
-        let Some(name) = row.get(column).filter(|name| !name.is_empty()) else {
-            continue;
-        };
-        match index.find(name) {
-            Some(image) => {
-                let class = row.get(classes).unwrap_or_default();
-                super::check_class(class).with_context(|| format!("{} cannot be used", file.name))?;
-                table.rows.push((image, printable(class.as_bytes())));
-            }
-            None => table.missing.push(printable(name.as_bytes())),
-        }
-    }
-    Ok(Some(table))
-}
-
-fn rows(bytes: &[u8], separator: u8) -> Vec<StringRecord> {
-    let mut reader = ReaderBuilder::new();
-    reader
-        .has_headers(false)
-        .flexible(true)
-        .trim(Trim::All)
-        .delimiter(separator);
-    let rows = reader.from_reader(bytes).into_byte_records();
-    rows.map_while(Result::ok)
-        .map(StringRecord::from_byte_record_lossy)
-        .collect()
-}
-
-/// The column with the classes: the only other one, or the one with a recognised heading.
-fn class_column(
-    table: &str,
-    rows: &[StringRecord],
-    names: usize,
-    headings: Option<&StringRecord>,
-) -> anyhow::Result<usize> {
-    let cells = rows.iter().flat_map(|row| row.iter().enumerate());
-    let filled = cells.filter(|(column, cell)| *column != names && !cell.is_empty());
-    let columns: BTreeSet<usize> = filled.map(|(column, _)| column).collect();
-    let known = |heading: &&str| {
-        let same = |column: &&usize| {
-            headings
-                .and_then(|row| row.get(**column))
-                .is_some_and(|other| other.eq_ignore_ascii_case(heading))
-        };
-        columns.iter().find(same)
-    };
-    let class = match columns.len() {
-        0 => bail!("{table} names images, but has no column with their classes"),
-        1 => columns.first(),
-        _ => HEADINGS.iter().find_map(known),
-    };
-    class.copied().with_context(|| {
-        let all = columns.len() + 1;
-        format!("{table} has {all} columns; give the one with the classes the heading `class`")
-    })
-}
-
-/// Finds images by the names that tables use: with or without folders, with or without extension.
-struct Index<'a> {
-    images: &'a [(&'a str, Option<Part>)],
-    by_name: HashMap<String, Vec<usize>>,
-}
-
-impl<'a> Index<'a> {
-    /// Indexes all images, or only those of one split.
-    fn of(images: &'a [(&'a str, Option<Part>)], part: Option<Part>) -> Index<'a> {
-        let mut by_name: HashMap<String, Vec<usize>> = HashMap::new();
-        for (image, (path, image_part)) in images.iter().enumerate() {
-            if part.is_none() || part == *image_part {
-                let name = folded(last(path));
-                let stem = without_extension(&name).to_string();
-                if stem != name {
-                    by_name.entry(stem).or_default().push(image);
-                }
-                by_name.entry(name).or_default().push(image);
-            }
-        }
-        Index { images, by_name }
-    }
-
-    fn find(&self, name: &str) -> Option<usize> {
-        let name = folded(&name.replace('\\', "/"));
-        let name = name.trim_start_matches("./").trim_start_matches('/');
-        let found = self.by_name.get(last(name))?;
-        if let [only] = found[..] {
-            return Some(only);
-        }
-        let suffix = format!("/{name}");
-        let is = |path: &str| path == name || path.ends_with(&suffix);
-        let mut exact = found.iter().filter(|image| {
-            let path = folded(self.images[**image].0);
-            is(&path) || is(without_extension(&path))
-        });
-        match (exact.next(), exact.next()) {
-            (Some(only), None) => Some(*only),
-            _ => None,
-        }
-    }
-
-    /// The column that names the most images, and how many. `None` if no column names any.
-    fn column(&self, rows: &[StringRecord]) -> Option<(usize, usize)> {
-        let columns = rows.iter().map(StringRecord::len).max()?;
-        let named = |column: usize| {
-            let cells = rows.iter().filter_map(|row| row.get(column));
-            let found: HashSet<usize> = cells.filter_map(|cell| self.find(cell)).collect();
-            (column, found.len())
-        };
-        let counts = (0..columns).map(named).filter(|(_, named)| *named > 0);
-        // On a tie, the first column wins.
-        counts.rev().max_by_key(|(_, named)| *named)
-    }
-}
-
-fn last(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or_default()
-}
-
-fn without_extension(path: &str) -> &str {
-    match path.rsplit_once('.') {
-        Some((stem, extension)) if !stem.is_empty() && !extension.contains('/') => stem,
-        _ => path,
+        tables
     }
 }

@@ -5,14 +5,17 @@ use super::loaded::Remarks;
 use super::note::note;
 use super::plan::Plan;
 use super::record::{LeftOut, Record, Records};
-use super::source::{Part, Source};
+use super::source::{Part, Shape, Source};
 use super::{CONTENT, Options};
-use crate::{Base, files};
+use crate::{Base, files, image_file};
 use anyhow::{bail, ensure};
-use imgcalc_shared::dataset::{Annotations, Manifest, Note, ObjectRef, Skipped, Splits, seal_instances};
+use imgcalc_shared::dataset::{
+    Annotations, Manifest, Note, ObjectRef, Skipped, Splits, seal_image_names, seal_instances,
+};
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::format::Size;
+use rayon::ThreadPool;
+use rayon::prelude::*;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -60,7 +63,13 @@ impl<'a> Taker<'a> {
             source_bytes: 0,
             skipped: Vec::new(),
             skipped_count: 0,
-            notes: [&source.notes[..], &plan.notes].concat(),
+            notes: [
+                &source.findings.warnings.0[..],
+                &plan.warnings,
+                &source.findings.notes.0,
+                &plan.notes,
+            ]
+            .concat(),
             left_out: Vec::new(),
             remarks: Remarks::new(),
         };
@@ -172,9 +181,9 @@ impl<'a> Taker<'a> {
         mut self,
         base: &Base,
         groups: Vec<ObjectRef>,
-        size: Size,
-        channels: u16,
+        shape: Shape,
         options: &Options,
+        readers: &ThreadPool,
     ) -> anyhow::Result<Manifest> {
         if self.labels.is_empty() {
             let first = self
@@ -187,14 +196,23 @@ impl<'a> Taker<'a> {
             );
         }
         let splits = self.cursor.splits();
-        let of_image =
-            |&(part, index): &(Part, u32)| Some(self.source.pixels.instances(part, index)?.to_vec());
+        let Shape { size, fit, channels } = shape;
+        let name = |&(part, index): &(Part, u32)| &*self.source.candidate(part, index).name;
+        let mut cropped = Vec::new();
+        let of_image = |origin: &(Part, u32)| {
+            let (instances, lost) = self.source.pixels.instances(origin.0, origin.1, size, fit)?;
+            cropped.extend(std::iter::repeat_n(name(origin), lost));
+            Some(instances)
+        };
         let mut instances: Option<Vec<Vec<Instance>>> = self.origins.iter().map(of_image).collect();
+        self.notes
+            .extend(note("boxes left out, because they are cropped away", cropped));
+        let names = seal_image_names(&Vec::from_iter(self.origins.iter().map(name)));
         let classes = self.keep_used_classes(instances.as_deref_mut());
-        ensure!(
-            !classes.is_empty(),
-            "no usable image has a box, so a net cannot learn anything"
-        );
+        if classes.is_empty() {
+            let error = anyhow::anyhow!("no usable image has a box, so a net cannot learn anything");
+            return Err(self.source.findings.explain(error));
+        }
         if let Some(instances) = &instances {
             check_boxes(instances, splits)?;
         }
@@ -207,13 +225,15 @@ impl<'a> Taker<'a> {
         let remarks = std::mem::take(&mut self.remarks).into_iter();
         self.notes
             .extend(remarks.filter_map(|(remark, names)| note(remark.what(), names)));
-        let jpeg_files = self.keep_jpegs(base, splits.train..splits.train + splits.validation)?;
+        let jpeg_files = self.keep_jpegs(base, splits.train..splits.train + splits.validation, readers)?;
+        self.source.check_store()?;
         let labels: Vec<u8> = self.labels.iter().flat_map(|label| label.to_le_bytes()).collect();
         let mut manifest = Manifest {
             name: options.name.clone(),
             digest: Digest::of(b""),
             classes,
             size,
+            fit,
             channels,
             splits,
             row_group: self.row_group as u32,
@@ -221,6 +241,7 @@ impl<'a> Taker<'a> {
             labels: base.put_content(CONTENT, labels)?,
             annotations: instances.map(|images| annotations(base, &images)).transpose()?,
             jpeg_files,
+            names: Some(base.put_content(CONTENT, names)?),
             skipped: self.skipped,
             skipped_count: self.skipped_count,
             notes: self.notes,
@@ -256,15 +277,20 @@ impl<'a> Taker<'a> {
     }
 
     /// Keeps the source files of the first validation images, except those that are not JPEG.
-    fn keep_jpegs(&self, base: &Base, validation: Range<u32>) -> anyhow::Result<Option<ObjectRef>> {
+    fn keep_jpegs(
+        &self,
+        base: &Base,
+        validation: Range<u32>,
+        readers: &ThreadPool,
+    ) -> anyhow::Result<Option<ObjectRef>> {
         let validation = validation.start as usize..validation.end as usize;
         let mut room = JPEG_BYTES_MAX;
         let mut kept = Vec::new();
-        for file in self.origins[validation]
-            .iter()
-            .take(files::FILES_MAX)
-            .filter_map(|&(part, index)| self.source.pixels.jpeg(part, index))
-        {
+        let jpeg = |&(part, index): &(Part, u32)| image_file::jpeg(self.source.pixels.file(part, index)?);
+        let first = &self.origins[validation.clone()][..validation.len().min(files::FILES_MAX)];
+        let read =
+            |some: &[(Part, u32)]| readers.install(|| some.par_iter().filter_map(jpeg).collect::<Vec<_>>());
+        for file in first.chunks(readers.current_num_threads()).flat_map(read) {
             if file.len() > room {
                 break;
             }

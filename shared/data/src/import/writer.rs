@@ -8,15 +8,15 @@ use super::groups::{Group, GroupWriter, Target};
 use super::loaded::Remarks;
 use super::plan::Plan;
 use super::record::Records;
-use super::source::Source;
+use super::source::{Shape, Source};
 use super::taker::Taker;
 use crate::Base;
-use crate::in_order::in_order;
+use crate::in_order::in_order_on;
 use crate::observer::{Observer, Step};
 use crate::pixels::{self, Image};
 use anyhow::ensure;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, ROW_GROUP_IMAGES};
-use imgcalc_shared::format::Size;
+use rayon::ThreadPool;
 
 /// Maximum size in bytes of the decoded images that are waiting for an earlier one. One image per core is
 /// always allowed.
@@ -38,14 +38,15 @@ pub(super) fn write(
     base: &Base,
     source: &Source,
     plan: &Plan,
-    size: Size,
-    channels: u16,
+    shape: Shape,
     options: &Options,
+    readers: &ThreadPool,
     observer: &dyn Observer,
 ) -> anyhow::Result<Written> {
+    let Shape { size, channels, .. } = shape;
     // Row groups of large images hold fewer images than usual.
     let row_group = pixels::images_max(size, channels).min(ROW_GROUP_IMAGES as usize);
-    let records = Records::of(source, size, channels, row_group as u32, options);
+    let records = Records::of(source, shape, row_group as u32, options);
     let mut taker = Taker::new(source, plan, row_group, options)?;
     let mut groups = taker.resume(base, &records)?;
     let resumed = taker.labels.len() as u64;
@@ -65,7 +66,7 @@ pub(super) fn write(
     };
     let written = std::thread::scope(|scope| -> anyhow::Result<Vec<ObjectRef>> {
         let writer = GroupWriter::start(scope, target);
-        let decoded = decoding.run(&mut taker, size, channels, &writer);
+        let decoded = decoding.run(&mut taker, shape, readers, &writer);
         // Even after an error, the writer first finishes the row groups that it already has.
         let written = writer.end()?;
         decoded?;
@@ -73,7 +74,7 @@ pub(super) fn write(
     })?;
     groups.extend(written);
     taker
-        .finish(base, groups, size, channels, options)
+        .finish(base, groups, shape, options, readers)
         .map(|manifest| Written {
             manifest,
             decoded: decoding.decoded,
@@ -95,37 +96,45 @@ impl Decoding<'_> {
     fn run(
         &mut self,
         taker: &mut Taker<'_>,
-        size: Size,
-        channels: u16,
+        shape: Shape,
+        readers: &ThreadPool,
         writer: &GroupWriter<'_>,
     ) -> anyhow::Result<()> {
-        let ahead = (AHEAD_BYTES_MAX / pixels::image_bytes(size, channels)).min(AHEAD_IMAGES_MAX);
-        let ahead = ahead.max(rayon::current_num_threads());
+        let ahead = (AHEAD_BYTES_MAX / pixels::image_bytes(shape.size, shape.channels)).min(AHEAD_IMAGES_MAX);
+        let ahead = ahead.max(readers.current_num_threads());
         let source = taker.source;
         while let Some((part, rest)) = taker.cursor.rest() {
             let rest = rest.to_vec();
-            let load = |number: usize| source.pixels.load(part, rest[number], size, channels);
-            in_order(rest.len(), ahead, rest.len(), load, |number, loaded| {
-                self.step.check()?;
-                self.decoded += 1;
-                match loaded {
-                    Ok(loaded) => {
-                        taker.take();
-                        self.images.push(loaded.image);
-                        for remark in loaded.remarks {
-                            let name = source.candidate(part, rest[number]).name.clone();
-                            self.remarks.entry(remark).or_default().push(name);
+            let load = |number: usize| source.pixels.load(part, rest[number], shape);
+            in_order_on(
+                Some(readers),
+                rest.len(),
+                ahead,
+                rest.len(),
+                load,
+                |number, loaded| {
+                    self.step.check()?;
+                    source.check_store()?;
+                    self.decoded += 1;
+                    match loaded {
+                        Ok(loaded) => {
+                            taker.take();
+                            self.images.push(loaded.image);
+                            for remark in loaded.remarks {
+                                let name = source.candidate(part, rest[number]).name.clone();
+                                self.remarks.entry(remark).or_default().push(name);
+                            }
                         }
+                        Err(reason) => taker.leave_out(reason)?,
                     }
-                    Err(reason) => taker.leave_out(reason)?,
-                }
-                let (done, all) = taker.cursor.progress();
-                self.step.reach(done, all);
-                if self.images.len() == taker.row_group {
-                    self.hand_over(taker, writer)?;
-                }
-                Ok::<usize, anyhow::Error>(taker.cursor.wanted(part))
-            })?;
+                    let (done, all) = taker.cursor.progress();
+                    self.step.reach(done, all);
+                    if self.images.len() == taker.row_group {
+                        self.hand_over(taker, writer)?;
+                    }
+                    Ok::<usize, anyhow::Error>(taker.cursor.wanted(part))
+                },
+            )?;
         }
         match self.images.is_empty() {
             true => Ok(()),

@@ -95,6 +95,7 @@ fn codebook(name: &str, bytes: &[u8]) -> Result<Report, encoded::EncodedError> {
     report
         .fact("format", codebook.format())
         .fact("size", format!("{}x{}", size.height, size.width))
+        .fact("fit", codebook.image_fit())
         .fact("channels", codebook.layout().channels())
         .fact("intact", true);
     Ok(report)
@@ -107,6 +108,7 @@ fn package(name: &str, bytes: &[u8]) -> Result<Report, BadPackage> {
         .fact("build", &package.name)
         .fact("format", package.format)
         .fact("size", format!("{}x{}", package.size.height, package.size.width))
+        .fact("fit", package.fit)
         .fact("channels", package.channels)
         .fact("classes", &package.classes)
         .fact("accuracy", package.accuracy)

@@ -21,6 +21,7 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> Result<Report, BadEnvelope> {
             "size",
             format!("{}x{}", manifest.size.height, manifest.size.width),
         )
+        .fact("fit", manifest.fit)
         .fact("channels", manifest.channels)
         .fact("class count", manifest.classes.len())
         .fact("classes", &manifest.classes)

@@ -123,7 +123,7 @@ impl Dataset {
             };
         };
         let objects = manifest.images.into_iter().chain([manifest.labels]);
-        let objects = objects.chain(manifest.jpeg_files);
+        let objects = objects.chain(manifest.jpeg_files).chain(manifest.names);
         let objects = objects.chain(manifest.annotations.map(|annotations| annotations.object));
         Dataset {
             name: manifest.name,

@@ -26,6 +26,8 @@ fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
         labels: content(vec![0, 0]),
         annotations: None,
         jpeg_files: None,
+        names: None,
+        fit: Default::default(),
         skipped: Vec::new(),
         skipped_count: 0,
         notes: Vec::new(),

@@ -164,8 +164,11 @@ fn tables_give_the_classes_of_images_in_one_folder() {
         write(&folder.path().join("labels.csv"), table.as_bytes());
         let (found, splits, found_notes) = summary(folder.path());
         assert_eq!((found.as_str(), splits.iter().sum()), (classes, 6), "{table}");
-        assert_eq!(found_notes.len(), notes, "{found_notes:?}");
-        assert_eq!(found_notes[0], "classes are read from: labels.csv");
+        assert!(
+            found_notes.len() > notes && found_notes[0].starts_with("columns: files from"),
+            "{found_notes:?}"
+        );
+        assert_eq!(found_notes.last().unwrap(), "classes are read from: labels.csv");
     }
     // Only the training images have classes, and the sample submission is ignored. The test images are left out.
     let folder = tempfile::tempdir().unwrap();
@@ -182,10 +185,7 @@ fn tables_give_the_classes_of_images_in_one_folder() {
     let manifest = import(&base(), folder.path(), |options| options.size = size(8, 8)).unwrap();
     assert_eq!((manifest.splits.total(), manifest.skipped_count), (6, 3));
     assert_eq!(manifest.skipped[0].reason, "it is not listed in train.csv");
-    assert_eq!(
-        manifest.notes[1].to_string(),
-        "tables that are not used: test.csv is UTF-16; save it as UTF-8"
-    );
+    assert_eq!(manifest.notes[0].examples, ["sample_submission.csv", "test.csv"]);
 }
 
 #[test]
@@ -232,18 +232,18 @@ fn unusable_sources_are_refused_with_a_reason() {
         assert!(printed.contains(expected), "{expected}: {printed}");
     };
     assert!(refusal(&path("none"), |_| {}).contains("cannot be read"));
-    refused("neither images nor IDX files");
+    refused("it holds no images");
     std::fs::create_dir(path("a")).unwrap();
-    refused("neither images nor IDX files");
+    refused("it holds no images");
     write(&path("1.png"), &png(&rgb(1, 9, 9)));
     refused("its images are not in class folders; make a folder for each class, or write a table labels.csv");
     assert!(refusal(&path("1.png"), |_| {}).contains("not a folder"));
     write(&path("labels.csv"), b"2.png,cat");
-    refused("(labels.csv names none of them)");
-    write(&path("labels.csv"), b"\xFF\xFE1\0.\0");
-    refused("labels.csv is UTF-16; save it as UTF-8");
+    refused("labels.csv names none of the images; there is no 2.png");
+    write(&path("labels.csv"), b"\xFF\xFE\0\x001\0\0\0");
+    refused("labels.csv is UTF-32; save it as UTF-8");
     write(&path("labels.csv"), b"file,age,place\n1.png,3,here");
-    refused("labels.csv has 3 columns; give the one with the classes the heading `class`");
+    refused("labels.csv does not say which of `age`, `place` holds the classes");
     write(
         &path("labels.csv"),
         format!("1.png,{}", "x".repeat(1025)).as_bytes(),

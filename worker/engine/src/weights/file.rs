@@ -28,14 +28,19 @@ impl File {
     /// A message for the user, if there is anything to say.
     pub(crate) fn note(&self) -> Option<String> {
         let classes = self.file_classes?;
+        let why = if classes == 0 {
+            "have no output layer".into()
+        } else {
+            format!("were trained for {classes} classes")
+        };
         Some(format!(
-            "the weights were trained for {classes} classes, so the output layer starts with random weights"
+            "the weights {why}, so the output layer starts with random weights"
         ))
     }
 }
 
-/// The numbers of channels and classes in a weights file; refuses a file that does not match this net. The weights of a
-/// script do not reveal them, so the caller passes them in `known`.
+/// The numbers of channels and classes (0 without an output layer) in a weights file; refuses a file that
+/// does not match this net. The weights of a script do not reveal them, so the caller passes them in `known`.
 pub fn weights_file_of(
     net: impl Into<Definition>,
     known: Option<(u16, u16)>,
@@ -65,8 +70,8 @@ pub fn weights_file_of(
     };
     // If these arrays are missing, the name check below reports it.
     let channels = side(&ends.first, 1).unwrap_or(3);
-    let classes = side(&ends.head(0), 0).unwrap_or(1000);
-    let variables = net::variables(net, channels, classes)?;
+    let classes = side(&ends.head(0), 0).unwrap_or(0);
+    let variables = net::variables(net, channels, classes.max(1))?;
     fit(values, &variables, &ends, 0).map_err(EngineError::BadWeights)?;
     Ok((channels, classes))
 }
@@ -118,13 +123,13 @@ fn unwrapped(values: Values, known: &str) -> Values {
 /// The first convolution and the output layer, whose shapes depend on the numbers of channels and classes. Empty for a
 /// script.
 #[derive(Default)]
-struct Ends {
+pub(super) struct Ends {
     first: String,
     last: String,
 }
 
 impl Ends {
-    fn of(net: &Net) -> Result<Self, EngineError> {
+    pub(super) fn of(net: &Net) -> Result<Self, EngineError> {
         if let Net::Torchscript { .. } = net {
             return Ok(Ends::default());
         }
@@ -145,6 +150,11 @@ impl Ends {
 
     fn head(&self, part: usize) -> String {
         format!("{}.{}", self.last, ["weight", "bias"][part])
+    }
+
+    /// Whether a variable is in the module of the output layer, which may have a hidden layer too.
+    pub(super) fn is_in_top(&self, name: &str) -> bool {
+        !self.last.is_empty() && name.split('.').next() == self.last.split('.').next()
     }
 
     fn is_head(&self, name: &str) -> bool {
@@ -176,7 +186,7 @@ fn arrays(bytes: &[u8], net: &Net) -> Result<Values, Refusal> {
     Ok(values)
 }
 
-fn is_whole(dtype: Dtype) -> bool {
+pub(super) fn is_whole(dtype: Dtype) -> bool {
     use Dtype::*;
     matches!(dtype, BOOL | U8 | I8 | U16 | I16 | U32 | I32 | U64 | I64)
 }
@@ -209,8 +219,17 @@ fn half(bits: u16) -> f32 {
 }
 
 fn fit(mut values: Values, variables: &[Variable], ends: &Ends, seed: u64) -> Result<File, String> {
-    check_names(&values, variables)?;
     let mut file_classes = None;
+    if !values.keys().any(|name| ends.is_in_top(name)) && !values.is_empty() {
+        for variable in variables.iter().filter(|variable| ends.is_in_top(&variable.name)) {
+            values.insert(
+                variable.name.clone(),
+                (variable.shape.clone(), seeded(variable, seed)),
+            );
+            file_classes = Some(0);
+        }
+    }
+    check_names(&values, variables)?;
     for variable in variables {
         let (shape, numbers) = &values[&variable.name];
         if !numbers.iter().all(|number| number.is_finite()) {

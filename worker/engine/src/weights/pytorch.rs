@@ -17,17 +17,17 @@ mod zip;
 use crate::EngineError;
 use pickle::{Object, Pickle};
 use safetensors::{Dtype, tensor::TensorView};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const ZIP_START: &[u8] = b"PK\x03\x04";
 /// The pickled magic number of the older form.
 const OLD_START: &[u8] = b"\x80\x02\x8a\x0a\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19.";
-/// Keys under which training scripts store the weights, next to the optimiser's state and the like.
-const WRAPPERS: [&str; 5] = ["state_dict", "model_state_dict", "model", "module", "net"];
-/// Maximum number of wrappers around the weights. A pickle can contain itself.
-const WRAPPERS_MAX: usize = 3;
+/// Maximum number of dictionaries around a tensor.
+const DEPTH_MAX: usize = 4;
 /// Maximum size of the tensors, as a multiple of the file's size. They can be larger than it if they share values.
-const GROWTH_MAX: usize = 2;
+const GROWTH_MAX: usize = 3;
+/// Longer keys are not names of layers.
+const NAME_BYTES_MAX: usize = 512;
 /// Maximum number of dimensions of a tensor.
 const DIMENSIONS_MAX: usize = 8;
 /// Classes of storages, with their types and the bytes per value.
@@ -48,7 +48,7 @@ const DAMAGED: &str = "the PyTorch file is damaged or incomplete; save or downlo
 /// The bytes of each storage, by key.
 type Storages<'a> = BTreeMap<&'a str, &'a [u8]>;
 
-/// The state dict in a file written by `torch.save`, as safetensors. Any other file is returned unchanged.
+/// The tensors in a file written by `torch.save`, as safetensors. Any other file is returned unchanged.
 pub fn as_safetensors(bytes: Vec<u8>) -> Result<Vec<u8>, EngineError> {
     let opened = match bytes.strip_prefix(OLD_START) {
         Some(rest) => open_old(rest).ok_or_else(|| DAMAGED.to_string()),
@@ -108,33 +108,38 @@ fn convert(pickle: &Pickle, storages: &Storages, mut bytes_left: usize) -> Resul
     let mut views = Vec::new();
     for (name, (layout, values)) in &tensors {
         let view = TensorView::new(layout.storage.dtype, layout.shape.clone(), values);
-        views.push((*name, view.map_err(|error| format!("array `{name}`: {error}"))?));
+        views.push((name, view.map_err(|error| format!("array `{name}`: {error}"))?));
     }
     safetensors::serialize(views, None).map_err(|error| error.to_string())
 }
 
-/// The tensors in the innermost wrapper, by name. Entries that are not tensors are not weights, and are skipped.
-fn state_dict<'a>(pickle: &Pickle<'a>) -> Result<Vec<(&'a str, Layout<'a>)>, String> {
-    let mut entries = pickle.entries(pickle.root);
-    for _ in 0..WRAPPERS_MAX {
-        let mut inner = WRAPPERS.iter().filter_map(|wrapper| entries.get(wrapper));
-        let Some(&wrapped) = inner.find(|&&object| !pickle.entries(object).is_empty()) else {
-            break;
-        };
-        entries = pickle.entries(wrapped);
+/// The tensors in all nested dictionaries, named by the keys that lead to them, as in `state_dict.fc.bias`. An optimiser's state
+/// has numbers for keys, and is skipped with everything else.
+fn state_dict<'a>(pickle: &Pickle<'a>) -> Result<Vec<(String, Layout<'a>)>, String> {
+    let (mut tensors, mut open) = (Vec::new(), vec![(String::new(), pickle.root, 1)]);
+    // A pickle can contain itself.
+    let mut seen = BTreeSet::from([pickle.root]);
+    while let Some((prefix, object, depth)) = open.pop() {
+        for (name, entry) in pickle
+            .entries(object)
+            .into_iter()
+            .filter(|(name, _)| name.len() <= NAME_BYTES_MAX)
+        {
+            match Layout::of(pickle, entry) {
+                Some(layout) => tensors.push((format!("{prefix}{name}"), layout)),
+                None if depth < DEPTH_MAX && seen.insert(entry) => {
+                    open.push((format!("{prefix}{name}."), entry, depth + 1))
+                }
+                None => {}
+            }
+        }
     }
-    let tensors = entries
-        .into_iter()
-        .filter_map(|(name, object)| Some((name, Layout::of(pickle, object)?)));
-    let tensors: Vec<_> = tensors.collect();
-    match tensors.is_empty() {
-        false => Ok(tensors),
-        true => Err(format!(
-            "the PyTorch file holds no state dict, either on its own or under one of the keys {}; write one with \
-             torch.save(net.state_dict(), FILE)",
-            WRAPPERS.join(", ")
-        )),
+    if tensors.is_empty() {
+        return Err(
+            "the PyTorch file holds no state dict; write one with torch.save(net.state_dict(), FILE)".into(),
+        );
     }
+    Ok(tensors)
 }
 
 struct Storage<'a> {

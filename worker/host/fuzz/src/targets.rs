@@ -150,6 +150,7 @@ fn package() -> Package {
         dataset: Digest::of(b""),
         task: TaskId(Digest::of(b"")),
         codebook: None,
+        fit: Default::default(),
         first: None,
     }
 }

@@ -6,7 +6,7 @@ use image::{ImageFormat, Rgb, RgbImage};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, encoded, image_file};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::package::Hex;
+use imgcalc_shared::package::{Hex, Package};
 use std::io::Cursor;
 
 #[test]
@@ -53,4 +53,35 @@ fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
     );
     let (status, answer) = host.ask(&post("/v2/models/slow/classify", "", &jpeg));
     assert_eq!(status, 200, "{answer}");
+}
+
+#[test]
+fn pictures_are_cropped_or_padded_as_the_package_says() {
+    let fits = ["stretch", "crop", "pad", "inset-5x6"];
+    let packages = fits.map(|fit| Package {
+        fit: fit.parse().unwrap(),
+        ..package(fit, "1x1-b8-k2-q50", None)
+    });
+    let host = Host::start(&packages, &[]);
+    let mut png = Cursor::new(Vec::new());
+    let photo = RgbImage::from_fn(90, 30, |x, _| Rgb([(x * x / 40) as u8; 3]));
+    photo.write_to(&mut png, ImageFormat::Png).unwrap();
+    let mut seen = Vec::new();
+    for package in &packages {
+        let picture = image_file::decode(png.get_ref(), None, None).unwrap().picture;
+        let picture = picture
+            .fitted(SIZE, package.fit)
+            .unwrap()
+            .with_channels(1)
+            .unwrap();
+        let file = encoded::encode(&picture, package.format).unwrap();
+        let (_, both) = host.ask(&infer(&package.name, &[png.get_ref(), &file], "", ""));
+        let (of_png, of_file) = output(&both, "probabilities").split_at(3);
+        assert!(
+            of_png == of_file && !seen.contains(&of_png.to_vec()),
+            "{}: {both}",
+            package.name
+        );
+        seen.push(of_png.to_vec());
+    }
 }

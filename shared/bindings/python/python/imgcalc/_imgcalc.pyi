@@ -68,6 +68,9 @@ class Manifest:
     def size(self) -> tuple[int, int]:
         """Number of rows and columns of every image."""
     @property
+    def fit(self) -> str:
+        """How the images were brought to that size."""
+    @property
     def channels(self) -> int:
         """1 (grey) or 3 (colour)."""
     @property
@@ -148,16 +151,23 @@ class Codebook:
 
     def __new__(cls, data: bytes) -> Codebook: ...
     def images(self) -> tuple[Format, tuple[int, int], int]: ...
+    @property
+    def image_fit(self) -> str: ...
     def encode(self, image: npt.NDArray[np.uint8]) -> bytes: ...
     def expand(self, file: bytes) -> bytes: ...
 
-def fit_codebook(values: npt.NDArray[np.int16], format: Format, size: tuple[int, int], channels: int) -> bytes:
+def fit_codebook(
+    values: npt.NDArray[np.int16], format: Format, size: tuple[int, int], channels: int, fit: str = "stretch"
+) -> bytes:
     """The bytes of the codebook that suits images with these values."""
 
 def is_encoded(file: bytes) -> bool:
     """Whether this is an `.ic` file."""
 
-def read_image(file: bytes, size: tuple[int, int] | None, channels: int | None) -> npt.NDArray[np.uint8]:
+def fit_image(image: npt.NDArray[np.uint8], size: tuple[int, int], fit: str) -> npt.NDArray[np.uint8]:
+    """Stretches, crops or pads pixels (rows x columns x channels) to a size (rows, columns)."""
+
+def read_image(file: bytes, size: tuple[int, int] | None, channels: int | None, fit: str = "stretch") -> npt.NDArray[np.uint8]:
     """Decodes an image file to pixels (rows x columns x channels), then scales and converts them, exactly as an import does."""
 
 def encode(

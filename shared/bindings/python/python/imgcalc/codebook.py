@@ -23,6 +23,8 @@ class Codebook:
         self._bytes = source if isinstance(source, bytes) else Path(source).read_bytes()
         self._native = _imgcalc.Codebook(self._bytes)
         self.format, self.size, self.channels = self._native.images()
+        #: What happens to an image of other proportions, as in :func:`imgcalc.encode`.
+        self.image_fit: str = self._native.image_fit
 
     @classmethod
     def fit(
@@ -32,14 +34,15 @@ class Codebook:
         *,
         size: tuple[int, int],
         channels: int = 3,
+        fit: str = "stretch",
     ) -> Codebook:
         """Returns the codebook that suits images like these. A few hundred are enough. The blocks must tile `size`."""
-        pixels, known = [as_pixels(load(image), size, channels) for image in images], as_format(format)
-        return cls(_imgcalc.fit_codebook(_imgcalc.values(pixels, known, size, channels), known, size, channels))
+        pixels, known = [as_pixels(load(image), size, channels, fit) for image in images], as_format(format)
+        return cls(_imgcalc.fit_codebook(_imgcalc.values(pixels, known, size, channels), known, size, channels, fit))
 
     def encode(self, image: npt.ArrayLike | bytes | str | os.PathLike[str]) -> bytes:
         """Encodes an image as a small file. It is scaled and converted as in :func:`imgcalc.encode`."""
-        return self._native.encode(as_pixels(load(image), self.size, self.channels))
+        return self._native.encode(as_pixels(load(image), self.size, self.channels, self.image_fit))
 
     def expand(self, file: bytes) -> bytes:
         """Returns the self-contained file with the same values, for :func:`decode` and :func:`decode_image`.

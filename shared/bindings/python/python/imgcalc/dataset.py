@@ -101,6 +101,11 @@ class Dataset:
         return self._manifest.size
 
     @property
+    def fit(self) -> str:
+        """How the images were brought to that size; :func:`imgcalc.encode` does the same with this value."""
+        return self._manifest.fit
+
+    @property
     def stored(self) -> Format:
         """The format in which the columns are stored. It can have a larger keep or undivided values."""
         return self._columns.stored

@@ -255,7 +255,7 @@ def _shape(package: dict[str, Any]) -> tuple[tuple[int, int], int]:
 
 def _pixels(images: list, at: int, package: dict[str, Any]) -> np.ndarray:
     try:
-        return as_pixels(images[at], *_shape(package))
+        return as_pixels(images[at], *_shape(package), package.get("fit", "stretch"))
     except _imgcalc.DataError as error:
         raise _imgcalc.DataError(f"image {at} cannot be used: {error}") from None
 

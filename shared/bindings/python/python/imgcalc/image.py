@@ -50,15 +50,17 @@ def encode(
     *,
     size: tuple[int, int] | None = None,
     channels: int | None = None,
+    fit: str = "stretch",
 ) -> bytes:
     """Encodes an image in a format and returns the contents of an `.ic` file.
 
     `image` is a path, the contents of an image file as `bytes`, or pixels: uint8, rows x columns x 3 (RGB) or rows x
     columns (grey). It is first scaled to `size` (rows, columns) and converted to 1 (grey) or 3 `channels`, if these are
-    given, exactly as an import does. If the blocks do not tile it, it is padded by repeating its last row and column.
+    given, exactly as an import does. `fit` is "stretch", "crop", "pad", or what the package of the net says.
+    If the blocks do not tile it, it is padded by repeating its last row and column.
     Raises :class:`DataError` if the file cannot be decoded or the shape is not supported.
     """
-    return _imgcalc.encode(as_pixels(load(image), size, channels), as_format(format), size, channels)
+    return _imgcalc.encode(as_pixels(load(image), size, channels, fit), as_format(format), size, channels)
 
 
 def load(image: Any) -> bytes | npt.NDArray[Any]:
@@ -69,15 +71,18 @@ def load(image: Any) -> bytes | npt.NDArray[Any]:
     return bytes(image) if isinstance(image, bytes | bytearray | memoryview) else np.asarray(image)
 
 
-def as_pixels(image: bytes | npt.NDArray[Any], size: tuple[int, int] | None, channels: int | None) -> npt.NDArray[np.uint8]:
-    """Returns an image as rows x columns x channels. Files are decoded to `size` and `channels`; pixels are only checked."""
+def as_pixels(
+    image: bytes | npt.NDArray[Any], size: tuple[int, int] | None, channels: int | None, fit: str = "stretch"
+) -> npt.NDArray[np.uint8]:
+    """Returns an image as rows x columns x channels. Files are decoded to `size` and `channels`; pixels are only fitted."""
     if isinstance(image, bytes):
-        return _imgcalc.read_image(image, size, channels)
+        return _imgcalc.read_image(image, size, channels, fit)
     if image.dtype != np.uint8:
         raise TypeError(f"an image must have uint8 values, not {image.dtype}")
     if image.ndim not in (2, 3):
         raise TypeError(f"an image must have the shape rows x columns or rows x columns x 3, not {image.shape}")
-    return np.ascontiguousarray(np.atleast_3d(image))
+    pixels = np.ascontiguousarray(np.atleast_3d(image))
+    return pixels if size is None else _imgcalc.fit_image(pixels, size, fit)
 
 
 def as_format(format: AnyFormat) -> Format:

@@ -1,33 +1,156 @@
 //! COCO's masks, which cover the whole image, sampled at the centres of the cells of a box.
 
+use super::fields::Number;
 use imgcalc_shared::detection::{Edges, MASK_SIDE, Mask};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use std::fmt;
 
-#[derive(Deserialize)]
-#[serde(untagged)]
 pub(super) enum Segmentation {
     /// The x and y of each corner in turn, in pixels. The mask is the union of the polygons.
     Polygons(Vec<Vec<f32>>),
-    /// Runs of uncovered and covered pixels in turn, column by column. `size` is height and width.
-    Runs {
-        size: [u32; 2],
-        counts: Counts,
-    },
-    Unknown(IgnoredAny),
+    Runs(Box<Runs>),
+    Unknown,
 }
 
-#[derive(Deserialize)]
-#[serde(untagged)]
-pub(super) enum Counts {
+/// Runs of uncovered and covered pixels in turn, column by column. `size` is height and width.
+pub(super) struct Runs {
+    size: [u32; 2],
+    counts: Counts,
+}
+
+enum Counts {
     Plain(Vec<u64>),
     Packed(String),
+}
+
+/// Any JSON value, with lists of numbers kept tightly. Serde's untagged enums would hold 32 bytes for each number.
+enum Tree {
+    Number(f64),
+    Text(String),
+    Numbers(Vec<f32>),
+    Lists(Vec<Vec<f32>>),
+    Runs(Box<Runs>),
+    Other,
+}
+
+struct TreeVisitor;
+
+impl<'de> Visitor<'de> for TreeVisitor {
+    type Value = Tree;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("polygons or run lengths")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Tree, A::Error> {
+        let (mut numbers, mut lists, mut is_other) = (Vec::new(), Vec::new(), false);
+        while let Some(item) = items.next_element()? {
+            match item {
+                Tree::Number(number) => numbers.push(number as f32),
+                Tree::Text(text) if text.parse::<f32>().is_ok() => numbers.extend(text.parse::<f32>()),
+                Tree::Numbers(list) => lists.push(list),
+                _ => is_other = true,
+            }
+        }
+        numbers.shrink_to_fit();
+        lists.shrink_to_fit();
+        Ok(match (is_other, numbers.is_empty(), lists.is_empty()) {
+            (false, _, true) => Tree::Numbers(numbers),
+            (false, true, false) => Tree::Lists(lists),
+            _ => Tree::Other,
+        })
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Tree, A::Error> {
+        let (mut size, mut counts) = (None, None);
+        while let Some(field) = fields.next_key::<String>()? {
+            match &*field {
+                "size" => size = fields.next_value::<Option<[Number; 2]>>()?,
+                "counts" => counts = fields.next_value::<Option<Counts>>()?,
+                _ => drop(fields.next_value::<IgnoredAny>()?),
+            }
+        }
+        let runs = |(size, counts): ([Number; 2], Counts)| Runs {
+            size: size.map(|side| side.0 as u32),
+            counts,
+        };
+        Ok(size
+            .zip(counts)
+            .map_or(Tree::Other, |both| Tree::Runs(runs(both).into())))
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Tree, E> {
+        Ok(Tree::Text(text.into()))
+    }
+
+    fn visit_f64<E>(self, number: f64) -> Result<Tree, E> {
+        Ok(Tree::Number(number))
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<Tree, E> {
+        Ok(Tree::Number(number as f64))
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<Tree, E> {
+        Ok(Tree::Number(number as f64))
+    }
+
+    fn visit_bool<E>(self, _: bool) -> Result<Tree, E> {
+        Ok(Tree::Other)
+    }
+
+    fn visit_unit<E>(self) -> Result<Tree, E> {
+        Ok(Tree::Other)
+    }
+}
+
+impl<'de> Deserialize<'de> for Tree {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Tree, D::Error> {
+        deserializer.deserialize_any(TreeVisitor)
+    }
+}
+
+impl<'de> Deserialize<'de> for Counts {
+    /// Runs can be too long for an `f32`, so they do not become a [`Tree`].
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Counts, D::Error> {
+        let text = Box::<serde_json::value::RawValue>::deserialize(deserializer)?;
+        let plain =
+            serde_json::from_str::<Vec<f64>>(text.get()).map(|runs| runs.into_iter().map(|run| run as u64));
+        let packed = || Counts::Packed(serde_json::from_str(text.get()).unwrap_or_default());
+        Ok(plain.map_or_else(|_| packed(), |runs| Counts::Plain(runs.collect())))
+    }
+}
+
+impl<'de> Deserialize<'de> for Segmentation {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Segmentation, D::Error> {
+        Ok(match Tree::deserialize(deserializer)? {
+            Tree::Lists(polygons) => Segmentation::Polygons(polygons),
+            Tree::Numbers(corners) if !corners.is_empty() => Segmentation::Polygons(vec![corners]),
+            Tree::Numbers(_) => Segmentation::Polygons(Vec::new()),
+            Tree::Text(text) if text.is_empty() => Segmentation::Polygons(Vec::new()),
+            Tree::Runs(runs) => Segmentation::Runs(runs),
+            _ => Segmentation::Unknown,
+        })
+    }
 }
 
 impl Segmentation {
     /// Datasets with only boxes often have an empty list of polygons.
     pub(super) fn is_given(&self) -> bool {
         !matches!(self, Segmentation::Polygons(polygons) if polygons.is_empty())
+    }
+
+    /// Left, top, right and bottom of the polygons, if there are any.
+    pub(super) fn bounds(&self) -> Option<[f32; 4]> {
+        let Segmentation::Polygons(polygons) = self else {
+            return None;
+        };
+        let corners = polygons.iter().flat_map(|polygon| polygon.as_chunks::<2>().0);
+        let wider = |[left, top, right, bottom]: [f32; 4], [x, y, ..]: [f32; 4]| {
+            [left.min(x), top.min(y), right.max(x), bottom.max(y)]
+        };
+        corners.map(|&[x, y]| [x, y, x, y]).reduce(wider)
     }
 
     /// The mask of a box in an image with this width and height. `None` if it is empty or cannot be read.
@@ -48,7 +171,8 @@ impl Segmentation {
                 }
                 Mask::of(|row, column| covered[row][column])
             }
-            Segmentation::Runs { size, counts } => {
+            Segmentation::Runs(runs) => {
+                let Runs { size, counts } = &**runs;
                 let mut ends = match counts {
                     Counts::Plain(counts) => counts.clone(),
                     Counts::Packed(text) => unpack(text)?,
@@ -69,7 +193,7 @@ impl Segmentation {
                     ends.partition_point(|&end| end <= at) % 2 == 1
                 })
             }
-            Segmentation::Unknown(_) => return None,
+            Segmentation::Unknown => return None,
         };
         (mask.share() > 0.0).then_some(mask)
     }

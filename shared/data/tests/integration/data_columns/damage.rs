@@ -177,7 +177,7 @@ fn objects_of_a_newer_release_are_refused_as_such_and_never_replaced() {
         ),
         (
             imgcalc_shared::net::weights_name_key("n"),
-            later("imgcalc-weights-file"),
+            envelope::seal("imgcalc-weights-file", 3, &"anything"),
             vec![weights],
         ),
         (pixels.clone(), later_binary(&pixels), vec![unpacks]),

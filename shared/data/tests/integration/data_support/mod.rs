@@ -1,6 +1,8 @@
 //! Helpers for the dataset tests: they create and import small sources.
 #![allow(dead_code)]
 
+pub mod sources;
+
 use image::{GrayImage, ImageFormat, RgbImage};
 use imgcalc_data::Base;
 use imgcalc_data::import::Options;

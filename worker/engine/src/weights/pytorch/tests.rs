@@ -13,12 +13,22 @@ fn every_form_gives_the_tensors_that_python_writes_as_safetensors() {
     let expected = golden("expected.safetensors");
     assert_eq!(as_safetensors(expected.clone()).unwrap(), expected);
     let expected = SafeTensors::deserialize(&expected).unwrap();
-    for name in ["plain.pth", "old.pth", "checkpoint.pth", "protocol_5.pth"] {
+    let inner = "model.state_dict.";
+    for (name, prefix) in [
+        ("plain.pth", ""),
+        ("old.pth", ""),
+        ("checkpoint.pth", inner),
+        ("protocol_5.pth", inner),
+    ] {
         let found = as_safetensors(golden(name)).unwrap();
         let found = SafeTensors::deserialize(&found).unwrap();
         assert_eq!(found.len(), expected.len(), "{name}");
         for (array, view) in expected.iter() {
-            assert_eq!(found.tensor(array).unwrap(), view, "{name}: {array}");
+            assert_eq!(
+                found.tensor(&format!("{prefix}{array}")).unwrap(),
+                view,
+                "{name}: {array}"
+            );
         }
     }
 }

@@ -41,6 +41,7 @@ pub fn package(name: &str, format: &str, first: Option<First>) -> Package {
         dataset: Digest::of(b"d"),
         task: TaskId(Digest::of(b"t")),
         codebook: None,
+        fit: Default::default(),
         first,
     }
 }

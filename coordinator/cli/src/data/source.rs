@@ -1,0 +1,97 @@
+//! The arguments that name a source of images and say how to read it.
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use imgcalc_data::import::{Labels, Options};
+use imgcalc_program::arguments;
+use imgcalc_shared::fit::Fit;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+const HEADING: &str = "Labels, if the source leaves doubt (a column is a heading, or a number from 1)";
+
+#[derive(Debug, clap::Args)]
+#[group(id = "source-arguments")]
+pub(crate) struct SourceArgs {
+    /// A folder, a zip, tar or Parquet file, or s3://bucket/prefix. It may hold class folders, images with a table or with COCO
+    /// annotations, WebDataset shards, Parquet files from the Hugging Face Hub, or IDX files of the MNIST family.
+    #[arg(value_parser = OsStringValueParser::new().try_map(place), value_hint = clap::ValueHint::Other)]
+    pub(crate) source: PathBuf,
+    /// What happens to an image of other proportions: stretch, crop or pad. Hosts and encoders then do the same [default: stretch;
+    /// smaller IDX images get a black border].
+    #[arg(long)]
+    fit: Option<Fit>,
+    /// A table or a COCO file to read, in the source or on this machine; may be repeated [default: all that name the images].
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    labels: Vec<PathBuf>,
+    /// The column with the file names or the images; for WebDataset shards, the extension of the images.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    file_column: Option<String>,
+    /// The column with the classes, or several columns of ones and zeros, one for each class.
+    #[arg(long, value_name = "COLUMN,…", value_delimiter = ',', conflicts_with = "class_level", help_heading = HEADING)]
+    label_column: Vec<String>,
+    /// The column with the splits, or `none`.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    split_column: Option<String>,
+    /// The values in that column that mean training, validation and testing, for example 0,1,2 or a,,b.
+    #[arg(long, value_name = "TRAIN,VALIDATION[,TEST]", value_parser = split_values, help_heading = HEADING)]
+    split_values: Option<String>,
+    /// A column such as the patient. Images with the same value go to the same split.
+    #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
+    group_column: Option<String>,
+    /// Take the classes from the folders at this level; those directly in the source are at level 1.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), help_heading = HEADING)]
+    class_level: Option<u8>,
+    /// What the four numbers of a box in a COCO file are: a corner and the sides, or two corners [default: xywh].
+    #[arg(long, value_parser = ["xywh", "xyxy"], help_heading = HEADING)]
+    box_format: Option<String>,
+    /// Names for classes that are numbers, separated by commas, lowest first.
+    #[arg(long, value_name = "A,B,…", value_delimiter = ',', help_heading = HEADING)]
+    classes: Vec<String>,
+    /// If the folder contains several IDX datasets, the one whose file names have this prefix, for example emnist-letters.
+    #[arg(long, help_heading = HEADING)]
+    prefix: Option<String>,
+}
+
+impl SourceArgs {
+    /// The options of an import under this name, with defaults for all that is not about the source.
+    pub(crate) fn options(&self, name: String) -> Options {
+        Options {
+            source: self.source.clone(),
+            name,
+            fit: self.fit,
+            labels: Labels {
+                files: self.labels.clone(),
+                file_column: self.file_column.clone(),
+                label_columns: self.label_column.clone(),
+                split_column: self.split_column.clone(),
+                split_values: self
+                    .split_values
+                    .iter()
+                    .flat_map(|all| all.split(','))
+                    .map(String::from)
+                    .collect(),
+                group_column: self.group_column.clone(),
+                class_level: self.class_level,
+                corner_boxes: self.box_format.as_ref().map(|format| format == "xyxy"),
+            },
+            classes: self.classes.clone(),
+            prefix: self.prefix.clone(),
+            ..Options::default()
+        }
+    }
+}
+
+/// A path on this machine, or the URL of a place in an object store.
+fn place(text: OsString) -> Result<PathBuf, String> {
+    arguments::local(&text).or_else(|why| {
+        let url = text.to_str().ok_or(why)?;
+        arguments::base(url, "".as_ref()).map(|location| location.to_string().into())
+    })
+}
+
+fn split_values(text: &str) -> Result<String, &'static str> {
+    let is_valid = (2..=3).contains(&text.split(',').count());
+    is_valid
+        .then(|| text.into())
+        .ok_or("give two or three values, separated by commas")
+}
