@@ -184,7 +184,9 @@ impl Task {
         let is_moved = |images: Subset| images != images.at_start();
         let has_table = |formats: &[Format]| formats.iter().any(|format| format.has_table());
         match self {
-            Task::Columns(task) => is_moved(task.images) || has_table(&task.formats),
+            Task::Columns(task) => {
+                task.row_groups.is_some() || is_moved(task.images) || has_table(&task.formats)
+            }
             Task::ProfileAccess(task) => has_table(&task.formats),
             Task::Proxies(task) => is_moved(task.images),
             Task::Embed(task) => is_moved(task.images),

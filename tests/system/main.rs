@@ -27,4 +27,5 @@ mod serve;
 mod shape;
 mod space;
 mod wheel;
+mod whole_columns;
 mod workers;

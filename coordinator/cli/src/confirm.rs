@@ -103,7 +103,13 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         &after,
         arguments.output,
         arguments.report,
-        |_| String::new(),
+        |found| {
+            format!(
+                "To train on the format in your own code:\n  {} {}",
+                super::data::command_to_store(&after.build),
+                found.format.name
+            )
+        },
         target,
     )
 }

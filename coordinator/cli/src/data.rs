@@ -1,12 +1,17 @@
 //! `imgcalc data`: creates and inspects datasets.
 
+mod append;
 mod cat;
+mod columns;
 pub(super) mod import;
 pub(super) mod progress;
 mod sizes;
 pub(super) mod source;
 mod stats;
 mod verify;
+
+use imgcalc_client::target::Target;
+use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -18,6 +23,10 @@ pub(super) struct Args {
 enum Verb {
     /// Import images into a base as a dataset.
     Import(import::Args),
+    /// Store all images of a dataset in a format, for training with imgcalc.Loader.
+    Columns(columns::Args),
+    /// Add images to a dataset. Loaders see them; builds do not.
+    Append(append::Args),
     /// Check every object of a dataset and of its columns in a base.
     Verify(verify::Args),
     /// Show the size of a dataset's columns.
@@ -26,11 +35,25 @@ enum Verb {
     Cat(cat::Args),
 }
 
-pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
+/// The command that stores the dataset of a build in the format that is appended to it.
+pub(super) fn command_to_store(build: &imgcalc_planning::build::Build) -> String {
+    format!(
+        "imgcalc data columns {} --base {} --format",
+        build.dataset_name,
+        imgcalc_cluster::quoted(&build.base)
+    )
+}
+
+pub(super) async fn run(
+    arguments: Args,
+    target: impl FnOnce() -> anyhow::Result<Target>,
+) -> anyhow::Result<()> {
     match arguments.verb {
-        Verb::Import(arguments) => import::run(arguments),
-        Verb::Verify(arguments) => verify::run(&arguments),
-        Verb::Stats(arguments) => stats::run(&arguments),
-        Verb::Cat(arguments) => cat::run(arguments),
+        Verb::Import(arguments) => block_in_place(|| import::run(arguments)),
+        Verb::Columns(arguments) => columns::run(arguments, &target()?).await,
+        Verb::Append(arguments) => block_in_place(|| append::run(arguments)),
+        Verb::Verify(arguments) => block_in_place(|| verify::run(&arguments)),
+        Verb::Stats(arguments) => block_in_place(|| stats::run(&arguments)),
+        Verb::Cat(arguments) => block_in_place(|| cat::run(arguments)),
     }
 }

@@ -12,7 +12,7 @@ use super::{build, worker_program};
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, parse_size};
-use imgcalc_cluster::{hardware_class, quoted};
+use imgcalc_cluster::hardware_class;
 use imgcalc_data::import::{Survey, survey};
 use imgcalc_data::{Base, dataset, local_files, nets};
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
@@ -69,15 +69,9 @@ pub(super) struct Args {
     output: Output,
 }
 
-/// A spec file, and the command that stores its dataset in the format that is appended to it.
-struct Prepared {
-    spec: PathBuf,
-    store: String,
-}
-
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let target = &target.here();
-    let Prepared { spec, store } = block_in_place(|| arguments.prepare(&target.data_dir.0))?;
+    let spec = block_in_place(|| arguments.prepare(&target.data_dir.0))?;
     if arguments.spec_only {
         return super::output::line(printable_path(&spec));
     }
@@ -86,6 +80,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(why) = imgcalc_client::status::refusal(&view.phase) {
         anyhow::bail!("the build cannot be done: {why}");
     }
+    let store = super::data::command_to_store(&view.build);
     let next = |found: &Confirmation| {
         let heading = if found.winner == Winner::Format {
             "Next"
@@ -103,7 +98,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 impl Args {
-    fn prepare(&self, data_dir: &Path) -> anyhow::Result<Prepared> {
+    fn prepare(&self, data_dir: &Path) -> anyhow::Result<PathBuf> {
         let name = self.name()?;
         let base = self
             .base
@@ -175,12 +170,7 @@ impl Args {
             "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
             printable_path(&spec)
         );
-        let store = format!(
-            "imgcalc data columns {} --base {} --format",
-            recipe.name,
-            quoted(base.url())
-        );
-        Ok(Prepared { spec, store })
+        Ok(spec)
     }
 
     fn name(&self) -> anyhow::Result<String> {

@@ -233,7 +233,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Web(arguments) => web::run(arguments, target()?).await,
             Verb::Profile(arguments) => profile::run(arguments, &target()?).await,
             Verb::Certs(arguments) => certs::run(arguments),
-            Verb::Data(arguments) => block_in_place(|| data::run(arguments)),
+            Verb::Data(arguments) => data::run(arguments, target).await,
             Verb::Nets(arguments) => block_in_place(|| nets::run(arguments)),
             Verb::Weights(arguments) => block_in_place(|| weights::run(arguments)),
             Verb::Encode(arguments) => block_in_place(|| encode::run(&arguments)),

@@ -69,6 +69,14 @@ impl AnswerArgs {
             output::sections([above, lead::of(&answer), text(view, &answer)])
         })?;
         hint(view, &plan, &answer, target);
+        let format = answer
+            .confirmation
+            .as_ref()
+            .map_or("FORMAT".into(), |found| found.format.name.to_string());
+        note!(
+            "to train on a format in your own code: {} {format}",
+            super::data::command_to_store(&view.build)
+        );
         note!("report: {}", report.display());
         if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
             bail!("the search over {search} has no result; `missing` above says why");

@@ -77,6 +77,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
                 Amendment::Budget(_)
                 | Amendment::Slots { .. }
                 | Amendment::Deploy { .. }
+                | Amendment::Columns { .. }
                 | Amendment::Confirm(_) => None,
             })
             .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))

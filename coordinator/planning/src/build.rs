@@ -209,6 +209,7 @@ impl Build {
             Amendment::Refine { .. }
             | Amendment::Slots { .. }
             | Amendment::Deploy { .. }
+            | Amendment::Columns { .. }
             | Amendment::Confirm(_) => budget,
         };
         self.amendments.iter().fold(budget, raise)

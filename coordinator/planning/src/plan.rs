@@ -9,6 +9,7 @@
 //! chosen by profiling.
 
 mod chain;
+mod columns;
 mod confirm;
 mod deploy;
 mod design;
@@ -234,6 +235,9 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         Some(_) => {}
     }
     let confirm = confirm::plan(&mut draft, profiled && refused.is_none());
+    if refused.is_none() {
+        columns::plan(&mut draft);
+    }
     let (mut tasks, findings) = draft.finish();
     // Only now, so that lost weights change neither the choice of tasks nor the findings.
     for planned in tasks.iter_mut().filter(|planned| results.is_lost(&planned.id)) {

@@ -21,6 +21,7 @@ pub mod image_file;
 #[cfg(feature = "image-files")]
 pub mod prepare;
 pub mod sealed;
+pub mod sparse;
 
 mod colour;
 mod dct;

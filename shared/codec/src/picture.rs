@@ -153,7 +153,7 @@ impl Picture {
     }
 }
 
-fn check_size(Size { height, width }: Size) -> Result<(), CodecError> {
+pub(crate) fn check_size(Size { height, width }: Size) -> Result<(), CodecError> {
     match (1..=SIDE_MAX).contains(&height) && (1..=SIDE_MAX).contains(&width) {
         true => Ok(()),
         false => Err(CodecError::Side { height, width }),

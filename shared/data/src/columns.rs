@@ -11,6 +11,7 @@ mod load;
 mod many;
 mod object;
 mod stored;
+mod whole;
 
 use super::base::Base;
 use super::object_version::ObjectVersion;
@@ -19,15 +20,18 @@ use bytes::Bytes;
 use imgcalc_codec::column::{self, Choice, Footer, Header};
 use imgcalc_codec::{CodecError, Layout};
 use imgcalc_shared::dataset::{Manifest, Subset};
-use imgcalc_shared::format::Format;
+use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
 use std::ops::Range;
 
+pub(crate) use ahead::Gates;
 pub use coefficients::coefficients;
+pub(crate) use load::load_sparse;
 pub use load::{load_parts, load_planes, load_runs};
 pub use many::make_all;
 pub use stored::{Stored, read_footer, stored};
+pub use whole::{copy, make_whole, sizes_of, whole_formats};
 
 /// Makes the missing columns of these formats for the images of the subset. Returns the number of objects that
 /// now exist for them, and their total size. Calls `stop` before each row group and fails as pre-empted if it
@@ -171,6 +175,15 @@ fn check_header(base: &Base, key: &str, footer: &Footer, expected: &Header) -> R
 
 pub(crate) fn unreadable(base: &Base, key: &str, why: &dyn Refusal) -> Failure {
     unreadable::failure(format!("the columns {key} in {}", base.url()), "are", why)
+}
+
+/// Refuses formats that do not fit images of this shape.
+pub fn check(wanted: &[Format], size: Size, channels: u16) -> anyhow::Result<()> {
+    for &format in wanted {
+        let fits = || Layout::new(format.family(), size, channels)?.format(format.keep(), format.quant());
+        anyhow::Context::with_context(fits(), || format!("columns {format} cannot be made"))?;
+    }
+    Ok(())
 }
 
 /// The layout of a format's family. Fails if the format does not fit this dataset's images.

@@ -55,6 +55,25 @@ pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
     })
 }
 
+/// The dataset with this name or digest, or the only one in the base.
+pub fn find(base: &Base, name: Option<&str>) -> Result<Manifest, Failure> {
+    if let Some(name) = name {
+        return name.parse().map_or_else(
+            |_| load_by_name(base, name),
+            |digest| load_manifest(base, &digest),
+        );
+    }
+    let mut names = names(base)?;
+    names.retain(|name| !crate::append::is_appended(name));
+    match &names[..] {
+        [only] => load_by_name(base, only),
+        _ => Err(Failure::bad_data(format!(
+            "no name was given, but {} does not hold exactly one dataset: {names:?}",
+            base.url()
+        ))),
+    }
+}
+
 pub fn names(base: &Base) -> Result<Vec<String>, Failure> {
     base.names(name_key("").trim_end_matches('/'))
 }

@@ -11,7 +11,6 @@
 
 mod blob;
 mod coco;
-mod columns;
 mod containers;
 mod copies;
 mod cursor;
@@ -39,7 +38,7 @@ mod weigh;
 mod writer;
 
 use crate::sizes::ColumnsSizes;
-use crate::{Base, Observer, dataset};
+use crate::{Base, Observer, append, columns, dataset};
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, is_name};
 use imgcalc_shared::fit::Fit;
@@ -85,6 +84,26 @@ pub struct Options {
     pub columns: Vec<Format>,
     /// Whether an unusable image fails the import instead of being left out.
     pub refuse_bad: bool,
+    /// The dataset that the images are appended to; see [`Options::appending_to`].
+    pub continues: Option<Manifest>,
+}
+
+impl Options {
+    /// The options for images that continue a dataset. They get its shape, and those of no split are for training.
+    pub fn appending_to(self, dataset: Manifest) -> Options {
+        Options {
+            size: Some(dataset.size),
+            fit: Some(dataset.fit),
+            grey: Some(dataset.channels == 1),
+            split: Split {
+                train: 100,
+                validation: 0,
+                test: 0,
+            },
+            continues: Some(dataset),
+            ..self
+        }
+    }
 }
 
 /// Where the classes, splits and groups of a source are. Whatever is not given is worked out from the source. A column is named by
@@ -145,25 +164,31 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
     );
     let source = open_source(options, base.folder(), false, observer)?;
     let shape = source.shape(options)?;
-    let before = dataset::name_now(base, &options.name)?;
+    let mut before = dataset::name_now(base, &options.name)?;
+    if let Some(dataset) = options
+        .continues
+        .as_ref()
+        .filter(|dataset| dataset.annotations.is_none())
+    {
+        append::labels_of(dataset, &source.classes)?;
+    }
     base.check_conditions()?;
     let readers = source::readers(source.store.is_some())?;
     let plan = Plan::of(&source, options, Some((&readers, observer)))?;
     let written = writer::write(base, &source, &plan, shape, options, &readers, observer)?;
-    let manifest = written.manifest;
-    if let ([class], None) = (&manifest.classes[..], &manifest.annotations) {
-        bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
-    }
-    let splits = manifest.splits;
-    if splits.train == 0 || splits.validation == 0 {
-        bail!(
-            "there is no usable image to {} on ({} left out); add some",
-            if splits.train == 0 { "train" } else { "validate" },
-            manifest.skipped_count
-        );
+    let mut manifest = written.manifest;
+    match &options.continues {
+        None => check_trainable(&manifest)?,
+        Some(dataset) => {
+            append::labels_in(dataset, &manifest)?;
+            manifest.name = append::name_for(base, dataset, &manifest)?;
+            before = dataset::name_now(base, &manifest.name)?;
+            // A loader that sees the name must find its columns.
+            columns::make_whole(base, &manifest, &options.columns, observer)?;
+        }
     }
     dataset::publish(base, &manifest, before.as_ref())?;
-    let columns = columns::make(base, &manifest, &options.columns, observer)?;
+    let columns = columns::make_whole(base, &manifest, &options.columns, observer)?;
     // Cleared last: if the import is interrupted while columns are being made, the images need not be decoded
     // again.
     written.records.clear(base)?;
@@ -175,6 +200,21 @@ pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow
         resumed: written.resumed,
         columns,
     })
+}
+
+fn check_trainable(manifest: &Manifest) -> anyhow::Result<()> {
+    if let ([class], None) = (&manifest.classes[..], &manifest.annotations) {
+        bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
+    }
+    let splits = manifest.splits;
+    if splits.train == 0 || splits.validation == 0 {
+        bail!(
+            "there is no usable image to {} on ({} left out); add some",
+            if splits.train == 0 { "train" } else { "validate" },
+            manifest.skipped_count
+        );
+    }
+    Ok(())
 }
 
 /// Refuses a class name that is too long. Readers of a dataset accept any length.

@@ -5,6 +5,7 @@
 //! Everything that is read is checked: a damaged or missing object results in a
 //! [`imgcalc_shared::task::Failure`] that names it.
 
+pub mod append;
 pub mod attempts;
 mod base;
 pub mod baseline;
@@ -21,6 +22,7 @@ pub mod image_file;
 pub mod import;
 mod in_order;
 pub mod inspect;
+pub mod loader;
 pub mod local_files;
 mod meter;
 pub mod nets;

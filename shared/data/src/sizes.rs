@@ -30,7 +30,7 @@ pub struct KeepSize {
     pub of_source: f64,
 }
 
-pub(super) fn of(base: &Base, manifest: &Manifest, stored: &Stored) -> Result<ColumnsSizes, Failure> {
+pub(crate) fn of(base: &Base, manifest: &Manifest, stored: &Stored) -> Result<ColumnsSizes, Failure> {
     let source_bytes = manifest.source_bytes.max(1) as f64;
     let images = stored.images();
     let prefixes = stored.prefix_bytes(base, manifest)?;

@@ -17,6 +17,9 @@ pub struct ColumnsTask {
     pub formats: Vec<Format>,
     /// Number of images per split that the columns must cover.
     pub images: Subset,
+    /// The first row group and the one after the last, if the task is only for some.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub row_groups: Option<[u32; 2]>,
 }
 
 /// Size of the columns that were made.
@@ -55,6 +58,9 @@ impl Kind for ColumnsTask {
 
 impl std::fmt::Display for ColumnsTask {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "columns {}", super::display::FamilyOf(&self.formats))
+        write!(f, "columns {}", super::display::FamilyOf(&self.formats))?;
+        self.row_groups.map_or(Ok(()), |[first, end]| {
+            write!(f, ", row groups {first} to {}", end.saturating_sub(1))
+        })
     }
 }

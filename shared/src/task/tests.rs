@@ -9,6 +9,7 @@ fn columns(keep: u16) -> Task {
         dataset: Digest::of(b"d"),
         formats: vec![Format::new(Sampling::Full, 8, keep, 50).unwrap()],
         images,
+        row_groups: None,
     })
 }
 

@@ -38,9 +38,11 @@ const PEERS: [&str; 6] = [
 const SIZES: [u32; 2] = [112, 224];
 /// Seconds that the S3 server waits before a response.
 const DELAY: f64 = 0.1;
-/// Seconds of one measurement. With two datasets there are over 250, and all must fit into nine minutes.
+/// Seconds of one measurement. With two datasets there are over 250, which take about ten minutes.
 const FOLDER_SECONDS: f64 = 0.5;
 const STORE_SECONDS: f64 = 0.8;
+/// Ours decodes thousands of images ahead, which would distort a short measurement.
+const OURS_LONGER: f64 = 4.0;
 
 /// What both sections share.
 struct Loaders {
@@ -177,6 +179,7 @@ impl Loaders {
                             answers.push(Value::Null);
                             continue;
                         }
+                        let seconds = seconds * if loader == "ours" { OURS_LONGER } else { 1.0 };
                         answers.push(self.peers.ask(&json!({
                             "do": "measure", "loader": loader, "dataset": dataset, "size": size, "augment": augment,
                             "pictures": pictures, "store": store, "cores": cores, "seconds": seconds,

@@ -8,6 +8,7 @@
 //! - `decode`: images decoded per second on one core, compared with the same codings and JPEG decoders, all in
 //!   turn.
 //! - `import`: images per second for `imgcalc data import`, compared with merely decoding the JPEG files.
+//! - `containers`: the rate and memory of imports from shards, Parquet and a zip file, compared with a folder.
 //! - `reads`: bytes read by trainings on nested keeps, from one set of columns, from separate files per
 //!   format, and from JPEG files.
 //! - `cold`: requests and bytes for a build that reads a prefix of columns from an S3 server.
@@ -19,6 +20,7 @@
 
 mod bytes;
 mod cold;
+mod containers;
 mod decode;
 mod import;
 mod jpeg;
@@ -33,10 +35,11 @@ use ours::{CHANNELS, Images, SIZE};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
-const SECTIONS: [Section<Storage>; 5] = [
+const SECTIONS: [Section<Storage>; 6] = [
     ("bytes", bytes::run),
     ("decode", decode::run),
     ("import", import::run),
+    ("containers", containers::run),
     ("reads", reads::run),
     ("cold", cold::run),
 ];

@@ -40,6 +40,7 @@ mod tests {
             dataset: Digest::of(b"d"),
             formats: Vec::new(),
             images: Subset::first(1, 1, 0),
+            row_groups: None,
         });
         let given = |id: TaskId| {
             read(&Assignment {

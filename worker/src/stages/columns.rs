@@ -10,8 +10,23 @@ pub fn run(base: &Base, task: &ColumnsTask, observer: &mut dyn Observer) -> Resu
         dataset,
         formats,
         images,
+        row_groups,
     } = task;
     let manifest = dataset::load_manifest(base, dataset)?;
-    let (objects, bytes) = columns::make(base, &manifest, formats, *images, || observer.should_stop())?;
-    Ok(Outcome::Columns(ColumnsMade { objects, bytes }))
+    let [first, end] = row_groups.unwrap_or([0, u32::MAX]);
+    let mut objects = columns::objects_of(&manifest, *images);
+    objects.retain(|images| (first..end).contains(&(images.start / manifest.row_group)));
+    let mut all = ColumnsMade { objects: 0, bytes: 0 };
+    columns::make_all(
+        base,
+        &manifest,
+        formats,
+        &objects,
+        &|| observer.should_stop(),
+        |made| {
+            all.objects += 1;
+            all.bytes += made.bytes;
+        },
+    )?;
+    Ok(Outcome::Columns(all))
 }

@@ -3,7 +3,7 @@
 use super::Build;
 use crate::confirm::Confirm;
 use crate::search::{Budget, PARALLEL_MAX};
-use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};
@@ -41,6 +41,12 @@ pub enum Amendment {
     },
     /// Confirms a format, instead of any earlier confirmation.
     Confirm(Confirm),
+    /// Stores all images of the dataset in a format, which need not be one of the build's.
+    Columns {
+        format: Format,
+        images: Splits,
+        row_groups: u32,
+    },
 }
 
 impl Build {
@@ -59,7 +65,7 @@ impl Build {
             Amendment::Refine { formats: Some(0), .. } => {
                 Some("a refinement needs at least one format".into())
             }
-            Amendment::Refine { .. } => None,
+            Amendment::Refine { .. } | Amendment::Columns { .. } => None,
             Amendment::Deploy { .. } if self.net.detector().is_some() => Some(format!(
                 "build {0} trains a detector, but only classifiers can be deployed; `imgcalc status {0} --json` names its \
                  weights",
@@ -113,6 +119,7 @@ impl Build {
             Amendment::Refine { .. }
             | Amendment::Budget(_)
             | Amendment::Slots { .. }
+            | Amendment::Columns { .. }
             | Amendment::Confirm(_) => None,
         })
     }
@@ -151,7 +158,7 @@ impl Build {
             Amendment::Budget(more) => self
                 .search_budget()
                 .is_none_or(|budget| budget.raised(*more) == budget),
-            Amendment::Deploy { .. } => self.amendments.contains(amendment),
+            Amendment::Deploy { .. } | Amendment::Columns { .. } => self.amendments.contains(amendment),
             Amendment::Confirm(request) => {
                 // A refinement may lead to other finalists.
                 let latest_first = self.amendments.iter().rev();
@@ -181,7 +188,7 @@ impl Amendment {
     pub fn has_later_inputs(&self) -> bool {
         matches!(
             self,
-            Amendment::Confirm(_) | Amendment::Deploy { train: Some(_), .. }
+            Amendment::Confirm(_) | Amendment::Columns { .. } | Amendment::Deploy { train: Some(_), .. }
         )
     }
 
@@ -217,6 +224,7 @@ impl std::fmt::Display for Amendment {
             Amendment::Budget(budget) => write!(f, "a budget of {budget}"),
             Amendment::Slots { slots, .. } => write!(f, "{slots} trials at once"),
             Amendment::Deploy { format, .. } => write!(f, "the final training of {format}"),
+            Amendment::Columns { format, .. } => write!(f, "the columns of {format} for all images"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }
     }

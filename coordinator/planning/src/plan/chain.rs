@@ -251,7 +251,10 @@ impl Rounds<'_, '_> {
                     self.note_confirmation(chain);
                     continue;
                 }
-                Amendment::Budget(_) | Amendment::Slots { .. } | Amendment::Deploy { .. } => continue,
+                Amendment::Budget(_)
+                | Amendment::Slots { .. }
+                | Amendment::Deploy { .. }
+                | Amendment::Columns { .. } => continue,
             };
             if formats.is_empty() {
                 continue;

@@ -241,6 +241,7 @@ impl<'a> Confirming<'_, 'a> {
                 dataset: build.dataset,
                 formats: vec![format],
                 images,
+                row_groups: None,
             };
             self.draft.want(Task::Columns(task), Stage::Columns)
         });

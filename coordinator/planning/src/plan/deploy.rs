@@ -24,6 +24,7 @@ pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
             dataset: build.dataset,
             formats: vec![format],
             images,
+            row_groups: None,
         });
         let columns = draft.want(columns, Stage::Columns);
         if columns.status == Readiness::Quarantined {

@@ -130,6 +130,7 @@ impl<'a> Draft<'a> {
             dataset: self.build.dataset,
             formats: stored.into_values().collect(),
             images: self.build.images,
+            row_groups: None,
         });
         let wanted = self.want(task, Stage::Columns);
         if wanted.status == Readiness::Quarantined {
@@ -148,6 +149,7 @@ impl<'a> Draft<'a> {
             dataset: self.build.dataset,
             formats: vec![format],
             images: self.build.images,
+            row_groups: None,
         };
         self.want(Task::Columns(task), Stage::Columns)
     }

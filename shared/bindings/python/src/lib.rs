@@ -1,5 +1,5 @@
 //! The native part of the Python package `imgcalc`: formats, manifests, columns and single
-//! images. It does no I/O; the Python part reads the bytes.
+//! images. Only the loader does I/O; for the rest, the Python part reads the bytes.
 //!
 //! An error in the data becomes an `imgcalc.DataError` with the same message. Other Python threads can run during decoding.
 
@@ -7,6 +7,7 @@ mod codebook;
 mod columns;
 mod format;
 mod image;
+mod loader;
 mod location;
 mod manifest;
 
@@ -40,6 +41,8 @@ mod _imgcalc {
     use super::image::{
         decode, decode_image, encode, encode_batch, fit_image, is_encoded, read_image, values,
     };
+    #[pymodule_export]
+    use super::loader::{PyBatch, PyEpoch, PySource, steps};
     #[pymodule_export]
     use super::location::{folder_url, location};
     #[pymodule_export]

@@ -25,6 +25,7 @@ use super::rans::{self, Decoder, LANES_MAX};
 use super::words::{Alphabet, Dictionary, OTHER};
 use crate::sealed::Fields;
 use multiversion::multiversion;
+use wide::{CmpEq, i8x32};
 
 /// Likelihood code of a symbol that is not in the alphabet.
 const ABSENT: u8 = 255;
@@ -201,11 +202,11 @@ impl<'a, 'r> Stream<'a, 'r> {
             place_with_low_bits(unit, units, page, symbols, &low[..values], self.shift);
         }
         if self.has_others {
-            for (part, symbols) in symbols.chunks(OTHERS_AT_ONCE).enumerate() {
-                if !symbols
-                    .iter()
-                    .fold(false, |found, &symbol| found | (symbol == OTHER))
-                {
+            // The buffer is longer than the symbols, so the last part can be compared whole too.
+            let (parts, _) =
+                self.buffers.symbols[..values.next_multiple_of(OTHERS_AT_ONCE)].as_chunks::<OTHERS_AT_ONCE>();
+            for ((part, whole), symbols) in parts.iter().enumerate().zip(symbols.chunks(OTHERS_AT_ONCE)) {
+                if !i8x32::from(*whole).cmp_eq(i8x32::splat(OTHER)).any() {
                     continue;
                 }
                 for (at, _) in symbols.iter().enumerate().filter(|(_, symbol)| **symbol == OTHER) {
@@ -238,7 +239,7 @@ impl<'a, 'r> Stream<'a, 'r> {
 
     fn fill(&mut self, values: usize) {
         let buffers = &mut *self.buffers;
-        let reach = values.max(self.symbols_ready) + self.decoder.slack();
+        let reach = values.max(self.symbols_ready) + self.decoder.slack().max(OTHERS_AT_ONCE);
         if buffers.symbols.len() < reach {
             buffers.symbols.resize(reach, 0);
         }

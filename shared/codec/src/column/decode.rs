@@ -3,6 +3,7 @@
 //! Each chunk of a prefix contains values from every image. The `images` module extracts whole images.
 
 mod images;
+mod sparse;
 
 use super::{ColumnError, Footer, check_head};
 use crate::coding::{Coding, CodingError, RunDecoder, Shape, Workspace};

@@ -11,4 +11,5 @@ mod golden;
 mod oracle;
 mod place;
 mod reader;
+mod sparse;
 mod transform;

@@ -14,7 +14,7 @@ const IN_FLIGHT_BYTES_MAX: u32 = 256 << 20;
 
 /// Limits that concurrent row groups share.
 #[derive(Debug)]
-pub(super) struct Gates {
+pub(crate) struct Gates {
     pub(super) bytes: Gate,
     /// Cores for decoding.
     pub(super) cores: Gate,
@@ -34,10 +34,7 @@ pub(super) fn each<J: Send>(
     work: impl Fn(J, &Gates) -> Result<(), Failure> + Sync,
 ) -> Result<(), Failure> {
     let cores = rayon::current_num_threads();
-    let gates = Gates {
-        bytes: Gate::new(IN_FLIGHT_BYTES_MAX),
-        cores: Gate::new(cores as u32),
-    };
+    let gates = Gates::new(cores as u32);
     let threads = jobs.len().min(READS_MAX + cores);
     let next = Mutex::new(jobs.into_iter().enumerate());
     let failed: Mutex<Option<(usize, Failure)>> = Mutex::new(None);
@@ -66,6 +63,15 @@ pub(super) fn each<J: Send>(
     match failed.into_inner().unwrap_or_else(PoisonError::into_inner) {
         Some((_, failure)) => Err(failure),
         None => Ok(()),
+    }
+}
+
+impl Gates {
+    pub(crate) fn new(cores: u32) -> Gates {
+        Gates {
+            bytes: Gate::new(IN_FLIGHT_BYTES_MAX),
+            cores: Gate::new(cores),
+        }
     }
 }
 

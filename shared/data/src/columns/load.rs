@@ -8,7 +8,7 @@ use super::object::Object;
 use super::{Base, layout};
 use crate::dataset::check_range;
 use crate::unreadable;
-use imgcalc_codec::column::{Choice, Decoding, Footer, Header, key_of};
+use imgcalc_codec::column::{Choice, ColumnError, Decoding, Footer, Header, key_of};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
@@ -109,12 +109,7 @@ fn fill<'a>(
     let buffers: Mutex<Vec<Decoding>> = Mutex::default();
     let free = || buffers.lock().unwrap_or_else(PoisonError::into_inner);
     let decode = |((start, end), mut wanted): ((u32, u32), Destinations), gates: &Gates| {
-        let object = Object {
-            base,
-            key: &key_of(manifest, columns.stored, &(start..end)),
-            expected: &Header::of(manifest, columns.stored, &(start..end)),
-        };
-        let mut planes = |footer: &Footer, prefix: &[u8]| {
+        let planes = |footer: &Footer, prefix: &[u8]| {
             let mut buffer = free().pop().unwrap_or_default();
             for (images, out) in &mut wanted {
                 footer.planes_into(prefix, keep, quant, images.clone(), out, &mut buffer)?;
@@ -122,14 +117,59 @@ fn fill<'a>(
             free().push(buffer);
             Ok(())
         };
-        match object.decode(keep, gates, &mut planes) {
-            // What looks newer by its tail may be damaged too. The repair reads the whole object, and so can tell.
-            Err(failure) if failure.class == FailureClass::BadData || unreadable::is_newer(&failure) => {
-                repair(base, manifest, columns.stored, &(start..end))?;
-                object.decode(keep, gates, planes)
-            }
-            decoded => decoded,
-        }
+        read(base, manifest, columns.stored, &(start..end), keep, gates, planes)
     };
     ahead::each(jobs.into_iter().collect(), decode)
+}
+
+/// Loads the entries of each image in the object that holds these images.
+pub(crate) fn load_sparse(
+    base: &Base,
+    manifest: &Manifest,
+    stored: Format,
+    format: Format,
+    images: &Range<u32>,
+    gates: &Gates,
+    entries: &mut Vec<Vec<u32>>,
+) -> Result<(), Failure> {
+    read(
+        base,
+        manifest,
+        stored,
+        images,
+        format.keep(),
+        gates,
+        |footer, prefix| footer.sparse(prefix, format.keep(), format.quant(), entries),
+    )
+}
+
+/// Calls `decode` with a prefix of the object that holds these images.
+fn read(
+    base: &Base,
+    manifest: &Manifest,
+    stored: Format,
+    images: &Range<u32>,
+    keep: u16,
+    gates: &Gates,
+    mut decode: impl FnMut(&Footer, &[u8]) -> Result<(), ColumnError>,
+) -> Result<(), Failure> {
+    let object = Object {
+        base,
+        key: &key_of(manifest, stored, images),
+        expected: &Header::of(manifest, stored, images),
+    };
+    match object.decode(keep, gates, &mut decode) {
+        // What looks newer by its tail may be damaged too. The repair reads the whole object, and so can tell.
+        Err(failure) if failure.class == FailureClass::BadData || unreadable::is_newer(&failure) => {
+            // A copy for loaders has no pixels to repair from.
+            let pixels = &manifest.images[(images.start / manifest.row_group) as usize];
+            if !base.exists(&pixels.key)? {
+                let message = format!("{}; the pixels {} are missing too", failure.message, pixels.key);
+                return Err(Failure { message, ..failure });
+            }
+            repair(base, manifest, stored, images)?;
+            object.decode(keep, gates, decode)
+        }
+        decoded => decoded,
+    }
 }

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Made {
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     pub(crate) images: u32,
 }
 

@@ -70,7 +70,7 @@ pub(super) fn open(
     } else {
         listing(&scan, tables, &index, &layout, spool, choice, findings)?
     };
-    let meanings = weigh(&scan, &layout, &listing, choice, findings)?;
+    let meanings = weigh(&scan, &layout, &listing, options, findings)?;
     source(&scan, &layout, &listing, meanings, options, findings)
 }
 
@@ -292,7 +292,7 @@ fn source(
         }
     }
     ensure!(
-        !candidates[Part::Main as usize].is_empty(),
+        !candidates[Part::Main as usize].is_empty() || options.continues.is_some(),
         "it holds images to validate or test on, but none to train on"
     );
     Ok(Source {

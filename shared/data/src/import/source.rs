@@ -144,7 +144,7 @@ impl Source {
     pub(super) fn shape(&self, options: &Options) -> anyhow::Result<Shape> {
         let size = options.size.unwrap_or(self.size);
         let channels = if options.grey.unwrap_or(self.grey) { 1 } else { 3 };
-        super::columns::check(&options.columns, size, channels)?;
+        crate::columns::check(&options.columns, size, channels)?;
         let has_border = |own: &Size| *own != size && own.height <= size.height && own.width <= size.width;
         let border = self.pixels.own_size().filter(has_border).map(Fit::Inset);
         Ok(Shape {

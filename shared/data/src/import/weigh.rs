@@ -6,7 +6,7 @@ use super::note::{Findings, listed};
 use super::scan::Scan;
 use super::source::Part;
 use super::table::{Listed, Listing};
-use super::{Labels, doubts};
+use super::{Options, doubts};
 use anyhow::bail;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -24,11 +24,12 @@ pub(super) fn weigh<'a>(
     scan: &Scan,
     layout: &'a Layout,
     listing: &'a Listing,
-    choice: &Labels,
+    options: &Options,
     findings: &mut Findings,
 ) -> anyhow::Result<Vec<Meaning<'a>>> {
+    let (choice, is_whole) = (&options.labels, options.continues.is_none());
     let folders = layout.classes();
-    let origin = origin(layout, &folders, listing, choice, findings)?;
+    let origin = origin(layout, &folders, listing, options, findings)?;
     let not_listed = |tables: &[String]| format!("it is not listed in {}", listed(tables));
     let (unlabelled, undivided) = (not_listed(&listing.of_classes), not_listed(&listing.of_splits));
     let lists_training = listing
@@ -64,14 +65,16 @@ pub(super) fn weigh<'a>(
         });
     }
     let parts = BTreeSet::from_iter(meanings.iter().flatten().map(|(part, _)| *part));
-    if parts.len() == 1 && !layout.is_divided {
+    if parts.len() == 1 && !layout.is_divided && is_whole {
         // The only table may be called `test_run.csv`.
         meanings
             .iter_mut()
             .flatten()
             .for_each(|(part, _)| *part = Part::Main);
     }
-    leave_out_strange_splits(&mut meanings, findings);
+    if is_whole {
+        leave_out_strange_splits(&mut meanings, findings);
+    }
     let from_folders = matches!(origin, Origin::Folders(_));
     let classes = BTreeSet::from_iter(meanings.iter().flatten().map(|(_, class)| *class));
     let is_decided = choice.class_level.is_some() || !choice.label_columns.is_empty();
@@ -80,8 +83,9 @@ pub(super) fn weigh<'a>(
     } else {
         "--label-column"
     };
-    let count =
-        doubts::about_count(classes.len(), meanings.iter().flatten().count()).map(|why| (why, !from_folders));
+    let count = doubts::about_count(classes.len(), meanings.iter().flatten().count())
+        .filter(|_| is_whole)
+        .map(|why| (why, !from_folders));
     match count.or_else(|| doubts::about_cells(&classes).filter(|_| !from_folders)) {
         Some((why, true)) if !is_decided => {
             bail!("{why}; choose other classes with {option}, or confirm these with it")
@@ -100,13 +104,22 @@ fn origin<'a>(
     layout: &'a Layout,
     folders: &BTreeMap<&'a str, BTreeSet<&'a str>>,
     listing: &'a Listing,
-    choice: &Labels,
+    options: &Options,
     findings: &mut Findings,
 ) -> anyhow::Result<Origin<'a>> {
+    let choice = &options.labels;
     let class = |listed: &'a Listed| listed.class.as_ref()?.as_deref().ok();
     let labelled = listing.images.iter().filter_map(class).count();
     let doubt = doubts::about_folders(folders).filter(|_| choice.class_level.is_none());
-    let are_classes = folders.len() > 1 && doubt.is_none();
+    // Appended images may all be of one class.
+    let is_known = |class: &&str| {
+        options
+            .continues
+            .iter()
+            .any(|dataset| dataset.classes.iter().any(|known| known == class))
+    };
+    let are_classes =
+        folders.len() > 1 && doubt.is_none() || !folders.is_empty() && folders.keys().all(is_known);
     if labelled == 0 && (!are_classes || !choice.label_columns.is_empty()) {
         let advice =
             "make a folder for each class, or write a table labels.csv with the columns file and class";

@@ -11,6 +11,7 @@ mod data_containers;
 mod data_folders;
 mod data_idx;
 mod data_import;
+mod data_loader;
 mod data_published;
 mod data_support;
 mod data_tables;

@@ -226,6 +226,81 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_loader_makes_the_same_pictures() {
+        use imgcalc_codec::column::{self, Footer, Header};
+        use imgcalc_codec::sparse::{Renderer, View};
+        for (format, channels) in [
+            ("1x1-b16-square-k16-q50", 3),
+            ("2x2-r-b8-k5-q20", 3),
+            ("1x1-b32-k1-q50", 1),
+            ("1x1-b32-wide-k23-q3", 1),
+        ] {
+            let (format, mut picture): (Format, _) = (format.parse().unwrap(), picture(64, channels));
+            // Sharp edges overshoot the range of pixels.
+            picture
+                .samples
+                .iter_mut()
+                .step_by(7)
+                .for_each(|sample| *sample = 255);
+            let (size, family, keep, quant) = (picture.size, format.family(), format.keep(), format.quant());
+            let values = Transform::new(family, size, channels)
+                .unwrap()
+                .values(&picture, format)
+                .unwrap();
+            let object = column::write(
+                &Header {
+                    family,
+                    quant,
+                    size,
+                    channels,
+                    keep,
+                    first_image: 0,
+                    images: 1,
+                },
+                &[values],
+            )
+            .unwrap();
+            let (footer, plane) = (
+                Footer::read(object.len() as u64, &object).unwrap(),
+                format.plane(size),
+            );
+            let renderer = Renderer::new(footer.layout(), format, plane, Normalisation::default()).unwrap();
+            let (mut entries, mut found) = (Vec::new(), vec![0.0; renderer.values()]);
+            footer.sparse(&object, keep, quant, &mut entries).unwrap();
+            renderer.render(
+                &entries[0],
+                &View::whole(plane),
+                &mut Default::default(),
+                &mut found,
+            );
+
+            let shape = InputShape {
+                channels,
+                height: plane.height as u16,
+                width: plane.width as u16,
+            };
+            let input = Input::picture(
+                &expected(&Normalisation::default(), channels.into()),
+                format.into(),
+                shape,
+                Device::Cpu,
+            );
+            let planes =
+                Tensor::from_slice(&footer.planes(&object, keep, quant).unwrap()).to_kind(Kind::Float);
+            let own = input
+                .unwrap()
+                .prepare(planes.view([1, channels.into(), plane.height.into(), plane.width.into()]))
+                .unwrap();
+            // A grey level is about 0.017.
+            let apart = (own.reshape([-1]) - Tensor::from_slice(&found))
+                .abs()
+                .max()
+                .double_value(&[]);
+            assert!(apart < 1e-4, "{format}: {apart}");
+        }
+    }
+
     /// The net's input for a picture stored in this format, and for its pixels averaged to the same size.
     fn both(format: &str, channels: u16) -> (Tensor, Tensor) {
         let format: Format = format.parse().unwrap();

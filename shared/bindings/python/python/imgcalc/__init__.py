@@ -11,6 +11,7 @@ from .codebook import Codebook
 from .dataset import Dataset
 from .host import Classified, Host, HostError
 from .image import Image, decode, decode_image, encode
+from .loader import Loader
 from .pictures import Pictures
 
 __all__ = [
@@ -26,6 +27,7 @@ __all__ = [
     "Host",
     "HostError",
     "Image",
+    "Loader",
     "Pictures",
     "Report",
     "StorageError",

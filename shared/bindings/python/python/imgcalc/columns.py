@@ -61,16 +61,17 @@ class Columns:
         keep, _, quant = str(format).rpartition("-k")[2].partition("-q")
         wanted = f"keep {keep} or more, divided by {quant} or undivided,"
         what = f"there are no columns of {format.family} with {wanted}"
+        advice = f"`imgcalc data columns {self._manifest.name} --base {url} --format {format}` stores all images"
         chosen = self._manifest.choose_columns(there, format, start, end)
         if chosen is not None and chosen[1] > 0:
             missing = self._manifest.columns_key(chosen[0], (start + chosen[1]) // self._manifest.row_group)
             return DataError(
                 f"{what} for all of these images: {missing} is not in {url}; "
-                f'with images="stored" the split ends where the columns do'
+                f'with images="stored" the split ends where the columns do, and {advice}'
             )
         known = ", ".join(sorted({str(stored) for stored in map(self._manifest.stored_format, there) if stored}))
         listed = f"it holds {known}" if known else "it holds none of this dataset"
-        return DataError(f"{what} for these images in {self._manifest.columns_folder} in {url}: {listed}")
+        return DataError(f"{what} for these images in {self._manifest.columns_folder} in {url}: {listed}; {advice}")
 
     def __getstate__(self) -> dict[str, object]:
         # The new process reads the footers again when it needs them.

@@ -1,0 +1,156 @@
+//! Reads and decodes row groups in the background, each in a thread of its own.
+
+use super::{Group, Part, Settings};
+use crate::columns::{self, Gates};
+use crate::{Base, unreadable};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::{Failure, FailureClass};
+use std::collections::HashMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The first and the longest pause after the store has given up its own retries.
+const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(15)];
+
+/// The memory of slots that are no longer needed. New pages would cost a tenth of the time.
+type Spare = Mutex<Vec<Vec<Vec<u32>>>>;
+
+pub(super) struct Reader {
+    pub(super) base: Base,
+    format: Format,
+    gates: Gates,
+    patience: Duration,
+    spare: Arc<Spare>,
+    /// The first row groups of the epoch after the current one.
+    pub(super) ahead: Mutex<HashMap<usize, Arc<Slot>>>,
+}
+
+/// The entries of the images in a column object, once they are there. Dropping it ends the retries.
+pub(super) struct Slot {
+    spare: Arc<Spare>,
+    images: OnceLock<Result<Vec<Vec<u32>>, Failure>>,
+    lock: Mutex<()>,
+    filled: Condvar,
+}
+
+impl Reader {
+    pub(super) fn new(base: Base, settings: &Settings) -> Reader {
+        Reader {
+            base,
+            format: settings.format,
+            gates: Gates::new(settings.threads.max(1).into()),
+            patience: Duration::try_from_secs_f64(settings.patience_seconds.max(0.0))
+                .unwrap_or(Duration::MAX),
+            spare: Arc::default(),
+            ahead: Mutex::default(),
+        }
+    }
+
+    pub(super) fn start(self: &Arc<Self>, part: &Part, group: &Group) -> Arc<Slot> {
+        let slot = Arc::new(Slot {
+            spare: self.spare.clone(),
+            images: OnceLock::new(),
+            lock: Mutex::new(()),
+            filled: Condvar::new(),
+        });
+        let (reader, wanted) = (self.clone(), Arc::downgrade(&slot));
+        let (manifest, stored, object) = (part.manifest.clone(), part.stored, group.object.clone());
+        let read = move || {
+            let (started, mut pause) = (Instant::now(), PAUSES[0]);
+            while wanted.strong_count() > 0 {
+                let read = || {
+                    let mut entries = reader
+                        .spare
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .pop()
+                        .unwrap_or_default();
+                    columns::load_sparse(
+                        &reader.base,
+                        &manifest,
+                        stored,
+                        reader.format,
+                        &object,
+                        &reader.gates,
+                        &mut entries,
+                    )
+                    .map(|()| entries)
+                };
+                match catch_unwind(AssertUnwindSafe(read))
+                    .unwrap_or_else(|_| Err(Failure::application("the decoder crashed")))
+                {
+                    Err(failure) if is_outage(&failure) && started.elapsed() < reader.patience => {
+                        std::thread::sleep(pause)
+                    }
+                    result => {
+                        if let Some(slot) = wanted.upgrade() {
+                            slot.fill(result);
+                        }
+                        return;
+                    }
+                }
+                pause = (2 * pause).min(PAUSES[1]);
+            }
+        };
+        if let Err(error) = std::thread::Builder::new()
+            .name("imgcalc-loader".into())
+            .spawn(read)
+        {
+            slot.fill(Err(Failure::application(format!(
+                "a thread cannot be started: {error}"
+            ))));
+        }
+        slot
+    }
+}
+
+fn is_outage(failure: &Failure) -> bool {
+    failure.class == FailureClass::Storage && !unreadable::is_newer(failure)
+}
+
+impl Slot {
+    fn fill(&self, result: Result<Vec<Vec<u32>>, Failure>) {
+        let _guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        self.images.get_or_init(|| result);
+        self.filled.notify_all();
+    }
+
+    /// Returns whether the images have arrived within this time.
+    pub(super) fn wait(&self, time: Duration) -> Result<bool, Failure> {
+        if self.images.get().is_none() {
+            let guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+            drop(
+                self.filled
+                    .wait_timeout_while(guard, time, |()| self.images.get().is_none()),
+            );
+        }
+        self.images.get().map_or(Ok(false), |result| {
+            result.as_ref().map(|_| true).map_err(Failure::clone)
+        })
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self.images.get(), Some(Err(_)))
+    }
+
+    /// Waits for the images.
+    pub(super) fn entries(&self, image: u32) -> Result<&[u32], Failure> {
+        self.images
+            .wait()
+            .as_ref()
+            .map(|images| &images[image as usize][..])
+            .map_err(Failure::clone)
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        if let Some(Ok(entries)) = self.images.take() {
+            self.spare
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(entries);
+        }
+    }
+}
