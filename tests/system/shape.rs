@@ -14,7 +14,7 @@ const ARROWS: [(&str, &str); 19] = [
     ("shared/program", "shared"),
     ("shared/data", "shared codec program"),
     ("shared/bindings/c", "shared codec"),
-    ("shared/bindings/python", "shared codec"),
+    ("shared/bindings/python", "shared codec data"),
     ("shared/bindings/wasm", "shared codec"),
     ("proto", "shared"),
     ("cluster", "shared program"),

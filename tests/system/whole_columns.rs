@@ -33,7 +33,7 @@ fn workers_store_the_same_columns_as_this_machine() {
     let done = group.ask(&store).ok();
     assert!(!done.stderr.contains("done here"), "{done:?}");
     assert_eq!(done.json()["columns"], here["columns"]);
-    let tasks = list(&group.status()["tasks"]);
+    let tasks = list(&group.status()["attempts"]);
     assert_eq!(
         tasks
             .iter()

@@ -98,7 +98,7 @@ mod tests {
                     .clone()
                     .all(|(position, _)| position == fields.map(|field| field as usize))
             );
-            assert_eq!(unpacked.map(|(_, value)| value).sum::<i32>(), value.into());
+            assert_eq!(unpacked.map(|(_, value)| value).sum::<i32>(), i32::from(value));
         }
     }
 }

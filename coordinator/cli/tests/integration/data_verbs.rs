@@ -135,7 +135,7 @@ fn verify_reads_everything_and_names_every_damaged_object() {
         );
     }
     assert!(
-        damaged()[3].contains("the chunk of anti-diagonal"),
+        damaged()[4].contains("the chunk of anti-diagonal"),
         "{:?}",
         damaged()
     );
@@ -143,20 +143,20 @@ fn verify_reads_everything_and_names_every_damaged_object() {
         pets.base.put(key, bytes).unwrap();
     }
     // Two chunks of one object.
-    let mut two = pets.base.get(&objects[3]).unwrap().to_vec();
+    let mut two = pets.base.get(&objects[4]).unwrap().to_vec();
     two[16] ^= 1;
     let chunks_end = columns_end(&two);
     two[chunks_end - 1] ^= 1;
-    pets.base.put(&objects[3], two).unwrap();
+    pets.base.put(&objects[4], two).unwrap();
     let found = damaged();
     assert!(
         found[0].contains("anti-diagonal 0, channel 0") && found[0].contains("anti-diagonal 5, channel 2"),
         "{found:?}"
     );
     // One object is truncated, one is replaced by another, and one is deleted.
-    damage(&objects[3], &|bytes| bytes[..bytes.len() - 9].to_vec());
-    let other = pets.base.get(&objects[3]).unwrap();
-    pets.base.put(&objects[4], other).unwrap();
+    damage(&objects[4], &|bytes| bytes[..bytes.len() - 9].to_vec());
+    let other = pets.base.get(&objects[4]).unwrap();
+    pets.base.put(&objects[5], other).unwrap();
     pets.base.delete(&objects[2]).unwrap();
     assert_eq!(damaged().len(), 3);
 

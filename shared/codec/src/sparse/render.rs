@@ -126,14 +126,14 @@ impl Renderer {
 
     /// Adds the waves of all entries to the cells.
     #[inline(always)]
-    fn spread(&self, entries: &[u32], view: &View, canvas: &mut Canvas) {
+    fn spread<const FUSED: bool>(&self, entries: &[u32], view: &View, canvas: &mut Canvas) {
         let side = self.side;
         let mut constants = 0.0;
         for &entry in entries {
             let ([j, i, column, row, channel], value) = self.packing.unpack(entry);
             let value = value as f32 * self.steps[(channel * side + i) * side + j];
             constants += if channel | i | j == 0 { value } else { 0.0 };
-            self.add(
+            self.add::<FUSED>(
                 canvas,
                 if view.is_transposed {
                     [i, j, row, column, channel]
@@ -149,7 +149,7 @@ impl Renderer {
             let constant =
                 ((1.0 - view.contrast) * mean + view.brightness / self.waves[0].powi(2)) / view.contrast;
             for block in 0..self.grid[0] * self.grid[1] {
-                self.add(
+                self.add::<FUSED>(
                     canvas,
                     [0, 0, block % self.grid[1], block / self.grid[1], 0],
                     constant,
@@ -159,21 +159,31 @@ impl Renderer {
     }
 
     #[inline(always)]
-    fn add(&self, canvas: &mut Canvas, [j, i, column, row, channel]: [usize; 5], value: f32) {
+    fn add<const FUSED: bool>(
+        &self,
+        canvas: &mut Canvas,
+        [j, i, column, row, channel]: [usize; 5],
+        value: f32,
+    ) {
         if !canvas.down.blocks.contains(&row) {
             return;
         }
         for piece in canvas.across.pieces(column) {
             let cell = (row * self.size[1].div_ceil(COLUMNS) + piece.tile) * self.channels + channel;
             let sums = &mut canvas.cells[cell * self.side + i].0;
-            *sums = plus(*sums, value, &canvas.across.weights[piece.weights + j]);
+            *sums = plus::<FUSED>(*sums, value, &canvas.across.weights[piece.weights + j]);
             canvas.heights[cell] = canvas.heights[cell].max(i as u16 + 1);
         }
     }
 
     /// Sums the cells for each tile, converts its colours and writes it.
     #[inline(always)]
-    fn gather<const CHANNELS: usize>(&self, view: &View, canvas: &mut Canvas, out: &mut [f32]) {
+    fn gather<const CHANNELS: usize, const FUSED: bool>(
+        &self,
+        view: &View,
+        canvas: &mut Canvas,
+        out: &mut [f32],
+    ) {
         let (side, [height, width]) = (self.side, self.size);
         let gains = [
             view.contrast,
@@ -195,8 +205,14 @@ impl Renderer {
                         let cell = (piece.block * tiles + tile) * CHANNELS + channel;
                         let rows = &canvas.cells[cell * side..][..canvas.heights[cell].into()];
                         for (Row(row), weights) in rows.iter().zip(&canvas.down.weights[piece.weights..]) {
-                            (a, b) = (plus(a, weights[0], row), plus(b, weights[1], row));
-                            (c, d) = (plus(c, weights[2], row), plus(d, weights[3], row));
+                            (a, b) = (
+                                plus::<FUSED>(a, weights[0], row),
+                                plus::<FUSED>(b, weights[1], row),
+                            );
+                            (c, d) = (
+                                plus::<FUSED>(c, weights[2], row),
+                                plus::<FUSED>(d, weights[3], row),
+                            );
                         }
                     }
                     *stored = [a, b, c, d];
@@ -205,7 +221,7 @@ impl Renderer {
                     for row in 0..ROWS {
                         let mut pixels = [self.offsets[made]; COLUMNS];
                         for (stored, &weight) in stored.iter().zip(colours) {
-                            pixels = plus(pixels, weight, &stored[row]);
+                            pixels = plus::<FUSED>(pixels, weight, &stored[row]);
                         }
                         canvas.strip[(made * ROWS + row) * tiles + tile] = pixels;
                     }
@@ -234,17 +250,23 @@ impl Renderer {
     }
 }
 
-/// Not fused, so that every processor gives the same result.
+/// Without an instruction for it, a fused multiplication and addition would be a slow call.
 #[inline(always)]
-fn plus(mut sums: [f32; COLUMNS], factor: f32, values: &[f32; COLUMNS]) -> [f32; COLUMNS] {
+fn plus<const FUSED: bool>(mut sums: [f32; COLUMNS], factor: f32, values: &[f32; COLUMNS]) -> [f32; COLUMNS] {
     for (sum, value) in sums.iter_mut().zip(values) {
-        *sum += factor * value;
+        *sum = if FUSED {
+            factor.mul_add(*value, *sum)
+        } else {
+            *sum + factor * value
+        };
     }
     sums
 }
 
-#[multiversion(targets("x86_64+avx512f+avx512vl+avx512bw+avx2+bmi2", "x86_64+avx2+bmi2"))]
+#[multiversion(targets("x86_64+avx512f+avx512vl+avx512bw+avx2+bmi2+fma", "x86_64+avx2+bmi2+fma"))]
 fn render(renderer: &Renderer, entries: &[u32], view: &View, canvas: &mut Canvas, out: &mut [f32]) {
+    const FUSED: bool =
+        multiversion::target::target_cfg_f!(any(target_feature = "fma", target_arch = "aarch64"));
     let Renderer {
         grid,
         size,
@@ -263,11 +285,11 @@ fn render(renderer: &Renderer, entries: &[u32], view: &View, canvas: &mut Canvas
         .heights
         .resize(grid[0] * size[1].div_ceil(COLUMNS) * channels, 0);
     canvas.cells.resize(canvas.heights.len() * side, Row::default());
-    renderer.spread(entries, view, canvas);
+    renderer.spread::<FUSED>(entries, view, canvas);
     if channels == 3 {
-        renderer.gather::<3>(view, canvas, out);
+        renderer.gather::<3, FUSED>(view, canvas, out);
     } else {
-        renderer.gather::<1>(view, canvas, out);
+        renderer.gather::<1, FUSED>(view, canvas, out);
     }
     for (rows, height) in canvas.cells.chunks_exact_mut(side).zip(&mut canvas.heights) {
         rows[..std::mem::take(height).into()].fill(Row::default());

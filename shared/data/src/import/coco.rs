@@ -203,7 +203,8 @@ pub(super) fn open<'a>(
 }
 
 fn class_name(category: &Category) -> String {
-    printable(category.name.to_string())
+    let name = Some(category.name.to_string()).filter(|name| !name.is_empty());
+    printable(name.unwrap_or_else(|| category.id.to_string()))
 }
 
 /// The split that the last fitting part of the path of an annotation file stands for.

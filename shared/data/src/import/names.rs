@@ -126,7 +126,7 @@ pub(super) fn folded(name: &str) -> String {
     if name.is_ascii() {
         return name.to_ascii_lowercase();
     }
-    icu_normalizer::ComposingNormalizerBorrowed::new_nfc()
+    icu_normalizer::ComposingNormalizerBorrowed::new_nfkc()
         .normalize(&name.to_lowercase())
         .into_owned()
 }

@@ -65,7 +65,11 @@ pub(super) fn weigh<'a>(
         });
     }
     let parts = BTreeSet::from_iter(meanings.iter().flatten().map(|(part, _)| *part));
-    if parts.len() == 1 && !layout.is_divided && is_whole {
+    let has_others = listing
+        .images
+        .iter()
+        .any(|listed| matches!(listed.part, Some(Err(_))));
+    if parts.len() == 1 && !layout.is_divided && !has_others && is_whole {
         // The only table may be called `test_run.csv`.
         meanings
             .iter_mut()

@@ -198,9 +198,11 @@ mod tests {
 
     #[test]
     fn the_order_is_the_same_in_every_release() {
-        assert_eq!(epoch(&[2, 1, 3], 7, 1, 2), GOLDEN);
+        assert_eq!(
+            epoch(&[2, 1, 3], 7, 1, 2),
+            [(1, 0), (2, 0), (2, 1), (2, 2), (0, 1), (0, 0)]
+        );
     }
-    const GOLDEN: [(usize, u32); 6] = [(0, 0); 6];
 
     proptest! {
         #[test]

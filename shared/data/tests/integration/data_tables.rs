@@ -231,6 +231,12 @@ fn a_doubt_is_named_with_the_option_that_decides() {
             "columns that are not used: `age`",
         ),
         (table("file,label\n", "N.png,Y.0\n"), "classes=dog,cat", PETS, ""),
+        (
+            table("file,label,split\n", "N.png,C,C\n").replace("dog,dog", "dog,val"),
+            "",
+            "refused",
+            "what they mean: cat",
+        ),
         ("PK\u{3}\u{4}".into(), "", "refused", "save it as CSV"),
     ];
     assert_none(

@@ -22,6 +22,8 @@ use std::sync::Arc;
 
 /// Number of rows that are decoded at a time.
 const BATCH_ROWS: usize = 16;
+/// Memory that an empty row takes.
+const ROW_BYTES: u64 = 128;
 /// Longer cells are cut, because no class or path is that long.
 const CELL_BYTES_MAX: usize = 4096;
 
@@ -198,6 +200,7 @@ impl File {
         let mut cells = Cells::headed(numbers.iter().map(|&number| self.heading(number)).collect());
         for group in 0..self.0.num_row_groups() {
             let group = self.0.get_row_group(group)?;
+            room.take((group.metadata().num_rows() as u64).saturating_mul(ROW_BYTES))?;
             let mut rows = vec![StringRecord::new(); group.metadata().num_rows() as usize];
             for &number in &numbers {
                 let (mut rest, column) = (rows.iter_mut(), &self.column(number));

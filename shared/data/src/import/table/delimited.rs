@@ -112,6 +112,19 @@ fn after_name(line: &str) -> StringRecord {
 
 /// The row with the headings. Titles may stand above it, and rows of missing images below it.
 fn heading_row(rows: &[StringRecord], is_image: impl Fn(&str) -> bool) -> Option<usize> {
+    // pandas numbers the columns that have no names.
+    let is_numbered = |row: &&StringRecord| {
+        (0..)
+            .zip(row.iter().skip(1))
+            .all(|(number, cell)| cell.parse() == Ok(number))
+    };
+    if rows
+        .first()
+        .filter(is_numbered)
+        .is_some_and(|row| row[0].is_empty())
+    {
+        return Some(0);
+    }
     let is_data = |row: &StringRecord| {
         let is_headed = row.iter().filter(|cell| is_known_heading(&plain(cell))).count() > 1;
         row.iter()
@@ -139,19 +152,10 @@ fn heading_row(rows: &[StringRecord], is_image: impl Fn(&str) -> bool) -> Option
     let best = wide.iter().copied().filter(|at| known(at) > 0).max_by_key(known);
     let is_text = |at: &usize| !top[*at].iter().any(is_number);
     // Of rows without known headings, titles are narrower, and rows of missing images come later.
-    // pandas numbers the columns that have no names.
-    let is_numbered = |at: &usize| {
-        (0..)
-            .zip(top[*at].iter().skip(1))
-            .all(|(number, cell)| cell.parse() == Ok(number))
-    };
-    best.or((first == 1 && top[0][0].is_empty())
-        .then_some(0)
-        .filter(is_numbered))
-        .or_else(|| {
-            wide.into_iter()
-                .filter(is_text)
-                .rev()
-                .max_by_key(|&at| filled(&top[at]))
-        })
+    best.or_else(|| {
+        wide.into_iter()
+            .filter(is_text)
+            .rev()
+            .max_by_key(|&at| filled(&top[at]))
+    })
 }

@@ -186,6 +186,10 @@ impl Listing {
                 }
             }
             let own = columns.splits.as_ref().and_then(|splits| part_of(row, splits));
+            if let (Some(Err(_)), Some((column, _))) = (&own, &columns.splits) {
+                let what = "values that name no split, whose images are left out unless --split-values says what they mean";
+                findings.warnings.add_once(what, &row[*column]);
+            }
             match (own.or(table.part.map(Ok)), &listed.part) {
                 (Some(Ok(part)), Some(Ok(before))) if part != *before => {
                     // `train.csv` often lists all labelled images, and `val.txt` some of them again.
