@@ -105,12 +105,20 @@ fn an_archive_gives_the_dataset_of_the_folder_that_it_holds() {
 
 #[test]
 fn the_names_of_archives_give_splits_or_classes_and_those_of_shards_nothing() {
+    type Case<'a> = (
+        &'a str,
+        &'a str,
+        &'a [(&'a str, &'a str)],
+        &'a str,
+        &'a str,
+        &'a str,
+    );
     let shard = [("0.cls", "1"), ("1.cls", "0\n"), ("1.txt", "a caption")];
     let described = [
         ("0.json", r#"{"label": "y", "width": 12}"#),
         ("1.json", r#"{"label": "x"}"#),
     ];
-    let cases: [(&str, &str, &[(&str, &str)], &str, &str, &str); 8] = [
+    let cases: [Case; 8] = [
         (
             "{train,val}.zip",
             "{x,y}/1.png",
