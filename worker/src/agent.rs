@@ -11,6 +11,7 @@
 mod assignment;
 mod attempt;
 mod child;
+mod cpus;
 mod hand_over;
 mod home;
 mod idle;
@@ -38,6 +39,7 @@ use imgcalc_shared::task::{Failure, FailureClass, Outcome, Versions};
 use leftovers::Leftovers;
 use link::{CALL_LIMIT, Link, Patience};
 pub use notice::Cloud;
+use notice::Notice;
 use reporter::Reporter;
 use sequence::Sequence;
 use shutdown::Shutdown;
@@ -130,9 +132,11 @@ impl From<CallError> for AgentError {
 /// Runs the workers until they are told to shut down or have been idle for too long. If one fails, the others continue,
 /// and its error is returned at the end. Must be called within a tokio runtime.
 pub async fn run(options: Options) -> Result<(), AgentError> {
+    cpus::warn_if_too_few(options.threads, options.devices, options.workers);
     let clock = IdleClock::new();
+    let notice = Notice::watch(options.notice);
     if options.workers == 1 {
-        return run_one(options, None, clock).await;
+        return run_one(options, None, clock, notice).await;
     }
     // A worker without a GPU of its own would silently use the CPU, so check that there are enough for all.
     let devices = options.workers * options.devices;
@@ -140,7 +144,7 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
     checked.map_err(system("find devices for all workers"))?;
     let mut workers = JoinSet::new();
     for number in 0..options.workers {
-        let worker = run_one(options.clone(), Some(number), clock.clone());
+        let worker = run_one(options.clone(), Some(number), clock.clone(), notice.clone());
         workers.spawn(async move {
             let failed = |error: &AgentError| tracing::error!("worker {number} has stopped: {error}");
             worker.await.inspect_err(failed)
@@ -150,17 +154,15 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
 }
 
 /// Runs one worker. It has a `number` if it shares the process with others.
-async fn run_one(options: Options, number: Option<u16>, clock: IdleClock) -> Result<(), AgentError> {
+async fn run_one(
+    options: Options,
+    number: Option<u16>,
+    clock: IdleClock,
+    notice: Notice,
+) -> Result<(), AgentError> {
     let shutdown = Shutdown::new(options.grace);
     shutdown.watch_signals().map_err(system("watch for signals"))?;
-    if let Some(cloud) = options.notice {
-        let shutdown = shutdown.clone();
-        tokio::spawn(async move {
-            if let Err(error) = notice::watch(cloud, shutdown).await {
-                tracing::warn!("cannot read notices from {cloud:?}: {error}");
-            }
-        });
-    }
+    tokio::spawn(notice.pass_on(shutdown.clone()));
     let mut grace = shutdown.clone();
     tokio::select! {
         ended = start_and_work(options, number, clock, shutdown) => ended,

@@ -6,10 +6,10 @@
 use super::shutdown::Shutdown;
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde::Deserialize;
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
+use tokio::sync::watch;
 
-/// EC2 recommends checking every 5 s.
-const POLL: Duration = Duration::from_secs(5);
 /// The metadata server answers within milliseconds.
 const LIMIT: Duration = Duration::from_secs(2);
 /// Azure enables events when they are first requested, which can take two minutes.
@@ -40,7 +40,8 @@ struct AzureEvent {
 
 impl AzureEvent {
     fn takes_away(&self, machine: &str) -> bool {
-        self.event_type == "Preempt" && self.resources.iter().any(|name| name == machine)
+        matches!(self.event_type.as_str(), "Preempt" | "Terminate")
+            && self.resources.iter().any(|name| name == machine)
     }
 }
 
@@ -52,10 +53,66 @@ impl Cloud {
         }
     }
 
-    /// Whether the server says that this machine will be reclaimed.
-    async fn announces_end(self, client: &Client, server: &str) -> anyhow::Result<bool> {
-        let get = |path: &str| client.get(format!("{server}{path}"));
+    /// Time between two requests, as EC2 and Azure recommend.
+    fn interval(self) -> Duration {
         match self {
+            Cloud::Ec2 | Cloud::Gcp => Duration::from_secs(5),
+            Cloud::Azure => Duration::from_secs(1),
+        }
+    }
+}
+
+/// The metadata server of this machine.
+struct Metadata {
+    cloud: Cloud,
+    client: Client,
+    server: String,
+    /// Azure's name for this machine, once it has been read.
+    machine: Option<String>,
+}
+
+impl Metadata {
+    fn new(cloud: Cloud, server: String) -> reqwest::Result<Metadata> {
+        // reqwest needs a default crypto provider even for plain HTTP. Installing one fails only if there is one already.
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        // The address exists only on this machine, so a proxy cannot reach it.
+        let client = Client::builder().no_proxy().timeout(LIMIT).build()?;
+        Ok(Metadata {
+            cloud,
+            client,
+            server,
+            machine: None,
+        })
+    }
+
+    /// Returns when the cloud has announced that it will reclaim the machine.
+    async fn wait_for_end(mut self) {
+        let cloud = self.cloud;
+        let mut is_silent = false;
+        loop {
+            let mut pause = cloud.interval();
+            match self.announces_end().await {
+                Ok(true) => return,
+                Ok(false) => is_silent = false,
+                Err(error) => {
+                    if !std::mem::replace(&mut is_silent, true) {
+                        tracing::warn!(
+                            "cannot read notices from {cloud:?}: {error}; is this machine running there, with access to its metadata?"
+                        );
+                    }
+                    // Processes that exceed the server's rate limit together must not ask at the same moment again.
+                    pause += Duration::from_millis(RandomState::new().hash_one(()) % 1000);
+                }
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Whether the server says that this machine will be reclaimed.
+    async fn announces_end(&mut self) -> anyhow::Result<bool> {
+        let (client, server) = (&self.client, &self.server);
+        let get = |path: &str| client.get(format!("{server}{path}"));
+        match self.cloud {
             Cloud::Ec2 => {
                 let token = client
                     .put(format!("{server}/latest/api/token"))
@@ -74,8 +131,11 @@ impl Cloud {
                 Ok(text.trim() == "TRUE")
             }
             Cloud::Azure => {
-                let name = get("/metadata/instance/compute/name?api-version=2021-02-01&format=text");
-                let name = read(name.header("Metadata", "true")).await?;
+                if self.machine.is_none() {
+                    let name = get("/metadata/instance/compute/name?api-version=2021-02-01&format=text");
+                    self.machine = Some(read(name.header("Metadata", "true")).await?);
+                }
+                let name = self.machine.as_deref().unwrap_or_default();
                 let events = get("/metadata/scheduledevents?api-version=2020-07-01");
                 let events = events.header("Metadata", "true").timeout(AZURE_EVENTS_LIMIT);
                 let text = read(events).await?;
@@ -91,33 +151,38 @@ async fn read(request: RequestBuilder) -> reqwest::Result<String> {
     request.send().await?.error_for_status()?.text().await
 }
 
-fn client() -> reqwest::Result<Client> {
-    // reqwest needs a default crypto provider even for plain HTTP. Installing one fails only if there is one already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    // The address exists only on this machine, so a proxy cannot reach it.
-    Client::builder().no_proxy().timeout(LIMIT).build()
-}
+/// Whether the end of this machine has been announced. The workers of a process share one, because Azure answers only five
+/// requests a second for each machine.
+#[derive(Clone)]
+pub(super) struct Notice(watch::Receiver<bool>);
 
-/// Requests a shutdown as soon as the cloud announces that it will reclaim the machine.
-pub(super) async fn watch(cloud: Cloud, shutdown: Shutdown) -> reqwest::Result<()> {
-    let client = client()?;
-    let mut is_silent = false;
-    loop {
-        match cloud.announces_end(&client, cloud.server()).await {
-            Ok(true) => {
-                shutdown.ask("the cloud is reclaiming this machine");
-                return Ok(());
-            }
-            Ok(false) => is_silent = false,
-            Err(error) if !is_silent => {
-                tracing::warn!(
-                    "cannot read notices from {cloud:?}: {error}; is this machine running there, with access to its metadata?"
-                );
-                is_silent = true;
-            }
-            Err(_) => {}
+impl Notice {
+    /// Starts watching a cloud's metadata. Without a cloud, no notice ever comes.
+    pub(super) fn watch(cloud: Option<Cloud>) -> Notice {
+        Notice::of(cloud.and_then(|cloud| {
+            let metadata = Metadata::new(cloud, cloud.server().into());
+            metadata
+                .inspect_err(|error| tracing::warn!("cannot read notices from {cloud:?}: {error}"))
+                .ok()
+        }))
+    }
+
+    fn of(metadata: Option<Metadata>) -> Notice {
+        let (sender, receiver) = watch::channel(false);
+        if let Some(metadata) = metadata {
+            tokio::spawn(async move {
+                metadata.wait_for_end().await;
+                sender.send_replace(true);
+            });
         }
-        tokio::time::sleep(POLL).await;
+        Notice(receiver)
+    }
+
+    /// Requests a worker's shutdown as soon as the notice has come.
+    pub(super) async fn pass_on(mut self, shutdown: Shutdown) {
+        if self.0.wait_for(|is_announced| *is_announced).await.is_ok() {
+            shutdown.ask("the cloud is reclaiming this machine");
+        }
     }
 }
 
@@ -148,7 +213,6 @@ mod tests {
 
     #[tokio::test]
     async fn each_cloud_announces_the_end_in_its_own_way() {
-        let client = client().unwrap();
         let cases: [(Cloud, &[&str], bool); 7] = [
             (Cloud::Ec2, &["200 OK|token", "404 Not Found|"], false),
             (
@@ -184,8 +248,8 @@ mod tests {
             ),
         ];
         for (cloud, answers, ends) in cases {
-            let server = server(answers).await;
-            let announced = cloud.announces_end(&client, &server).await.unwrap();
+            let mut metadata = Metadata::new(cloud, server(answers).await).unwrap();
+            let announced = metadata.announces_end().await.unwrap();
             assert_eq!(announced, ends, "{cloud:?} {answers:?}");
         }
         let refusals: [(Cloud, &[&str]); 4] = [
@@ -195,9 +259,29 @@ mod tests {
             (Cloud::Azure, &["200 OK|vm_1", "410 Gone|"]),
         ];
         for (cloud, answers) in refusals {
-            let server = server(answers).await;
-            let announced = cloud.announces_end(&client, &server).await;
+            let mut metadata = Metadata::new(cloud, server(answers).await).unwrap();
+            let announced = metadata.announces_end().await;
             assert!(announced.is_err(), "{cloud:?} {answers:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn one_series_of_requests_shuts_down_all_workers_of_a_process() {
+        // A second watcher, or a second request for the name, would take an answer that is not meant for it.
+        let answers = &[
+            "200 OK|vm_1",
+            "429 Too Many Requests|",
+            "200 OK|{\"Events\": [{\"EventType\": \"Terminate\", \"Resources\": [\"vm_1\"]}]}",
+        ];
+        let notice = Notice::of(Metadata::new(Cloud::Azure, server(answers).await).ok());
+        for (notice, workers, ends) in [(notice, 8, true), (Notice::of(None), 1, false)] {
+            for _ in 0..workers {
+                let shutdown = Shutdown::new(Duration::ZERO);
+                let passed = notice.clone().pass_on(shutdown.clone());
+                let passed = tokio::time::timeout(Duration::from_secs(60), passed).await;
+                assert!(passed.is_ok());
+                assert_eq!(shutdown.request().is_some(), ends);
+            }
         }
     }
 }
