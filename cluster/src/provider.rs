@@ -1,13 +1,14 @@
 //! The interface shared by all providers, which start, list and stop workers.
 
 use crate::ClusterError;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Workers that have ended stay listed for this long, unless the cluster has its own retention period.
 pub(crate) const KEPT: Duration = Duration::from_secs(600);
 
 /// Settings for starting a worker.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Worker {
     /// Unique among the workers of its coordinators, which know the worker by this name.
     pub name: String,
@@ -17,9 +18,22 @@ pub struct Worker {
     pub threads: u16,
     /// Additional arguments for the worker program.
     pub arguments: Vec<String>,
+    /// Environment variables for the worker program.
+    pub env: BTreeMap<String, String>,
+    /// CPUs to request from a cluster, unless the user's own settings request some.
+    pub cpus: Option<u32>,
 }
 
 impl Worker {
+    /// Variables that the worker program gets unless the user sets them.
+    pub(crate) fn default_env(&self) -> [(&'static str, String); 2] {
+        [
+            // Idle threads would otherwise spin and take CPU time from others.
+            ("OMP_WAIT_POLICY", "PASSIVE".into()),
+            ("OMP_NUM_THREADS", self.threads.to_string()),
+        ]
+    }
+
     /// All arguments for the worker program.
     pub(crate) fn all_arguments(&self) -> Vec<String> {
         let threads = self.threads.to_string();
@@ -67,6 +81,11 @@ pub trait Provider: Send {
     /// Lists all workers that are running or waiting for a machine, and those that ended recently. A cloud's list may
     /// lag, but a worker that remains unlisted has ended. After an error, the state of all workers is unknown.
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError>;
+
+    /// Like [`Provider::list`], but a provider whose lists are costly may repeat an answer that is younger than `age`.
+    fn list_within(&mut self, _age: Duration) -> Result<Vec<Listed>, ClusterError> {
+        self.list()
+    }
 
     /// Cancels a worker that is waiting for a machine, or asks a running one to stop. Does nothing if it has
     /// already ended.

@@ -27,7 +27,7 @@ pub(crate) fn worker(number: usize) -> Worker {
         name: format!("local-{number}"),
         coordinators: "127.0.0.1:1".into(),
         threads: 1,
-        arguments: Vec::new(),
+        ..Worker::default()
     }
 }
 

@@ -385,6 +385,7 @@ impl Pool {
                 .cloned()
                 .chain([devices, workers, idle].into_iter().flatten().flatten())
                 .collect(),
+            ..Worker::default()
         }
     }
 

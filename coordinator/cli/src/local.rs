@@ -103,7 +103,7 @@ impl LocalCoordinator {
             name: format!("local-{number}"),
             coordinators: self.address.to_string(),
             threads,
-            arguments: Vec::new(),
+            ..Worker::default()
         };
         let logs = self.data_dir.logs();
         let provider = Place::Local { logs }.provider()?;
