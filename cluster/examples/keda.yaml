@@ -23,15 +23,23 @@ spec:
     template:
       spec:
         restartPolicy: Never
-        securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
+        securityContext:
+          runAsNonRoot: true
+          runAsUser: 1000
+          runAsGroup: 1000
+          fsGroup: 1000
+          fsGroupChangePolicy: OnRootMismatch
+          seccompProfile: { type: RuntimeDefault }
         containers:
         - name: worker
           image: imgcalc:0.1.0
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           command: [imgcalc-worker]
           args:
           - --coordinators=imgcalc-1.imgcalc:4700,imgcalc-2.imgcalc:4700,imgcalc-3.imgcalc:4700
           - --credentials=/etc/imgcalc/credentials
           - --base=s3://images/base
+          - --device=cuda
           - --threads=8
           - --idle-seconds=300
           # Pods on the same node must not skew each other's measurements.
@@ -40,7 +48,8 @@ spec:
           - { name: NODE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
           envFrom:
           - secretRef: { name: s3 }
-          resources: { limits: { nvidia.com/gpu: 1 } }
+          # One CPU for each thread.
+          resources: { requests: { cpu: 8, memory: 32Gi }, limits: { nvidia.com/gpu: 1 } }
           volumeMounts:
           - { name: credentials, mountPath: /etc/imgcalc/credentials, readOnly: true }
         volumes:

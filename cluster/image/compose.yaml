@@ -76,6 +76,8 @@ services:
       IMGCALC_CREDENTIALS: /etc/imgcalc/client
     # To give the workers your GPUs, install the NVIDIA Container Toolkit and uncomment this line.
     # devices: [nvidia.com/gpu=all]
+    # The default of 64 MB is too little for NCCL to train on several GPUs. Only what is used takes memory.
+    shm_size: 8gb
     volumes:
     - scaler:/var/lib/imgcalc
     - client:/etc/imgcalc/client:ro

@@ -47,13 +47,16 @@ spec:
       app.kubernetes.io/component: coordinator
   template:
     metadata:
-      labels: {{- include "imgcalc.labels" . | nindent 8 }}
-        app.kubernetes.io/component: coordinator
+      labels: {{ include "imgcalc.podLabels" (list . "coordinator") }}
+      annotations: {{ .Values.podAnnotations | default dict | toJson }}
     spec:
-      {{- include "imgcalc.user" . | nindent 6 }}
+      {{- include "imgcalc.pod" (list . dict) | nindent 6 }}
+      {{- if include "imgcalc.identity" . }}
+      serviceAccountName: {{ .Release.Name }}-base
+      {{- end }}
       containers:
       - name: coordinator
-        image: {{ .Values.image }}
+        image: {{ include "imgcalc.controlImage" . }}
         command: [imgcalc]
         args:
         - coordinator
@@ -64,7 +67,7 @@ spec:
         - --listen=0.0.0.0:4700
         - --data-dir=/var/lib/imgcalc
         - --credentials=/etc/imgcalc/credentials
-        {{- include "imgcalc.environment" . | nindent 8 }}
+        {{- include "imgcalc.container" (list . dict) | nindent 8 }}
         - name: ID
           valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
         ports:

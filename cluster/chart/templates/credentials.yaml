@@ -31,13 +31,17 @@ metadata:
 spec:
   backoffLimit: 2
   template:
+    metadata:
+      labels: {{ include "imgcalc.podLabels" (list . "credentials") }}
+      annotations: {{ .Values.podAnnotations | default dict | toJson }}
     spec:
-      {{- include "imgcalc.user" . | nindent 6 }}
+      {{- include "imgcalc.pod" (list . dict) | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}-credentials
       restartPolicy: Never
       containers:
       - name: credentials
-        image: {{ .Values.image }}
+        image: {{ include "imgcalc.controlImage" . }}
+        {{- include "imgcalc.containerSecurity" (list . dict) | nindent 8 }}
         command: [sh, -ec]
         args:
         # An existing CA is reused, because running programs trust it. All other credentials are replaced.

@@ -2,6 +2,9 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ .Release.Name }}
+  {{- with include "imgcalc.identity" . }}
+  annotations: {{ . }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -34,17 +37,19 @@ spec:
       app.kubernetes.io/component: scaler
   template:
     metadata:
-      labels: {{- include "imgcalc.labels" . | nindent 8 }}
-        app.kubernetes.io/component: scaler
+      labels: {{ include "imgcalc.podLabels" (list . "scaler") }}
       annotations:
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         # Changing the pools or their hours restarts the scaler.
         checksum/pools: {{ list .Values.hours .Values.pools | toJson | sha256sum }}
     spec:
-      {{- include "imgcalc.user" . | nindent 6 }}
+      {{- include "imgcalc.pod" (list . dict) | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}
       containers:
       - name: scaler
-        image: {{ .Values.image }}
+        image: {{ include "imgcalc.controlImage" . }}
         {{- if .Values.pools }}
         command: [imgcalc]
         args: [scale, /etc/imgcalc/pools/pools.toml]
@@ -52,7 +57,7 @@ spec:
         # Without pools, this pod is only used to run commands.
         command: [sleep, infinity]
         {{- end }}
-        {{- include "imgcalc.environment" . | nindent 8 }}
+        {{- include "imgcalc.container" (list . dict) | nindent 8 }}
         - { name: IMGCALC_TO, value: {{ include "imgcalc.addresses" . | quote }} }
         - { name: IMGCALC_CREDENTIALS, value: /etc/imgcalc/credentials }
         - { name: IMGCALC_DATA_DIR, value: /var/lib/imgcalc }

@@ -1,11 +1,11 @@
 {{- range .Values.pools }}
 {{- $pod := .pod | default dict }}
 {{- if $pod.containers }}
-{{- fail (printf "pool %s: the chart defines the containers; use `resources` and `volumeMounts`" .name) }}
+{{- fail (printf "pool %s: the chart defines the containers; use `resources`, `env`, `securityContext` and `volumeMounts`" .name) }}
 {{- end }}
-{{- $security := (include "imgcalc.user" $ | fromYaml).securityContext }}
-{{- range $field, $value := $pod.securityContext }}
-{{- $_ := set $security $field $value }}
+{{- $hasMemory := false }}
+{{- range .volumeMounts }}
+{{- $hasMemory = or $hasMemory (eq (clean .mountPath) "/dev/shm") }}
 {{- end }}
 apiVersion: v1
 kind: PodTemplate
@@ -14,11 +14,14 @@ metadata:
   labels: {{- mergeOverwrite (include "imgcalc.labels" $ | fromYaml) (.labels | default dict) | toYaml | nindent 4 }}
 template:
   metadata:
-    labels: {{- include "imgcalc.labels" $ | nindent 6 }}
-      app.kubernetes.io/component: worker
+    labels: {{ include "imgcalc.podLabels" (list $ "worker") }}
+    annotations: {{ $.Values.podAnnotations | default dict | toJson }}
   spec:
-    securityContext: {{- toYaml $security | nindent 6 }}
-    {{- with omit $pod "securityContext" "volumes" }}
+    {{- include "imgcalc.pod" (list $ .) | nindent 4 }}
+    {{- if and (include "imgcalc.identity" $) (not $pod.serviceAccountName) }}
+    serviceAccountName: {{ $.Release.Name }}-base
+    {{- end }}
+    {{- with omit $pod "securityContext" "imagePullSecrets" "volumes" }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
     containers:
@@ -26,16 +29,23 @@ template:
       image: {{ $.Values.image }}
       command: [imgcalc-worker]
       args: [--credentials=/etc/imgcalc/credentials]
-      {{- include "imgcalc.environment" $ | nindent 6 }}
+      {{- include "imgcalc.container" (list $ .) | nindent 6 }}
       resources: {{- toYaml (.resources | default dict) | nindent 8 }}
       volumeMounts:
       - { name: credentials, mountPath: /etc/imgcalc/credentials, readOnly: true }
+      {{- if not $hasMemory }}
+      # A container gets 64 MB there, which is too little for NCCL to train on several GPUs.
+      - { name: shared-memory, mountPath: /dev/shm }
+      {{- end }}
       {{- with .volumeMounts }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
     volumes:
     - name: credentials
       secret: { secretName: {{ $.Release.Name }}-worker, defaultMode: 0440 }
+    {{- if not $hasMemory }}
+    - { name: shared-memory, emptyDir: { medium: Memory } }
+    {{- end }}
     {{- with $pod.volumes }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
@@ -54,7 +64,7 @@ data:
     [[pool]]
     max = {{ required "every pool needs a max" .max | toJson }}
     threads = {{ required "every pool needs threads" .threads | toJson }}
-    {{- range $field, $value := omit . "max" "threads" "labels" "pod" "resources" "volumeMounts" }}
+    {{- range $field, $value := omit . "max" "threads" "labels" "pod" "resources" "env" "securityContext" "volumeMounts" }}
     {{- if not (kindIs "invalid" $value) }}
     {{ $field }} = {{ toJson $value }}
     {{- end }}
