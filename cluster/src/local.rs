@@ -19,8 +19,16 @@ use std::time::Instant;
 pub(crate) struct Local {
     program: PathBuf,
     logs: PathBuf,
-    /// The processes, and when each was first seen to have ended.
-    children: BTreeMap<String, (Child, Option<Instant>)>,
+    children: BTreeMap<String, Started>,
+}
+
+#[derive(Debug)]
+struct Started {
+    child: Child,
+    /// Workers take the machine's GPUs in the order of these numbers, starting again when each has a worker.
+    turn: usize,
+    /// When it was first seen to have ended.
+    ended_at: Option<Instant>,
 }
 
 impl Local {
@@ -31,6 +39,16 @@ impl Local {
             children: BTreeMap::new(),
         }
     }
+
+    /// The lowest turn that no running worker has.
+    fn free_turn(&mut self) -> usize {
+        let turn =
+            |started: &mut Started| matches!(started.child.try_wait(), Ok(None)).then_some(started.turn);
+        let taken: Vec<usize> = self.children.values_mut().filter_map(turn).collect();
+        (0..taken.len())
+            .find(|turn| !taken.contains(turn))
+            .unwrap_or(taken.len())
+    }
 }
 
 impl Provider for Local {
@@ -39,13 +57,13 @@ impl Provider for Local {
         let log = std::fs::create_dir_all(&self.logs)
             .and_then(|()| OpenOptions::new().create(true).append(true).open(&path))
             .map_err(|error| ClusterError::Log { path, error })?;
-        let threads = worker.threads.to_string();
+        let turn = self.free_turn();
         let child = Command::new(&self.program)
             .args(worker.all_arguments())
             .arg("--exit-with-stdin")
-            // Idle threads would otherwise spin and take CPU time from the other workers.
-            .env("OMP_WAIT_POLICY", "PASSIVE")
-            .env("OMP_NUM_THREADS", &threads)
+            .env("IMGCALC_GPU_TURN", turn.to_string())
+            .envs(worker.default_env())
+            .envs(&worker.env)
             // This variable points to this program's client credentials. Workers get theirs as an argument.
             .env_remove("IMGCALC_CREDENTIALS")
             .stdin(Stdio::piped())
@@ -58,14 +76,21 @@ impl Provider for Local {
                 program: self.program.clone(),
                 error,
             })?;
-        self.children.insert(worker.name.clone(), (child, None));
+        self.children.insert(
+            worker.name.clone(),
+            Started {
+                child,
+                turn,
+                ended_at: None,
+            },
+        );
         Ok(())
     }
 
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError> {
         let logs = self.logs.display();
         let mut listed = Vec::new();
-        self.children.retain(|name, (child, ended_at)| {
+        self.children.retain(|name, Started { child, ended_at, .. }| {
             let how = match child.try_wait() {
                 Ok(status) => status.map(|status| status.to_string()),
                 Err(error) => Some(error.to_string()),
@@ -88,7 +113,7 @@ impl Provider for Local {
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {
         // Once a process has exited, its id may be reused.
-        if let Some((child, _)) = self.children.get_mut(name)
+        if let Some(Started { child, .. }) = self.children.get_mut(name)
             && matches!(child.try_wait(), Ok(None))
         {
             let _ = kill_process(Pid::from_child(child), Signal::TERM);
@@ -111,10 +136,10 @@ impl Provider for Local {
 
 impl Drop for Local {
     fn drop(&mut self) {
-        for (child, _) in self.children.values_mut() {
+        for Started { child, .. } in self.children.values_mut() {
             let _ = child.kill();
         }
-        for (child, _) in self.children.values_mut() {
+        for Started { child, .. } in self.children.values_mut() {
             let _ = child.wait();
         }
     }

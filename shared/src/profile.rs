@@ -195,9 +195,24 @@ pub fn hardware_class(cpuinfo: &str, threads: u16) -> String {
     format!("cpu-{}-t{threads}", class_words(model))
 }
 
-/// Hardware class of a machine whose nets run on a GPU of this model.
-pub fn hardware_class_gpu(model: &str, threads: u16) -> String {
-    format!("gpu-{}-t{threads}", class_words(model))
+/// Hardware class of a machine whose nets run on a GPU, or a slice of one, with this model and number of multiprocessors.
+/// It ends with the class of the `processor`, which reads and decodes the images.
+pub fn hardware_class_gpu(model: &str, multiprocessors: u32, processor: &str) -> String {
+    format!("gpu-{}-{multiprocessors}sm-{processor}", class_words(model))
+}
+
+/// The classes that release af1066c7 gave to a machine of this class, if they differ from it. For a GPU, it named neither
+/// the slice nor the processor, and in some containers not even the model.
+pub fn earlier_classes(class: &str) -> Option<[String; 2]> {
+    let (gpu, processor) = class.strip_prefix("gpu-")?.split_once("sm-cpu-")?;
+    let (model, _) = gpu.split_once("-mig-").or_else(|| gpu.rsplit_once('-'))?;
+    let (_, counts) = processor.rsplit_once("-t")?;
+    Some([model, "unknown"].map(|model| format!("gpu-{model}-t{counts}")))
+}
+
+/// Whether a worker of class `own` may measure for the class `wanted`, which may come from a stored build.
+pub fn class_serves(own: &str, wanted: &str) -> bool {
+    own == wanted || earlier_classes(own).is_some_and(|earlier| earlier.iter().any(|class| class == wanted))
 }
 
 /// Hardware class of a worker whose trainings use several devices of this class together.
@@ -293,9 +308,28 @@ mod tests {
         );
         assert_eq!(hardware_class("CPU part\t: 0xd0c\n", 1), "cpu-0xd0c-t1");
         assert_eq!(hardware_class("", 1), "cpu-unknown-t1");
-        let gpu = hardware_class_gpu("NVIDIA H200", 8);
-        assert_eq!(gpu, "gpu-nvidia-h200-t8");
-        assert_eq!(hardware_class_devices(gpu.clone(), 4), "gpu-nvidia-h200-t8-d4");
+        let gpu = hardware_class_gpu("NVIDIA H200", 132, "cpu-amd-epyc-t8");
+        assert_eq!(gpu, "gpu-nvidia-h200-132sm-cpu-amd-epyc-t8");
+        assert_eq!(hardware_class_devices(gpu.clone(), 4), format!("{gpu}-d4"));
         assert_eq!(hardware_class_devices(gpu.clone(), 1), gpu);
+    }
+
+    #[test]
+    fn a_gpu_serves_the_class_that_it_had_before_but_no_other_slice_or_processor() {
+        let whole = hardware_class_gpu("Tesla T4", 40, "cpu-amd-threadripper-t8");
+        let slice = hardware_class_gpu("NVIDIA A100 MIG 1g.5gb", 14, "cpu-amd-epyc-t2-d4");
+        for (own, wanted, serves) in [
+            (whole.as_str(), whole.as_str(), true),
+            (&whole, "gpu-tesla-t4-t8", true),
+            (&whole, "gpu-unknown-t8", true),
+            (&whole, "gpu-tesla-t4-t4", false),
+            (&whole, "gpu-tesla-t4-40sm-cpu-amd-epyc-t8", false),
+            ("gpu-tesla-t4-t8", &whole, false),
+            (&slice, "gpu-nvidia-a100-t2-d4", true),
+            (&slice, "gpu-nvidia-a100-108sm-cpu-amd-epyc-t2-d4", false),
+            ("cpu-amd-epyc-t8", "gpu-unknown-t8", false),
+        ] {
+            assert_eq!(class_serves(own, wanted), serves, "{own} {wanted}");
+        }
     }
 }

@@ -4,7 +4,12 @@ use std::path::{Path, PathBuf};
 
 fn main() {
     println!("cargo:rerun-if-env-changed=LIBTORCH");
-    let sources = ["src/device.cpp", "src/optimizer/fused.cpp", "src/team.cpp"];
+    let sources = [
+        "src/device.cpp",
+        "src/driver.cpp",
+        "src/optimizer/fused.cpp",
+        "src/team.cpp",
+    ];
     for source in sources.into_iter().chain(["src/native.h"]) {
         println!("cargo:rerun-if-changed={source}");
     }

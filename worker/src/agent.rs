@@ -23,7 +23,7 @@ mod reporter;
 mod sequence;
 mod shutdown;
 
-use crate::gpus;
+use crate::hardware::Device;
 use crate::runner::protocol::Job;
 use crate::stages::Cadence;
 use child::{Recipe, Runner};
@@ -69,6 +69,9 @@ pub struct Options {
     pub base: Option<String>,
     /// Number of threads that a training or a profile may use.
     pub threads: u16,
+    pub device: Device,
+    /// The value of `CUDA_VISIBLE_DEVICES` for each worker. If it is empty, they keep that of this process.
+    pub gpus: Vec<String>,
     /// Number of devices that a training may use in parallel.
     pub devices: u16,
     /// Number of workers in this process, each with its own threads and devices. If there are several, their names end in
@@ -138,10 +141,6 @@ pub async fn run(options: Options) -> Result<(), AgentError> {
     if options.workers == 1 {
         return run_one(options, None, clock, notice).await;
     }
-    // A worker without a GPU of its own would silently use the CPU, so check that there are enough for all.
-    let devices = options.workers * options.devices;
-    let checked = machine::hardware(&options.program, options.threads, devices, None).await;
-    checked.map_err(system("find devices for all workers"))?;
     let mut workers = JoinSet::new();
     for number in 0..options.workers {
         let worker = run_one(options.clone(), Some(number), clock.clone(), notice.clone());
@@ -199,9 +198,10 @@ async fn start_and_work(
         }
         None => None,
     };
-    let gpus = number.map(|number| gpus::select(number * options.devices..(number + 1) * options.devices));
+    let gpus = options.gpus.get(usize::from(number.unwrap_or(0))).cloned();
     let hardware = machine::hardware(
         &options.program,
+        options.device,
         options.threads,
         options.devices,
         gpus.as_deref(),

@@ -3,6 +3,7 @@
 //! - [`stages`]: one function for each kind of task.
 //! - [`runner`]: the child process that runs stages. When it exits, all of its GPU memory is freed.
 //! - [`agent`]: leases, heartbeats, supervision of the runner. Never uses libtorch.
+//! - [`hardware`], [`gpus`], [`doctor`]: which device a process uses, and whether it works.
 //! - [`add`]: adds nets and weights to a base, after a check that needs libtorch.
 //! - [`package`]: writes a trained net to a package.
 
@@ -13,6 +14,8 @@ pub mod runner;
 pub mod agent;
 
 pub mod add;
-mod gpus;
+pub mod doctor;
+pub mod gpus;
+pub mod hardware;
 pub mod pace;
 pub mod package;

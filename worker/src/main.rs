@@ -1,17 +1,18 @@
 //! `imgcalc-worker` runs the agent. Most of its subcommands are started by other programs.
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use bytesize::ByteSize;
 use clap::{Args, Parser, Subcommand};
 use imgcalc_data::Cache;
 use imgcalc_data::local_files::ignore_closed_pipe;
 use imgcalc_program::logging;
 use imgcalc_shared::field::SECONDS_MAX;
-use imgcalc_shared::profile::{hardware_class, hardware_class_devices, hardware_class_gpu};
+use imgcalc_worker::gpus::Division;
+use imgcalc_worker::hardware::{self, Device};
 use imgcalc_worker::stages::{Cadence, MEASURE_LIMIT};
-use imgcalc_worker::{add, agent, package, runner};
+use imgcalc_worker::{add, agent, doctor, package, runner};
 use serde::Serialize;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
@@ -31,6 +32,9 @@ const TOOLS: [&str; 6] = ["data", "nets", "weights", "encode", "decode", "inspec
     subcommand_negates_reqs = true
 )]
 struct Cli {
+    /// Where nets run.
+    #[arg(long, global = true, value_enum, default_value_t = Device::Auto, env = "IMGCALC_DEVICE")]
+    device: Device,
     #[command(flatten)]
     agent: AgentArgs,
     #[command(subcommand)]
@@ -64,6 +68,13 @@ struct AgentArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=64))]
     workers: u16,
+    /// Let --workers exceed the number of GPUs, which they then take in turn. Small formats leave most of a GPU idle. A
+    /// profile still has the machine to itself.
+    #[arg(long)]
+    share_gpus: bool,
+    /// Number of worker programs that were started on this machine before this one.
+    #[arg(long, hide = true, env = "IMGCALC_GPU_TURN")]
+    gpu_turn: Option<u16>,
     #[command(flatten)]
     cache: CacheArgs,
     #[command(flatten)]
@@ -202,6 +213,12 @@ enum Verb {
     /// Measure how fast a net is trained; started by `imgcalc find`.
     #[command(hide = true)]
     Pace(imgcalc_worker::pace::Args),
+    /// Check the devices of this machine; started by `imgcalc doctor`.
+    #[command(hide = true)]
+    Doctor,
+    /// Run a small training; started by `doctor`.
+    #[command(hide = true)]
+    Trial(doctor::TrialArgs),
     /// Print the hardware class of this machine; a profile is valid for one hardware class only.
     Hardware {
         /// Number of threads that profiles use, which is part of the class [default: all cores].
@@ -243,8 +260,11 @@ fn forward() -> anyhow::Error {
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
+    if matches!(cli.verb, Some(Verb::AddNet(_) | Verb::Pace(_) | Verb::Trial(_))) {
+        hardware::load_and_try(cli.device)?;
+    }
     match cli.verb {
-        None => run_agent(cli.agent),
+        None => run_agent(cli.agent, cli.device),
         Some(Verb::Runner {
             base,
             threads,
@@ -256,7 +276,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             measure,
         }) => {
             runner::ignore_signals().context("cannot handle signals")?;
-            imgcalc_engine::load_cuda();
+            let loaded = hardware::load(registered.as_deref().map_or(cli.device, Device::of_class));
             imgcalc_engine::set_threads(threads.into());
             tracing::debug!(engine = imgcalc_engine::fingerprint(), "starting");
             // A companion can use only its own device, so it has a different hardware class.
@@ -272,10 +292,11 @@ fn run(cli: Cli) -> anyhow::Result<()> {
                 devices,
                 cadence: cadence.into(),
                 measure_limit: measure.limit(),
-                unfit: registered.and_then(|registered| match hardware(threads, devices) {
-                    Ok(now) => changed(&registered, &now),
-                    Err(error) => Some(error.to_string()),
-                }),
+                unfit: match loaded {
+                    Ok(cuda) => registered
+                        .and_then(|class| changed(&class, hardware::class(cuda.as_ref(), threads, devices))),
+                    Err(refusal) => Some(refusal.to_string()),
+                },
             };
             match companion {
                 true => ignore_closed_pipe(runner::accompany(&options))
@@ -287,10 +308,19 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Some(Verb::Package(args)) => answer(&package::write(&args)?),
         Some(Verb::Pace(args)) => answer(&imgcalc_worker::pace::measure(&args)?),
         Some(Verb::AddWeights(args)) => answer(&add::weights::add(&args)?),
+        Some(Verb::Doctor) => answer(&doctor::check(cli.device, cores())),
+        Some(Verb::Trial(args)) => answer(&doctor::train(&args)?),
         Some(Verb::Hardware {
             threads,
             devices: DevicesArgs { devices },
-        }) => print(&hardware(threads.unwrap_or_else(cores), devices)?),
+        }) => {
+            let cuda = hardware::load_and_try(cli.device)?;
+            print(&hardware::class(
+                cuda.as_ref(),
+                threads.unwrap_or_else(cores),
+                devices,
+            )?)
+        }
     }
 }
 
@@ -302,8 +332,17 @@ fn print(line: &str) -> anyhow::Result<()> {
     ignore_closed_pipe(writeln!(std::io::stdout(), "{line}")).context("cannot write to stdout")
 }
 
-fn run_agent(args: AgentArgs) -> anyhow::Result<()> {
+fn run_agent(args: AgentArgs, device: Device) -> anyhow::Result<()> {
+    let division = Division {
+        workers: args.workers,
+        devices: args.devices.devices,
+        shares: args.share_gpus,
+        turn: args.gpu_turn.unwrap_or(0),
+    };
+    let divides = device != Device::Cpu && (args.workers > 1 || args.gpu_turn.is_some());
     let options = agent::Options {
+        device,
+        gpus: if divides { division.visible()? } else { Vec::new() },
         coordinators: args.coordinators,
         credentials: args.credentials,
         name: args.name,
@@ -350,49 +389,19 @@ async fn end_of_stdin() {
     let _ = ended.await;
 }
 
-fn hardware(threads: u16, devices: u16) -> anyhow::Result<String> {
-    imgcalc_engine::load_cuda();
-    let class = if imgcalc_engine::device_name() == "cuda" {
-        let gpus = imgcalc_engine::gpus();
-        ensure!(
-            devices <= gpus,
-            "{devices} GPUs are needed, but only {gpus} can be used; lower --devices or --workers, or check CUDA_VISIBLE_DEVICES"
-        );
-        hardware_class_gpu(&gpu_model().unwrap_or_else(|| "unknown".into()), threads)
-    } else {
-        let cpuinfo = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-        hardware_class(&cpuinfo, threads)
-    };
-    Ok(hardware_class_devices(class, devices))
-}
-
 /// Why this machine must not run tasks, or `None` if it still has the registered hardware class. Without this check,
 /// tasks would silently fall back to the CPU if the GPU became unusable.
-fn changed(registered: &str, now: &str) -> Option<String> {
+fn changed(registered: &str, now: anyhow::Result<String>) -> Option<String> {
+    let now = match now {
+        Ok(now) => now,
+        Err(error) => return Some(error.to_string()),
+    };
     (registered != now).then(|| {
         format!(
             "the hardware class was {registered} when the worker started but is now {now}; check the GPU and driver, then \
              restart the worker"
         )
     })
-}
-
-/// Model of the GPU that nets run on, as reported by the NVIDIA driver.
-fn gpu_model() -> Option<String> {
-    let folders = std::fs::read_dir("/proc/driver/nvidia/gpus").ok()?;
-    let mut folders: Vec<PathBuf> = folders.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    folders.sort();
-    // The driver writes PCI addresses in lower case.
-    let bus = imgcalc_engine::gpu_bus().unwrap_or_default().to_ascii_lowercase();
-    let folder = folders
-        .iter()
-        .find(|folder| folder.ends_with(&bus))
-        .or(folders.first())?;
-    let mut text = String::new();
-    let file = std::fs::File::open(folder.join("information")).ok()?;
-    file.take(64 << 10).read_to_string(&mut text).ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("Model:"))?;
-    Some(line.trim().to_string())
 }
 
 fn cores() -> u16 {

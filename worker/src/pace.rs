@@ -22,7 +22,6 @@ pub struct Args {
 /// The seconds that a training takes per image.
 pub fn measure(args: &Args) -> anyhow::Result<f64> {
     let net: Net = serde_json::from_str(&args.net).context("the net")?;
-    imgcalc_engine::load_cuda();
     imgcalc_engine::set_threads(args.threads.into());
     let shape = InputShape {
         channels: 3,

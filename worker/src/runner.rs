@@ -11,6 +11,7 @@ pub mod protocol;
 
 use crate::stages::{self, Attempt, Cadence, Context, Observer, Progress};
 use imgcalc_data::{Base, Cache, dataset};
+use imgcalc_engine::EngineError;
 use imgcalc_shared::dataset::manifest_key;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task};
 use inbox::Ending;
@@ -111,6 +112,10 @@ fn attempt(
     result.unwrap_or_else(|panic| {
         // State that a panic may have damaged is discarded.
         *context = None;
+        // Some of tch's functions panic instead of returning libtorch's error.
+        if let Some(error) = EngineError::of_resources(&panic, panic.lines().next().unwrap_or_default()) {
+            return Err(error.into());
+        }
         let message = format!("{} panicked: {panic}", job.task);
         // This error means that the machine allows no more threads, for example because of a container's limits.
         Err(match panic.contains("Resource temporarily unavailable") {

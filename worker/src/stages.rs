@@ -32,6 +32,7 @@ use steady::Steady;
 
 pub use imgcalc_shared::attempt::Progress;
 pub use steady::MEASURE_LIMIT;
+pub(crate) use train::Silent;
 pub use train::{Cadence, accompany, tidy};
 
 /// Settings and loaded images that are kept between tasks.
@@ -172,6 +173,24 @@ fn stop_if_asked(observer: &dyn Observer) -> Result<(), Failure> {
 }
 
 pub fn run(
+    task: &Task,
+    attempt: Attempt,
+    context: &mut Context,
+    observer: &mut dyn Observer,
+) -> Result<Outcome, Failure> {
+    let result = run_once(task, attempt, context, observer);
+    let is_short = result
+        .as_ref()
+        .is_err_and(|failure| failure.class == FailureClass::OutOfMemory);
+    if is_short && context.images.is_large() {
+        context.images.use_windows();
+        tracing::info!("the GPU is out of memory; trying again with one window of images at a time");
+        return run_once(task, attempt, context, observer);
+    }
+    result
+}
+
+fn run_once(
     task: &Task,
     attempt: Attempt,
     context: &mut Context,

@@ -7,12 +7,13 @@ use super::repair;
 use anyhow::bail;
 use imgcalc_client::confirm::Forecast;
 use imgcalc_client::target::Target;
-use imgcalc_client::{classes, first_weights, notes, recorded, spec_file};
+use imgcalc_client::{classes, earlier_class, first_weights, notes, recorded, spec_file};
 use imgcalc_cluster::hardware_class;
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::plan::{Ended, Stage, plan};
 use imgcalc_program::note;
+use imgcalc_shared::profile::class_serves;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -61,16 +62,30 @@ pub(super) async fn to_end(arguments: &Args, what: &str, target: &Target) -> any
     let file = spec_file::read(&arguments.spec)?;
     let dataset = spec_file::dataset(&file)?;
     let workers = arguments.workers.unwrap_or(file.spec.workers.count);
-    let hardware = hardware_class(file.spec.workers.threads, 1)?;
+    let own = hardware_class(file.spec.workers.threads, 1)?;
     let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
-    let measured_on = recorded.as_ref().map_or(&hardware, |recorded| &recorded.hardware);
     let named = file.spec.profile.hardware.as_ref();
+    let wanted = named.or(recorded.as_ref().map(|recorded| &recorded.hardware));
+    let mut hardware = wanted
+        .filter(|wanted| class_serves(&own, wanted))
+        .unwrap_or(&own)
+        .clone();
+    let measured_on = recorded.as_ref().map_or(&hardware, |recorded| &recorded.hardware);
     if let Some(named) = named.filter(|named| recorded.is_none() && **named != hardware) {
         bail!(
             "profile.hardware = {named:?}: this machine is {hardware:?}; supply a recorded profile with --profile"
         );
     }
-    let surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
+    let mut surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
+    if wanted.is_none()
+        && own.starts_with("gpu-")
+        && target.has_ledger()?
+        && let Some(class) =
+            earlier_class::of_known_build(&file, &surroundings, &mut target.source().await?).await?
+    {
+        surroundings.hardware.clone_from(&class);
+        hardware = class;
+    }
     let mut build = file.spec.resolve(&surroundings)?;
     if let Some(confirm) = &mut build.confirm {
         confirm.hardware.clone_from(&hardware);
@@ -126,7 +141,7 @@ pub(super) async fn to_end(arguments: &Args, what: &str, target: &Target) -> any
     first_weights::check(&peer.view(id.clone()).await?)?;
     notes::leave_note(&build, &peer.needs().await?, target);
     note!(
-        "{} build {id} in {}",
+        "{} build {id} in {}, on {own}",
         if known { "continuing" } else { "started" },
         data_dir.0.display()
     );
@@ -143,5 +158,40 @@ pub(super) async fn to_end(arguments: &Args, what: &str, target: &Target) -> any
 
     let view = here.run(&id, workers, file.spec.workers.threads).await?;
     repair::warn_of_missing(&view);
+    if view.build.hardware.starts_with("gpu-") {
+        let execute = view.plan().findings.execute;
+        let times = execute
+            .values()
+            .map(|profile| (profile.shape.values(), profile.batch.median_us));
+        if is_flat(&Vec::from_iter(times)) {
+            note!(
+                "warning: the net takes about the same time for small and large planes, so the GPU mostly waited for its kernels to \
+                 be launched; to tell formats apart, raise profile.batch from {}",
+                view.build.batch
+            );
+        }
+    }
     Ok(view)
+}
+
+/// Whether planes with at least four times the values take hardly longer. `times` holds numbers of values, each with its time.
+fn is_flat(times: &[(usize, f64)]) -> bool {
+    let values = |time: &&(usize, f64)| time.0;
+    let ends = times
+        .iter()
+        .min_by_key(values)
+        .zip(times.iter().max_by_key(values));
+    ends.is_some_and(|(small, large)| large.0 >= 4 * small.0 && large.1 < 1.25 * small.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_flat_if_much_larger_planes_take_hardly_longer() {
+        assert!(is_flat(&[(1024, 5.5), (16, 5.0), (64, 9.0)]));
+        assert!(!is_flat(&[(1024, 20.0), (16, 5.0)]));
+        assert!(!is_flat(&[(32, 5.0), (16, 5.0)]) && !is_flat(&[]));
+    }
 }

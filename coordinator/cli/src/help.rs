@@ -16,7 +16,7 @@ const GROUPS: [(&str, &str); 8] = [
         "Run on several machines",
         "coordinator peers workers scale pools certs",
     ),
-    ("Check and free space", "inspect df rm gc"),
+    ("Check and free space", "doctor inspect df rm gc"),
     (
         "Recover, move and upgrade",
         "repair backup restore relocate migrate",

@@ -11,6 +11,7 @@ mod data;
 mod decode;
 mod deploy;
 mod df;
+mod doctor;
 mod embedding;
 mod encode;
 mod explain;
@@ -132,6 +133,10 @@ enum Verb {
     Restore(maintain::FileArgs),
     /// Tell all builds that their base has moved.
     Relocate(maintain::RelocateArgs),
+    /// Check this machine: driver, libraries, a small training on each device, the base, the coordinators and the host.
+    ///
+    /// The output is meant for a bug report. Secrets from the environment and from URLs are left out.
+    Doctor(doctor::Args),
     /// Show how much space is used in the data directory and in bases.
     Df(df::Args),
     /// Remove builds, datasets, nets or weights, and delete the data that only they need.
@@ -223,6 +228,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Backup(arguments) => maintain::backup(arguments, &target()?).await,
             Verb::Restore(arguments) => maintain::restore(arguments, &target()?).await,
             Verb::Relocate(arguments) => maintain::relocate(arguments, &target()?).await,
+            Verb::Doctor(arguments) => doctor::run(arguments, target()).await,
             Verb::Df(arguments) => df::run(arguments, &target()?).await,
             Verb::Rm(arguments) => rm::run(arguments, &target()?).await,
             Verb::Gc(arguments) => gc::run(arguments, &target()?).await,

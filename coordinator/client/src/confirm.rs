@@ -9,6 +9,7 @@ use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::{Confirm, Goal};
 use imgcalc_planning::spec::ConfirmSpec;
+use imgcalc_shared::profile::class_serves;
 use serde::Serialize;
 use tokio::task::block_in_place;
 
@@ -60,6 +61,13 @@ pub(crate) fn timing_class(overview: &Overview, wanted: &str) -> String {
         .iter()
         .filter_map(|worker| worker.hardware.as_deref());
     let classes = of_workers.chain(overview.pools.iter().filter_map(|pool| pool.hardware.as_deref()));
+    let classes = classes.map(|class| {
+        if class_serves(class, wanted) {
+            wanted
+        } else {
+            class
+        }
+    });
     classes
         .min_by_key(|class| (*class != wanted, *class))
         .unwrap_or(wanted)

@@ -310,11 +310,17 @@ fn hours(build: &Build, whole: &Plan, (plan, before): Earlier) -> Option<f64> {
 /// The time budgets of a build with their fields, and their values in µs where an earlier run of the same build
 /// measured the reference times.
 fn budgets(build: &Build, earlier: Option<Earlier>) -> Vec<(&'static str, TimeBudget, Option<f64>)> {
-    // A dry run does not know the hardware class.
+    // A dry run does not know the hardware class, on which the default batch depends too.
     let is_same = |(_, earlier): &Earlier| {
         let hardware = earlier.build.hardware.clone();
+        let is_for_gpu = hardware != build.hardware && hardware.starts_with("gpu-");
         let on_its_hardware = Build {
             hardware,
+            batch: if is_for_gpu {
+                earlier.build.batch
+            } else {
+                build.batch
+            },
             ..build.clone()
         };
         on_its_hardware.id() == earlier.id

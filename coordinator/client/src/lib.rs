@@ -2,7 +2,7 @@
 //!
 //! - Where the ledger is: [`target`], [`source`], [`data_dir`], [`offline`], [`copy`], [`old_ledger`].
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
-//!   [`control`], [`refinement`], [`confirm`], [`classes`].
+//!   [`control`], [`refinement`], [`confirm`], [`classes`], [`earlier_class`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
 //!   [`lead`], [`units`].
 //!
@@ -15,6 +15,7 @@ pub mod control;
 pub mod copy;
 pub mod data_dir;
 pub mod dry_run;
+pub mod earlier_class;
 pub mod first_weights;
 pub mod lead;
 pub mod limits;

@@ -3,6 +3,7 @@
 use imgcalc_coordinator::view::{BuildView, Overview, PoolView, WorkerView};
 use imgcalc_planning::plan::{Plan, Planned, Readiness, Results};
 use imgcalc_program::printable;
+use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::Versions;
 use std::collections::BTreeSet;
 
@@ -40,7 +41,9 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
     // A worker without a class has not yet reported its class to the new leader.
     let is_of_class = |planned: &Planned, worker: &WorkerView| {
         let (wanted, class) = (planned.task.hardware(), worker.hardware.as_deref());
-        wanted.is_none() || class.is_none() || wanted == class
+        class
+            .zip(wanted)
+            .is_none_or(|(own, wanted)| class_serves(own, wanted))
     };
     let suits = |worker: &&WorkerView| ready.iter().any(|planned| is_of_class(planned, worker));
     let suitable: Vec<&WorkerView> = with_base.iter().copied().filter(suits).collect();

@@ -6,7 +6,7 @@ use crate::recorded::Recorded;
 use crate::source::Source;
 use crate::spec_file::{self, SpecFile};
 use crate::target::Target;
-use crate::{first_weights, notes};
+use crate::{earlier_class, first_weights, notes};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::ledger::Wanted;
 use imgcalc_coordinator::view::{Overview, PoolView};
@@ -41,11 +41,15 @@ pub async fn submit(
     let mut source = Source::Running(group.clone());
     let named = hardware.or_else(|| file.spec.profile.hardware.clone());
     let named = named.or_else(|| Some(recorded.as_ref()?.hardware.clone()));
+    let is_named = named.is_some();
     let hardware = match named {
         Some(hardware) => hardware,
         None => only_class(&mut source).await?,
     };
-    let surroundings = spec_file::surroundings(file, dataset, hardware)?;
+    let mut surroundings = spec_file::surroundings(file, dataset, hardware)?;
+    if !is_named && let Some(class) = earlier_class::of_known_build(file, &surroundings, &mut source).await? {
+        surroundings.hardware = class;
+    }
     let mut build = file.spec.resolve(&surroundings)?;
     if let (Some(confirm), Some(_)) = (&mut build.confirm, &recorded) {
         confirm.hardware = timing_class(&source.overview().await?, &build.hardware);

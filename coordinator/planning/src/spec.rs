@@ -142,7 +142,7 @@ pub struct ChainSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ProfileSpec {
-    /// Number of images in a batch. Default: 64, or the size of the largest split if that is smaller.
+    /// Number of images in a batch. Default: 64, or up to 512 on a GPU, but at most the size of the largest split.
     pub batch: Option<u32>,
     /// Hardware class on which times are measured. Default: that of the workers.
     pub hardware: Option<String>,

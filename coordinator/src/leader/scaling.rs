@@ -9,6 +9,7 @@ use imgcalc_cluster::{READY_AFTER, workers_for};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Stage, ready_after};
 use imgcalc_planning::search::PARALLEL_MAX;
+use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::{Failure, FailureClass, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -101,7 +102,7 @@ impl Core {
             let known = self.workers.known.get(&held.worker.name);
             !self.workers.is_draining(&held.worker.name)
                 && known.is_some_and(|known| {
-                    hardware.is_none_or(|wanted| *wanted == *known.facts.hardware)
+                    hardware.is_none_or(|wanted| class_serves(&known.facts.hardware, wanted))
                         && known.facts.base.as_ref().is_none_or(|only| **only == *base)
                 })
         };

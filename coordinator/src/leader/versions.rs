@@ -7,6 +7,7 @@ use crate::ledger::{Command, FIRST_FORMAT};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Planned, Results};
 use imgcalc_planning::versions::{BuildVersions, Raise};
+use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::Versions;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -107,7 +108,7 @@ impl Core {
                         && next
                             .task
                             .hardware()
-                            .is_none_or(|wanted| *wanted == *facts.hardware)
+                            .is_none_or(|wanted| class_serves(&facts.hardware, wanted))
                 })
             };
             let concerned = || agenda.tasks().iter().filter(is_concerned);

@@ -11,6 +11,7 @@ mod loss;
 
 use crate::EngineError;
 use crate::data::{Feed, Input, Planes};
+use crate::evaluate::in_fitting_parts;
 use crate::net::{Graph, Network, Pass};
 use imgcalc_shared::detection::{
     DETECTIONS_MAX, Detected, Detection, EXAMPLE_DETECTIONS_MAX, EXAMPLES, Edges, MASK_SIDE, Mask,
@@ -186,9 +187,12 @@ pub(crate) fn detect(
     let _no_gradients = tch::no_grad_guard();
     let mut found = Vec::with_capacity(planes.len());
     for start in (0..planes.len()).step_by(BATCH_IMAGES) {
-        let values = planes.range(start, BATCH_IMAGES.min(planes.len() - start))?;
-        let prepared = input.prepare(values.f_to_kind(Kind::Float)?)?;
-        found.extend(detector.detect(&network.forward(&prepared, Pass::Evaluate)?)?);
+        let batch = start..planes.len().min(start + BATCH_IMAGES);
+        let detect = |values| detector.detect(&network.forward(&input.prepare(values)?, Pass::Evaluate)?);
+        in_fitting_parts(network, planes, batch, detect, |objects, _| {
+            found.extend(objects);
+            Ok(())
+        })?;
     }
     Ok(found)
 }

@@ -1,7 +1,10 @@
 // libtorch functions that tch does not expose.
 
+#include "native.h"
+
 #include <ATen/Context.h>
 #include <ATen/autocast_mode.h>
+#include <ATen/ops/empty.h>
 #include <c10/core/CachingDeviceAllocator.h>
 #include <cstddef>
 #include <dlfcn.h>
@@ -19,7 +22,41 @@ extern "C" const char *imgcalc_cpu_capability() {
     return capability.c_str();
 }
 
-extern "C" int imgcalc_load_cuda() { return dlopen("libtorch_cuda.so", RTLD_NOW | RTLD_GLOBAL) != nullptr; }
+namespace {
+// CUDA's functions are looked up in this library and its dependencies, so nothing links to them.
+void *cuda_library = nullptr;
+
+template <typename F> F *cuda_function(const char *name) {
+    return cuda_library ? reinterpret_cast<F *>(dlsym(cuda_library, name)) : nullptr;
+}
+} // namespace
+
+// Returns the loader's error message, or null. `version` is that of libtorch's CUDA, such as 13000 for 13.0.
+extern "C" const char *imgcalc_load_cuda(long *version) {
+    cuda_library = dlopen("libtorch_cuda.so", RTLD_NOW | RTLD_GLOBAL);
+    if (cuda_library == nullptr) return dlerror();
+    return guarded([&] {
+        *version = at::detail::getCUDAHooks().versionCUDART();
+        at::globalContext().setAllowTF32CuDNN(false);
+        at::globalContext().setAllowTF32CuBLAS(false);
+    });
+}
+
+extern "C" void imgcalc_allow_tf32(int on) { at::globalContext().setAllowTF32CuDNN(on != 0); }
+
+extern "C" const char *imgcalc_synchronize() {
+    return guarded([] { at::detail::getCUDAHooks().deviceSynchronize(0); });
+}
+
+// Replaces a tensor with an uninitialised one of the same type, with this many elements, in pinned memory.
+extern "C" const char *imgcalc_make_pinned(at::Tensor *tensor, int64_t elements) {
+    return guarded([&] { *tensor = at::empty({elements}, tensor->options().pinned_memory(true)); });
+}
+
+// Queues a copy from pinned memory, which libtorch does not reuse before the copy is done.
+extern "C" const char *imgcalc_queue_copy(const at::Tensor *to, const at::Tensor *from) {
+    return guarded([&] { to->copy_(*from, /*non_blocking=*/true); });
+}
 
 // Convolutions and linear layers compute in bfloat16 until there have been as many calls to `leave` as to
 // `enter`.
@@ -42,18 +79,15 @@ extern "C" void imgcalc_set_deterministic(int on) {
     at::globalContext().setBenchmarkCuDNN(on == 0);
 }
 
-// Free and total memory of the current GPU, in bytes; returns 0 if there is none. CUDA is looked up at run time, so
-// nothing links to it.
+// Free and total memory of the current GPU, in bytes; returns 0 if there is none.
 extern "C" int imgcalc_device_memory(size_t *free_bytes, size_t *all_bytes) {
-    using MemGetInfo = int (*)(size_t *, size_t *);
-    const auto get = reinterpret_cast<MemGetInfo>(dlsym(RTLD_DEFAULT, "cudaMemGetInfo"));
+    const auto get = cuda_function<int(size_t *, size_t *)>("cudaMemGetInfo");
     return get != nullptr && get(free_bytes, all_bytes) == 0;
 }
 
 // Writes the PCI address of the first GPU; returns 0 if there is none.
 extern "C" int imgcalc_device_bus(char *text, int length) {
-    using GetBus = int (*)(char *, int, int);
-    const auto get = reinterpret_cast<GetBus>(dlsym(RTLD_DEFAULT, "cudaDeviceGetPCIBusId"));
+    const auto get = cuda_function<int(char *, int, int)>("cudaDeviceGetPCIBusId");
     return get != nullptr && get(text, length, 0) == 0;
 }
 

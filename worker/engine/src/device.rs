@@ -1,16 +1,20 @@
 //! The device the engine computes on, and a fingerprint of everything that bit-identical results depend on.
 
-use std::ffi::{CStr, c_char, c_int};
-use tch::{Cuda, Device};
+use crate::native::{to_result, to_text};
+use crate::{CudaVersion, EngineError};
+use std::ffi::{CStr, c_char, c_int, c_long};
+use tch::{Cuda, Device, Kind, Tensor};
 
 #[allow(unsafe_code)] // C functions in device.cpp: they take numbers or local buffers, and return numbers or static text
 mod native {
-    use super::{CStr, DeviceMemory, c_char, c_int};
+    use super::{CStr, DeviceMemory, EngineError, c_char, c_int, c_long, to_result, to_text};
 
     unsafe extern "C" {
         fn imgcalc_torch_version() -> *const c_char;
         fn imgcalc_cpu_capability() -> *const c_char;
-        fn imgcalc_load_cuda() -> c_int;
+        fn imgcalc_load_cuda(version: *mut c_long) -> *const c_char;
+        fn imgcalc_allow_tf32(on: c_int);
+        fn imgcalc_synchronize() -> *const c_char;
         fn imgcalc_autocast_enter(cuda: c_int);
         fn imgcalc_autocast_leave(cuda: c_int);
         fn imgcalc_set_deterministic(on: c_int);
@@ -67,16 +71,43 @@ mod native {
         unsafe { CStr::from_ptr(imgcalc_cpu_capability()) }
     }
 
-    pub(super) fn load_cuda() -> bool {
+    pub(super) fn load_cuda() -> Result<u32, String> {
+        let mut version = 0;
         // SAFETY: loads a library that registers itself with libtorch; called before any other use of libtorch.
-        unsafe { imgcalc_load_cuda() != 0 }
+        to_text(unsafe { imgcalc_load_cuda(&raw mut version) })?;
+        Ok(version as u32)
+    }
+
+    pub(super) fn allow_tf32(on: bool) {
+        // SAFETY: sets a global variable in libtorch.
+        unsafe { imgcalc_allow_tf32(on.into()) }
+    }
+
+    pub(super) fn synchronize() -> Result<(), EngineError> {
+        // SAFETY: only waits.
+        to_result(unsafe { imgcalc_synchronize() })
     }
 }
 
-/// Loads libtorch's CUDA library if this machine has it; returns whether a GPU is usable. This must be the
-/// first call into this crate: once libtorch has found no CUDA, it does not look again in this process.
-pub fn load_cuda() -> bool {
-    native::load_cuda() && Cuda::is_available()
+/// Loads libtorch's CUDA library, and returns the version that it was built for, or the loader's error. From then on, the
+/// engine computes on the first GPU, if there is one. This must come before any use of libtorch: once it has found no
+/// CUDA, it does not look again in this process.
+pub fn load_cuda() -> Result<CudaVersion, String> {
+    native::load_cuda().map(CudaVersion::of)
+}
+
+/// Runs one of libtorch's own kernels, a convolution and a matrix product on the GPU. Each needs another library.
+pub fn try_gpu() -> Result<(), EngineError> {
+    let ones = Tensor::f_ones([4, 4, 4, 4], (Kind::Float, Device::Cuda(0)))?;
+    let sums = ones.f_conv2d(&ones, None::<&Tensor>, [1; 2], [0; 2], [1; 2], 1)?;
+    let sums = sums.f_reshape([4, 4])?;
+    let found = sums.f_mm(&sums)?.f_double_value(&[0, 0])?;
+    if found != 4.0 * 64.0 * 64.0 {
+        return Err(EngineError::Device(format!(
+            "a trial sum is {found} instead of 16384"
+        )));
+    }
+    Ok(())
 }
 
 /// Sets the number of CPU threads libtorch uses. Results are bit-identical only with the same number of
@@ -164,11 +195,30 @@ pub(crate) fn device() -> Device {
     Device::cuda_if_available()
 }
 
-/// Waits until the device has finished all queued work. A CPU never has any.
-pub(crate) fn synchronize(device: Device) {
-    if let Device::Cuda(index) = device {
-        Cuda::synchronize(index as i64);
+/// While this exists, a GPU's convolutions may round their inputs to TF32. Otherwise they use all 32 bits, as a host does.
+pub(crate) struct Tf32(());
+
+impl Tf32 {
+    pub(crate) fn allow() -> Option<Self> {
+        device().is_cuda().then(|| {
+            native::allow_tf32(true);
+            Tf32(())
+        })
     }
+}
+
+impl Drop for Tf32 {
+    fn drop(&mut self) {
+        native::allow_tf32(false);
+    }
+}
+
+/// Waits until the device has finished all queued work. A CPU never has any.
+pub(crate) fn synchronize() -> Result<(), EngineError> {
+    if device().is_cuda() {
+        native::synchronize()?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

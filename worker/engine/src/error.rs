@@ -35,7 +35,7 @@ pub enum EngineError {
     #[error("out of memory: {0}")]
     OutOfMemory(String),
     /// The GPU or its driver is not working.
-    #[error("this machine's GPU cannot be used: {0}; check its driver")]
+    #[error("this machine's GPU cannot be used: {0}; `imgcalc doctor` checks it and its driver")]
     Device(String),
     #[error("images cannot be read: {0}")]
     Images(String),
@@ -68,24 +68,33 @@ impl From<TchError> for EngineError {
         };
         // The first line is the reason. The rest is libtorch's stack trace.
         let reason = text.lines().next().unwrap_or_default().to_string();
-        if is_out_of_memory(&reason) {
-            EngineError::OutOfMemory(reason)
-        } else if is_device_failure(&reason) {
-            EngineError::Device(reason)
-        } else {
-            EngineError::Torch(reason)
+        EngineError::of_resources(&reason, &reason).unwrap_or(EngineError::Torch(reason))
+    }
+}
+
+impl EngineError {
+    /// The error with this `reason`, if libtorch's `text` says that memory has run out or that the GPU has failed.
+    pub fn of_resources(text: &str, reason: &str) -> Option<EngineError> {
+        if is_out_of_memory(text) {
+            return Some(EngineError::OutOfMemory(reason.into()));
         }
+        is_device_failure(text).then(|| EngineError::Device(reason.into()))
     }
 }
 
 /// Whether libtorch reports that it has run out of memory.
-pub(crate) fn is_out_of_memory(text: &str) -> bool {
+fn is_out_of_memory(text: &str) -> bool {
     let lower = text.to_lowercase();
     let phrases = [
         "out of memory",
         "not enough memory",
         "can't allocate memory",
         "cannot allocate memory",
+        "cublas_status_alloc_failed",
+        "cudnn_status_alloc_failed",
+        "_allocation_failed",
+        // cuDNN has no algorithm whose workspace fits.
+        "unable to find an engine",
     ];
     phrases.iter().any(|phrase| lower.contains(phrase))
 }
@@ -95,21 +104,28 @@ pub(crate) fn is_out_of_memory(text: &str) -> bool {
 fn is_device_failure(text: &str) -> bool {
     let lower = text.to_lowercase();
     let phrases = [
-        "all cuda-capable devices are busy or unavailable",
+        "busy or unavailable",
+        "cublas_status_not_initialized",
         "cuda driver error",
         "cuda driver initialization failed",
         "cuda driver version is insufficient",
         "cuda error: initialization error",
         "cuda error: unknown error",
         "cuda unknown error",
+        "cudnn_status_not_initialized",
         "driver shutting down",
+        "driver/library version mismatch",
         "invalid device ordinal",
+        "launch timed out",
         "no cuda gpus are available",
         "no cuda-capable device",
         "no kernel image is available",
         "no nvidia driver",
         "system not yet initialized",
         "uncorrectable ecc error",
+        "uncorrectable nvlink error",
+        "unspecified launch failure",
+        "unsupported display driver",
     ];
     phrases.iter().any(|phrase| lower.contains(phrase))
 }
@@ -153,8 +169,19 @@ mod tests {
             "CUDA driver version is insufficient for CUDA runtime version",
             "Found no NVIDIA driver on your system.",
             "CUDA error: uncorrectable ECC error encountered",
+            "CUDA error: CUDA-capable device(s) is/are busy or unavailable",
+            "CUDA error: uncorrectable NVLink error detected during the execution",
+            "CUDA error: unspecified launch failure",
+            "CUDA error: the launch timed out and was terminated",
         ] {
             assert_eq!(class(text), FailureClass::Machine, "{text}");
+        }
+        for text in [
+            "CUDA error: CUBLAS_STATUS_ALLOC_FAILED when calling `cublasCreate(handle)`",
+            "cuDNN error: CUDNN_STATUS_INTERNAL_ERROR_DEVICE_ALLOCATION_FAILED",
+            "FIND was unable to find an engine to execute this computation",
+        ] {
+            assert_eq!(class(text), FailureClass::OutOfMemory, "{text}");
         }
         for text in ["CUDA error: device-side assert triggered", "shapes differ"] {
             assert_eq!(class(text), FailureClass::Application, "{text}");

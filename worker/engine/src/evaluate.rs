@@ -143,9 +143,34 @@ pub(crate) fn for_each_batch(
         let starts = (0..planes.len()).step_by(BATCH_IMAGES);
         for start in starts.skip(first).step_by(every) {
             let batch = start..planes.len().min(start + BATCH_IMAGES);
-            let values = planes.range(start, batch.len())?.f_to_kind(Kind::Float)?;
-            take(&network.forward(&input.prepare(values)?, Pass::Evaluate)?, batch)?;
+            let forward = |values| network.forward(&input.prepare(values)?, Pass::Evaluate);
+            in_fitting_parts(network, planes, batch, forward, |logits, part| {
+                take(&logits, part)
+            })?;
         }
         Ok(())
     })
+}
+
+/// Passes these images to `compute` as floats, and its result to `take`. If memory runs out, it continues with half as
+/// many images at a time, and remembers that number for the network.
+pub(crate) fn in_fitting_parts<T>(
+    network: &Network,
+    planes: &Planes,
+    mut images: Range<usize>,
+    compute: impl Fn(Tensor) -> Result<T, EngineError>,
+    mut take: impl FnMut(T, Range<usize>) -> Result<(), EngineError>,
+) -> Result<(), EngineError> {
+    while !images.is_empty() {
+        let (start, len) = (images.start, images.len().min(network.images_max.get()));
+        let values = planes.range(start, len);
+        match values.and_then(|values| compute(values.f_to_kind(Kind::Float)?)) {
+            Err(EngineError::OutOfMemory(_)) if len > 1 => network.images_max.set(len / 2),
+            result => {
+                take(result?, start..start + len)?;
+                images.start += len;
+            }
+        }
+    }
+    Ok(())
 }

@@ -8,6 +8,7 @@ mod container;
 mod data;
 mod detector;
 mod device;
+mod driver;
 mod embed;
 mod error;
 mod evaluate;
@@ -23,17 +24,19 @@ mod shared_net;
 mod steps;
 mod team;
 mod train;
+mod transfer;
 mod weights;
 
 pub use augment::augment_times;
 pub use data::{Blocks, Feed, Feeds, Mix, Planes, Stream};
 pub use device::{
-    DeviceMemory, device_memory, device_name, fingerprint, gpu_bus, gpus, load_cuda, set_threads,
+    DeviceMemory, device_memory, device_name, fingerprint, gpu_bus, gpus, load_cuda, set_threads, try_gpu,
 };
+pub use driver::{CudaVersion, Driver, Gpu};
 pub use embed::embed;
 pub use error::EngineError;
 pub use evaluate::{Predictor, classify, predict};
-pub use measure::{execute_times, transfer_times};
+pub use measure::{Execution, execute_times, pixel_transfer_times, transfer_times};
 pub use net::{Definition, ScriptCheck, parameters};
 pub use package::package;
 pub use proxies::proxies;
@@ -41,4 +44,5 @@ pub use shared_net::{SharedNet, TableLearner};
 pub use steps::step_times;
 pub use team::Team;
 pub use train::{Course, Init, Observer, Position, Trained, Wish, supernet, train};
+pub use transfer::Window;
 pub use weights::{Selected, as_safetensors, representation_of, select_weights, weights_file_of};

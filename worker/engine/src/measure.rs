@@ -3,10 +3,11 @@
 use crate::data::{Blocks, Input, Standardisation, upload};
 use crate::net::{Definition, Network, Pass};
 use crate::random::Random;
+use crate::transfer::upload_slice;
 use crate::{EngineError, device};
 use imgcalc_shared::training::{InputShape, Representation};
 use std::time::{Duration, Instant};
-use tch::Tensor;
+use tch::{Kind, Tensor};
 
 /// Limit on the number of values in a batch: 4 GiB of floats.
 const BATCH_VALUES_MAX: u64 = 1 << 30;
@@ -21,34 +22,68 @@ pub fn execute_times(
     repeats: usize,
     budget: Duration,
 ) -> Result<Vec<Duration>, EngineError> {
-    let values = check_batch(shape, batch)?;
-    // Inference may use the fastest algorithms, even if an earlier training asked for deterministic ones.
-    device::set_deterministic(false);
-    let device = device::device();
-    let mut network = Network::new(&net.into(), shape, classes, device)?;
-    network.fill_from_seed(0)?;
-    let mut random = Random::new(0, "input of a measurement");
-    let numbers: Vec<f32> = (0..values)
-        .map(|_| random.symmetric(3.0_f64.sqrt()) as f32)
-        .collect();
-    let size = [
-        batch.into(),
-        shape.channels.into(),
-        shape.height.into(),
-        shape.width.into(),
-    ];
-    let input = Tensor::f_from_slice(&numbers)?
-        .f_view(size)?
-        .f_to_device(device)?;
-    tch::no_grad(|| {
-        times(warmup, repeats, Some(budget), || {
-            let outputs = network.forward(&input, Pass::Evaluate)?;
-            if let Some(detector) = &network.detector {
-                std::hint::black_box(detector.detect(&outputs)?);
-            }
-            Ok(outputs)
-        })
-    })
+    Execution::new(&net.into(), shape, classes, batch)?.times(warmup, repeats, budget)
+}
+
+/// A net and a batch on the device, ready to be measured.
+pub struct Execution {
+    network: Network,
+    input: Tensor,
+}
+
+impl Execution {
+    pub fn new(net: &Definition, shape: InputShape, classes: u16, batch: u32) -> Result<Self, EngineError> {
+        let values = check_batch(shape, batch)?;
+        // Inference may use the fastest algorithms, even if an earlier training asked for deterministic ones.
+        device::set_deterministic(false);
+        let device = device::device();
+        let mut network = Network::new(net, shape, classes, device)?;
+        network.fill_from_seed(0)?;
+        let mut random = Random::new(0, "input of a measurement");
+        let numbers: Vec<f32> = (0..values)
+            .map(|_| random.symmetric(3.0_f64.sqrt()) as f32)
+            .collect();
+        let size = [
+            batch.into(),
+            shape.channels.into(),
+            shape.height.into(),
+            shape.width.into(),
+        ];
+        let input = Tensor::f_from_slice(&numbers)?
+            .f_view(size)?
+            .f_to_device(device)?;
+        let execution = Execution { network, input };
+        prepare_gpu(|| execution.run())?;
+        Ok(execution)
+    }
+
+    /// See [`execute_times`].
+    pub fn times(
+        &self,
+        warmup: usize,
+        repeats: usize,
+        budget: Duration,
+    ) -> Result<Vec<Duration>, EngineError> {
+        times(warmup, repeats, Some(budget), || self.run())
+    }
+
+    fn run(&self) -> Result<Tensor, EngineError> {
+        let _no_gradients = tch::no_grad_guard();
+        let outputs = self.network.forward(&self.input, Pass::Evaluate)?;
+        if let Some(detector) = &self.network.detector {
+            std::hint::black_box(detector.detect(&outputs)?);
+        }
+        Ok(outputs)
+    }
+}
+
+/// On a GPU, runs `work` once before anything is measured. The first run loads kernels and lets cuDNN try its algorithms,
+/// which can take longer than a whole measurement may.
+pub(crate) fn prepare_gpu(work: impl FnOnce() -> Result<Tensor, EngineError>) -> Result<(), EngineError> {
+    if device::device().is_cuda() {
+        let _ = work()?;
+    }
+    device::synchronize()
 }
 
 /// Wall-clock times for transferring one batch from main memory to the device as the net's input: copying it,
@@ -62,14 +97,55 @@ pub fn transfer_times(
     warmup: usize,
     repeats: usize,
 ) -> Result<Vec<Duration>, EngineError> {
-    let expected = check_batch(shape, batch)?;
-    if values.len() as u64 != expected {
+    let input = measured_input(values.len(), shape, blocks, representation, batch)?;
+    tch::no_grad(|| {
+        times(warmup, repeats, None, || {
+            input.prepare(upload(values, shape, device::device())?.f_to_kind(Kind::Float)?)
+        })
+    })
+}
+
+/// Like [`transfer_times`] for pixels as a decoder leaves them: bytes, images × rows × columns × channels. They are
+/// widened and reordered on the device.
+pub fn pixel_transfer_times(
+    pixels: &[u8],
+    shape: InputShape,
+    batch: u32,
+    warmup: usize,
+    repeats: usize,
+) -> Result<Vec<Duration>, EngineError> {
+    let input = measured_input(
+        pixels.len(),
+        shape,
+        Blocks::PIXELS,
+        &Representation::Coefficients,
+        batch,
+    )?;
+    let [channels, rows, columns] = [shape.channels, shape.height, shape.width].map(i64::from);
+    let device = device::device();
+    tch::no_grad(|| {
+        times(warmup, repeats, None, || {
+            let bytes = upload_slice(pixels, device)?.f_view([-1, rows, columns, channels])?;
+            let mut floats = Tensor::f_empty([batch.into(), channels, rows, columns], (Kind::Float, device))?;
+            floats.f_copy_(&bytes.f_permute([0, 3, 1, 2])?)?;
+            input.prepare(floats)
+        })
+    })
+}
+
+/// What turns this many values, which must be one batch, into the net's input.
+fn measured_input(
+    values: usize,
+    shape: InputShape,
+    blocks: Blocks,
+    representation: &Representation,
+    batch: u32,
+) -> Result<Input, EngineError> {
+    if values as u64 != check_batch(shape, batch)? {
         return Err(EngineError::BadData(format!(
-            "{} values do not make up {batch} images of {shape}",
-            values.len()
+            "{values} values do not make up {batch} images of {shape}"
         )));
     }
-    let device = device::device();
     let channels = shape.channels;
     let cells = usize::from(channels) * usize::from(blocks.side()).pow(2);
     let standard = Standardisation {
@@ -78,12 +154,7 @@ pub fn transfer_times(
         mean: vec![0.5; cells],
         scale: vec![0.1; cells],
     };
-    let input = Input::new(representation, &standard, blocks, shape, device)?;
-    tch::no_grad(|| {
-        times(warmup, repeats, None, || {
-            input.prepare(upload(values, shape, device)?.f_to_kind(tch::Kind::Float)?)
-        })
-    })
+    Input::new(representation, &standard, blocks, shape, device::device())
 }
 
 fn check_batch(shape: InputShape, batch: u32) -> Result<u64, EngineError> {
@@ -112,12 +183,12 @@ pub(crate) fn times(
             break;
         }
     }
-    device::synchronize(device::device());
+    device::synchronize()?;
     let mut times = Vec::with_capacity(repeats.clamp(1, 1 << 16));
     while times.is_empty() || times.len() < repeats && !spent() {
         let start = Instant::now();
-        let result = work()?;
-        device::synchronize(result.device());
+        let _result = work()?;
+        device::synchronize()?;
         times.push(start.elapsed());
     }
     Ok(times)

@@ -20,6 +20,7 @@ pub(crate) use graph::{Graph, Pass};
 use imgcalc_shared::net::{self, Layer, Role, Variable};
 use imgcalc_shared::training::{InputShape, Net};
 use script::Script;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use tch::{Device, Kind, Tensor};
 pub use trial::ScriptCheck;
@@ -53,6 +54,11 @@ pub(crate) struct Network {
     pub(crate) detector: Option<Detector>,
     pub(crate) fitted: Tensor,
     pub(crate) statistics: Tensor,
+    /// The most images to evaluate at a time. It is lowered when memory runs out.
+    pub(crate) images_max: Cell<usize>,
+    /// Whether the weights of convolutions are stored like the activations, with their channels last. cuDNN would otherwise
+    /// copy them in every pass. A script chooses its own layout.
+    channels_last: bool,
 }
 
 enum Body {
@@ -122,6 +128,7 @@ impl Network {
         }
         let fitted = Tensor::f_zeros([sizes[0]], (Kind::Float, device))?;
         let statistics = Tensor::f_zeros([sizes[1]], (Kind::Float, device))?;
+        let channels_last = device.is_cuda() && matches!(body, Body::Graph(_));
         let mut views = BTreeMap::new();
         for (variable, offset) in variables.iter().zip(&offsets) {
             let flat = if variable.is_buffer() {
@@ -129,7 +136,10 @@ impl Network {
             } else {
                 &fitted
             };
-            views.insert(variable.name.clone(), view(flat, variable, *offset)?);
+            views.insert(
+                variable.name.clone(),
+                view(flat, variable, *offset, channels_last)?,
+            );
         }
         Ok(Network {
             variables,
@@ -140,6 +150,8 @@ impl Network {
             detector: None,
             fitted,
             statistics,
+            images_max: Cell::new(usize::MAX),
+            channels_last,
         })
     }
 
@@ -228,7 +240,7 @@ impl Network {
     pub(crate) fn views_like(&self, flat: &Tensor) -> Result<Vec<Tensor>, EngineError> {
         let fitted = self.fitted_variables();
         fitted
-            .map(|(variable, offset)| view(flat, variable, offset))
+            .map(|(variable, offset)| view(flat, variable, offset, self.channels_last))
             .collect()
     }
 
@@ -249,12 +261,17 @@ pub(crate) fn seeded(variable: &Variable, seed: u64) -> Vec<f32> {
     }
 }
 
-fn view(flat: &Tensor, variable: &Variable, offset: i64) -> Result<Tensor, EngineError> {
+fn view(flat: &Tensor, variable: &Variable, offset: i64, channels_last: bool) -> Result<Tensor, EngineError> {
+    let values = flat.f_narrow(0, offset, len(variable))?;
+    let shaped = match variable.shape[..] {
+        // For all other shapes, the two layouts are the same.
+        [outputs, inputs, rows, columns] if channels_last && inputs > 1 && rows * columns > 1 => values
+            .f_view([outputs, rows, columns, inputs])?
+            .f_permute([0, 3, 1, 2])?,
+        _ => values.f_view(variable.shape.as_slice())?,
+    };
     // Detached, so that it is a separate leaf that shares the flat tensor's storage.
-    Ok(flat
-        .f_narrow(0, offset, len(variable))?
-        .f_view(variable.shape.as_slice())?
-        .f_detach()?)
+    Ok(shaped.f_detach()?)
 }
 
 fn len(variable: &Variable) -> i64 {

@@ -8,6 +8,7 @@ mod tests;
 use crate::net::{self, Network, Values};
 use crate::{EngineError, container};
 use fused::Factors;
+pub(crate) use fused::copy_each;
 use imgcalc_shared::training::{self, Hyper};
 use tch::{Kind, Tensor};
 
@@ -95,16 +96,9 @@ impl Optimizer {
 
     /// Euclidean norm of all gradients, as a single number on the device.
     pub(crate) fn gradient_norm(&self) -> Result<Tensor, EngineError> {
-        tch::no_grad(|| {
-            let mut norms = Vec::with_capacity(self.leaves.len());
-            for gradient in self.gradients()? {
-                norms.push(gradient.f_norm()?.f_to_kind(Kind::Float)?);
-            }
-            match norms.is_empty() {
-                true => Ok(Tensor::f_zeros([], (Kind::Float, self.states[0].flat.device()))?),
-                false => Ok(Tensor::f_stack(&norms, 0)?.f_norm()?),
-            }
-        })
+        let mut norm = Tensor::f_zeros([], (Kind::Float, self.states[0].flat.device()))?;
+        tch::no_grad(|| fused::gradient_norm(&self.leaves, &mut norm))?;
+        Ok(norm)
     }
 
     /// Whether all numbers that a training changes are finite.

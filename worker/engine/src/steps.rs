@@ -1,7 +1,7 @@
 //! Times training steps on synthetic images, to choose a batch size.
 
 use crate::data::{Blocks, Feed, Feeds, Planes};
-use crate::measure::times;
+use crate::measure::{prepare_gpu, times};
 use crate::train::{Course, Run};
 use crate::{Definition, EngineError, device};
 use imgcalc_shared::detection::{Edges, Instance, Mask};
@@ -54,10 +54,12 @@ pub fn step_times(
     run.network.fill_from_seed(0)?;
     let mut epoch = feeds.train.epoch(0, 1, u64::MAX, 0)?;
     let mut done = 0..;
-    times(warmup, repeats, Some(budget), || {
+    let mut step = || {
         let (values, labels) = epoch.batch(0..batch.into())?;
         run.step(&values, &labels, done.next().unwrap_or_default())
-    })
+    };
+    prepare_gpu(&mut step)?;
+    times(warmup, repeats, Some(budget), step)
 }
 
 #[cfg(test)]

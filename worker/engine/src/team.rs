@@ -3,6 +3,7 @@
 //! the nets stay identical.
 
 use crate::native::to_result;
+use crate::optimizer::copy_each;
 use crate::{EngineError, device};
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::ops::Range;
@@ -106,21 +107,34 @@ impl Team {
     }
 
     /// Replaces tensors with their averages over all processes. `weight` is the share of this process, and all shares
-    /// add up to 1.
-    pub(crate) fn average(&self, tensors: &mut [Tensor], weight: f64) -> Result<(), EngineError> {
+    /// add up to 1. Each tensor must fill its memory without gaps, in the same order in all processes.
+    pub(crate) fn average(&self, tensors: &[Tensor], weight: f64) -> Result<(), EngineError> {
         tch::no_grad(|| {
-            let flat = tensors.iter().map(|tensor| tensor.f_reshape([-1]));
-            let flat = Tensor::f_cat(&flat.collect::<Result<Vec<_>, _>>()?, 0)?.f_mul_scalar_(weight)?;
-            self.sum(&flat)?;
             let sizes: Vec<i64> = tensors.iter().map(|tensor| tensor.numel() as i64).collect();
-            for (tensor, average) in tensors
-                .iter_mut()
-                .zip(flat.f_split_with_sizes(sizes.as_slice(), 0)?)
-            {
-                tensor.f_copy_(&average.f_view_as(tensor)?)?;
-            }
-            Ok(())
+            // In the order of their memory, which needs no copy in any layout.
+            let parts = tensors.iter().zip(&sizes);
+            let parts = parts.map(|(tensor, &size)| tensor.f_as_strided([size], [1], None));
+            let parts = parts.collect::<Result<Vec<_>, _>>()?;
+            let flat = Tensor::f_cat(&parts, 0)?.f_mul_scalar_(weight)?;
+            self.sum(&flat)?;
+            copy_each(&parts, &flat.f_split_with_sizes(sizes.as_slice(), 0)?)
         })
+    }
+
+    /// Makes all processes run out of memory if one has. Otherwise, those on other GPUs would wait for it forever.
+    /// This waits for the device.
+    pub(crate) fn agree<T>(&self, own: Result<T, EngineError>) -> Result<T, EngineError> {
+        if !matches!(own, Ok(_) | Err(EngineError::OutOfMemory(_))) {
+            return own;
+        }
+        let failed = Tensor::f_full([1], i64::from(own.is_err()), (Kind::Int64, device::device()))?;
+        self.sum(&failed)?;
+        match failed.f_int64_value(&[0])? {
+            1.. if own.is_ok() => Err(EngineError::OutOfMemory(
+                "on another device of this training".into(),
+            )),
+            _ => own,
+        }
     }
 
     /// Returns the bytes passed by the first process; those passed by the others are ignored.

@@ -133,7 +133,11 @@ pub fn train<'a>(
     course.check(feeds)?;
     let _frees = device::FreesMemory;
     let (net, classes, seed) = (definition.net(), feeds.classes, course.hyper.seed);
-    let mut run = Run::new(definition, course, feeds)?;
+    let run = Run::new(definition, course, feeds);
+    let mut run = match course.team {
+        Some(team) => team.agree(run)?,
+        None => run?,
+    };
     match (resume, init) {
         _ if course.team.is_some_and(|team| !team.leads()) => {}
         (Some(bytes), _) => checkpoint::restore(bytes, &mut run)?,

@@ -30,8 +30,11 @@ const LAST_REQUESTS: Duration = Duration::from_secs(30);
 struct Cli {
     /// Packages written by `imgcalc deploy`. Each is served under the name of its build. A package that is replaced is
     /// reloaded without interruption.
-    #[arg(required = true, value_name = "PACKAGE")]
+    #[arg(required_unless_present = "check", value_name = "PACKAGE")]
     packages: Vec<PathBuf>,
+    /// Only check that ONNX Runtime can be loaded for --device.
+    #[arg(long)]
+    check: bool,
     /// Address to listen on. An address that other machines can reach requires --certificate, --key and --token-file.
     #[arg(long, default_value = "127.0.0.1:8000", value_name = "IP:PORT")]
     listen: SocketAddr,
@@ -77,6 +80,9 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     );
     let tokens = cli.token_file.as_deref().map(AcceptedTokens::read).transpose()?;
     let runtime = Runtime::load(cli.onnxruntime.as_deref(), cli.device, cli.threads.into())?;
+    if cli.check {
+        return Ok(());
+    }
     // This scheduler runs tasks strictly in order, so requests are accepted or refused before a net takes the only core.
     let mut scheduler = match std::thread::available_parallelism().map(usize::from) {
         Ok(1) => Builder::new_current_thread(),

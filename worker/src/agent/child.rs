@@ -16,6 +16,8 @@ use tokio::sync::mpsc;
 const END_LIMIT: Duration = Duration::from_secs(2);
 /// Longer lines on the runner's stderr are split into pieces of this length.
 const LOG_LINE_BYTES_MAX: u64 = 8 << 10;
+/// How much is logged of a line that is not an event.
+const NONSENSE_BYTES_MAX: usize = 400;
 /// The runner blocks when this many of its messages are unread.
 const OUTPUT_MAX: usize = 1024;
 /// How many of the last stderr lines are searched for the cause of a crash.
@@ -99,6 +101,11 @@ impl Runner {
             .env("MALLOC_MMAP_THRESHOLD_", "33554432")
             .env("MALLOC_TRIM_THRESHOLD_", "4294967296")
             .env("RAYON_NUM_THREADS", &threads)
+            // NCCL would print its diagnostics to stdout, which carries the events.
+            .env(
+                "NCCL_DEBUG_FILE",
+                std::env::var_os("NCCL_DEBUG_FILE").unwrap_or("/dev/stderr".into()),
+            )
             .envs(recipe.gpus.iter().map(|gpus| (crate::gpus::VISIBLE, gpus)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -207,7 +214,10 @@ async fn read_events(stdout: impl AsyncRead + Unpin, sender: mpsc::Sender<Runner
         let ends = line.pop() == Some(b'\n');
         let output = match protocol::parse_line(&line) {
             Ok(event) => RunnerOutput::Event(event),
-            Err(error) => RunnerOutput::Nonsense(error.to_string()),
+            Err(error) => {
+                let start = &line[..line.len().min(NONSENSE_BYTES_MAX)];
+                RunnerOutput::Nonsense(format!("{error}: {}", imgcalc_program::printable(start)))
+            }
         };
         // A line without a line break is either too long or the last output of a dying runner.
         if !ends || sender.send(output).await.is_err() {
@@ -290,7 +300,9 @@ mod tests {
         let (output, _) =
             last_of(r#"echo hello; echo '{"failed":{"class":"storage","message":"full"}}'"#).await;
         assert!(
-            output[0].starts_with("Nonsense") && output[1].starts_with("Event(Failed"),
+            output[0].starts_with("Nonsense")
+                && output[0].contains("hello")
+                && output[1].starts_with("Event(Failed"),
             "{output:?}"
         );
     }

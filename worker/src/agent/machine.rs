@@ -1,6 +1,7 @@
 //! The name and the hardware class of this machine.
 
 use crate::gpus;
+use crate::hardware::Device;
 use std::path::Path;
 use std::process::Stdio;
 use tokio::process::Command;
@@ -18,12 +19,14 @@ pub(super) fn name() -> String {
 /// GPU, it would keep some of the GPU's memory in use. `gpus` limits which GPUs the program sees.
 pub(super) async fn hardware(
     program: &Path,
+    device: Device,
     threads: u16,
     devices: u16,
     gpus: Option<&str>,
 ) -> std::io::Result<String> {
     let output = Command::new(program)
         .args(["hardware", "--threads", &threads.to_string()])
+        .args(["--device", device.name()])
         .args(["--devices", &devices.to_string()])
         .envs(gpus.map(|gpus| (gpus::VISIBLE, gpus)))
         .stdin(Stdio::null())

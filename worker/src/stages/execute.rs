@@ -2,7 +2,7 @@
 
 use super::steady::Steady;
 use super::{Observer, stop_if_asked};
-use imgcalc_engine::Definition;
+use imgcalc_engine::{Definition, Execution};
 use imgcalc_shared::profile::{ExecuteProfile, Timing};
 use imgcalc_shared::task::{ExecuteTask, Failure, Outcome};
 use std::time::Duration;
@@ -31,11 +31,11 @@ pub(super) fn run(
     imgcalc_engine::set_threads(threads.into());
     let limit = steady.limit;
     let mut measure = |images: u32| {
+        // Prepared beforehand, so that the power that is measured is that of the forward passes.
+        let execution = Execution::new(net, shape, classes, images)?;
         let (timing, circumstances) = steady.measure(|| {
             stop_if_asked(observer)?;
-            let times = |repeats, limit| {
-                imgcalc_engine::execute_times(net, shape, classes, images, WARM_UP, repeats, limit)
-            };
+            let times = |repeats, limit| execution.times(WARM_UP, repeats, limit);
             let mut durations = times(REPEATS_MAX, limit)?;
             if durations.len() < REPEATS_MIN {
                 durations = times(REPEATS_MIN, limit.max(LIMIT_MAX))?;

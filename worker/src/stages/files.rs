@@ -87,6 +87,8 @@ impl FilesSample {
             (Some(format), None) => (shape, Blocks::from(format), Representation::Channels),
             (None, _) => (shape, Blocks::PIXELS, Representation::Coefficients),
         };
+        // As in other pipelines, a GPU gets the decoder's bytes, and widens them itself.
+        let as_bytes = coefficients.is_none() && imgcalc_engine::device_name() == "cuda";
         let (at_once, stored) = match images {
             1 => (1, files.len()),
             images => (files.len(), images as usize),
@@ -120,9 +122,14 @@ impl FilesSample {
                 }
                 let decode = start.elapsed();
                 let start = Instant::now();
-                planes.reserve(pictures.len() * shape.values());
-                for picture in &pictures {
-                    append_planes(&picture.samples, picture.channels, &mut planes);
+                let mut pixels = Vec::<u8>::new();
+                if as_bytes {
+                    pixels = Vec::from_iter(pictures.iter().map(|picture| &picture.samples[..])).concat();
+                } else {
+                    planes.reserve(pictures.len() * shape.values());
+                    for picture in &pictures {
+                        append_planes(&picture.samples, picture.channels, &mut planes);
+                    }
                 }
                 if let Some(selected) = selected {
                     planes = first_channels(&planes, shape, selected);
@@ -134,10 +141,15 @@ impl FilesSample {
                         decode,
                         convert,
                     },
-                    planes,
+                    (planes, pixels),
                 ))
             },
-            |planes, warmup, repeats| {
+            |(planes, pixels), warmup, repeats| {
+                if as_bytes {
+                    return Ok(imgcalc_engine::pixel_transfer_times(
+                        pixels, sent, images, warmup, repeats,
+                    )?);
+                }
                 Ok(imgcalc_engine::transfer_times(
                     planes,
                     sent,

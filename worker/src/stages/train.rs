@@ -19,6 +19,7 @@ use std::time::Instant;
 
 pub use checkpoints::Cadence;
 use checkpoints::Checkpoints;
+pub(crate) use companions::Silent;
 pub use companions::accompany;
 pub use images::WINDOW_BYTES;
 pub(super) use images::{ImageCache, blocks, row_groups, shape};
@@ -51,6 +52,7 @@ pub(super) fn run(
     let until = range.map_or(hyper.epochs, |range| range.until);
     let mut watch = Watch::new(observer, checkpoints, until);
     let net = definition::of(&context.base, net)?;
+    let is_large = context.images.is_large();
     let first = || first_weights(&context.base, start, attempt);
     let trained = with_fitting_batch(hyper, &mut context.images, &mut watch, |hyper, watch| {
         let devices = companions::useful(context.devices, feeds.train.len().min(hyper.batch_size as usize));
@@ -69,7 +71,7 @@ pub(super) fn run(
             hyper: hyper.clone(),
             ..task.clone()
         };
-        companions::with(task, devices, |team| train(Some(team)))
+        companions::with(task, devices, is_large, |team| train(Some(team)))
     });
     let (trained, batch_halved_to) = trained.map_err(|failure| read.failure().unwrap_or(failure))?;
     let key = keys::weights(id, attempt.token, &Digest::of(&trained.weights));
@@ -112,6 +114,10 @@ pub(super) fn with_fitting_batch<T>(
     let mut hyper = hyper.clone();
     loop {
         match train(&hyper, watch) {
+            // The task starts again and reads its images in windows, which does not change its result.
+            Err(failure) if failure.class == FailureClass::OutOfMemory && images.is_large() => {
+                return Err(failure);
+            }
             // Images from earlier trainings may occupy up to half of the memory.
             Err(failure) if failure.class == FailureClass::OutOfMemory && images.clear() => {
                 tracing::info!(

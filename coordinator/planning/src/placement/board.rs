@@ -2,6 +2,7 @@
 
 use super::{Busy, Last, Problem, Ready, Share, Worker};
 use imgcalc_shared::format::Family;
+use imgcalc_shared::profile::class_serves;
 use imgcalc_shared::task::TaskId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -200,7 +201,7 @@ impl<'a> Board<'a> {
         let on_hardware = task
             .hardware
             .as_ref()
-            .is_none_or(|class| **class == *worker.hardware);
+            .is_none_or(|class| class_serves(&worker.hardware, class));
         let on_base = worker.base.as_ref().is_none_or(|base| *base == task.base);
         !worker.closed && on_hardware && on_base && !self.problem.excluded.contains(&(index, at))
     }

@@ -18,12 +18,27 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::{ScriptFacts, WeightsFacts};
+use imgcalc_shared::profile::earlier_classes;
 use imgcalc_shared::space::Space;
 use imgcalc_shared::task::Versions;
 use imgcalc_shared::training::Net;
 
 /// Number of images in a batch when times are measured, if the dataset has that many.
 const PROFILE_BATCH: u32 = 64;
+/// On a GPU, a batch has this many pixels, within these numbers of images. With fewer, all small planes would take the
+/// same time: that of launching the kernels.
+const PROFILE_PIXELS_GPU: u64 = 1 << 24;
+const PROFILE_BATCH_GPU_MAX: u32 = 512;
+
+/// The default number of images in a batch when times are measured on this hardware class.
+fn profile_batch(hardware: &str, size: Size) -> u32 {
+    // The batch is part of a build's id, so the classes of earlier releases keep theirs.
+    if earlier_classes(hardware).is_none() {
+        return PROFILE_BATCH;
+    }
+    let images = PROFILE_PIXELS_GPU / (u64::from(size.height) * u64::from(size.width)).max(1);
+    (images as u32).clamp(PROFILE_BATCH, PROFILE_BATCH_GPU_MAX)
+}
 
 /// The facts about a dataset that a build needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,7 +146,9 @@ impl Spec {
         let images = self.images(dataset)?;
         let sample = dataset.splits.validation.max(dataset.splits.train);
         let allowed = format!("a batch is taken from one split, and the largest has {sample} images");
-        let batch = self.profile.batch.unwrap_or(PROFILE_BATCH.min(sample));
+        let hardware = self.profile.hardware.as_ref().unwrap_or(&surroundings.hardware);
+        let usual = profile_batch(hardware, dataset.size);
+        let batch = self.profile.batch.unwrap_or(usual.min(sample));
         ensure(batch <= sample, "profile.batch", batch, allowed)?;
 
         let net = self.net_of(surroundings)?;
@@ -181,11 +198,7 @@ impl Spec {
             search_nets: self.search_nets_of(&feasible)?,
             search_hyper: self.search_hyper_of(&feasible)?,
             batch,
-            hardware: self
-                .profile
-                .hardware
-                .clone()
-                .unwrap_or_else(|| surroundings.hardware.clone()),
+            hardware: hardware.clone(),
             baselines,
             baselines_own_training: (self.baselines.own_training)
                 .unwrap_or(self.baselines.files.is_some() || !self.baselines.jpeg_qualities.is_empty()),

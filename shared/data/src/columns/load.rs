@@ -52,27 +52,28 @@ pub fn load_parts<const N: usize>(
     Ok(planes)
 }
 
-/// Like [`load_planes`], for any number of runs. The result holds them one after the other.
+/// Like [`load_planes`], for any number of runs, one after the other, into a buffer of zeros.
+///
+/// # Panics
+/// If the buffer is too short for the images.
 pub fn load_runs(
     base: &Base,
     manifest: &Manifest,
     columns: &Choice,
     format: Format,
     runs: &[Range<u32>],
-) -> Result<Vec<i16>, Failure> {
+    planes: &mut [i16],
+) -> Result<(), Failure> {
     let values = image_values(manifest, format)?;
     runs.iter().try_for_each(|images| check_range(manifest, images))?;
-    let images: usize = runs.iter().map(ExactSizeIterator::len).sum();
-    let mut planes = vec![0; images * values];
-    let mut rest = planes.as_mut_slice();
+    let mut rest = planes;
     let mut wanted = Vec::with_capacity(runs.len());
     for run in runs {
         let (mine, after) = rest.split_at_mut(run.len() * values);
         wanted.push((run.clone(), mine));
         rest = after;
     }
-    fill(base, manifest, columns, format, wanted.into_iter())?;
-    Ok(planes)
+    fill(base, manifest, columns, format, wanted.into_iter())
 }
 
 /// Number of values in the planes of one image.

@@ -10,6 +10,7 @@
 use super::Layout;
 use super::draw::Draw;
 use crate::EngineError;
+use crate::transfer::Upload;
 use tch::{Device, Kind, Tensor};
 
 /// Weights of red, green and blue in JPEG's luma.
@@ -102,6 +103,6 @@ impl Colour {
         let numbers: Vec<f32> = numbers.map(|number| number as f32).collect();
         Ok(Tensor::f_from_slice(&numbers)?
             .f_view([-1, each, 1, 1])?
-            .f_to_device(self.device)?)
+            .upload(self.device)?)
     }
 }

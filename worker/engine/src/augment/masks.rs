@@ -3,6 +3,7 @@
 use super::Layout;
 use super::draw::Draw;
 use crate::EngineError;
+use crate::transfer::Upload;
 use tch::{Device, Tensor};
 
 /// The outer product of `along` for rows (axis 0) and columns (axis 1): images × 1 × rows × columns.
@@ -14,7 +15,7 @@ pub(super) fn outer<I: Iterator<Item = f32>>(
 ) -> Result<Tensor, EngineError> {
     let side = |axis| -> Result<Tensor, EngineError> {
         let factors: Vec<f32> = draws.iter().flat_map(|draw| along(axis, draw)).collect();
-        Ok(Tensor::f_from_slice(&factors)?.f_to_device(device)?)
+        Ok(Tensor::f_from_slice(&factors)?.upload(device)?)
     };
     let (images, [height, width]) = (draws.len() as i64, layout.sides());
     let rows = side(0)?.f_view([images, 1, height, 1])?;

@@ -8,6 +8,7 @@
 use super::draw::Draw;
 use super::{Layout, masks};
 use crate::EngineError;
+use crate::transfer::Upload;
 use tch::{Device, Tensor};
 
 /// One of the eight symmetries of a square: transpose first, then mirror.
@@ -56,7 +57,7 @@ pub(super) fn gather(values: &Tensor, draws: &[Draw], layout: &Layout) -> Result
             let step = if rows { width } else { 1 };
             places.extend(along(axis, draw, layout).map(|(place, _)| place * step));
         }
-        Ok(Tensor::f_from_slice(&places)?.f_to_device(values.device())?)
+        Ok(Tensor::f_from_slice(&places)?.upload(values.device())?)
     };
     let images = draws.len() as i64;
     let (rows, columns) = (places(0)?, places(1)?);

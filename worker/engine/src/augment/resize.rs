@@ -12,6 +12,7 @@ use super::Layout;
 use super::draw::Draw;
 use crate::EngineError;
 use crate::data::dct;
+use crate::transfer::Upload;
 use tch::{Device, Kind, Tensor};
 
 /// Limit on the total size of the matrices for one training.
@@ -90,7 +91,7 @@ impl Resize {
             let place = |draw: &Draw| self.axes[axis].place(draw.crop.size[axis]);
             let places = draws.iter().flat_map(|draw| (0..times).map(move |_| place(draw)));
             let places = places.collect::<Result<Vec<i64>, EngineError>>()?;
-            let places = Tensor::f_from_slice(&places)?.f_to_device(self.device)?;
+            let places = Tensor::f_from_slice(&places)?.upload(self.device)?;
             Ok(self.axes[axis].matrices.f_index_select(0, &places)?)
         };
         let scaled = self

@@ -3,6 +3,7 @@
 use super::order::Order;
 use super::standard::Moments;
 use super::{Blocks, Planes, check_shape};
+use crate::transfer::{Upload, Window};
 use crate::{EngineError, device};
 use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::detection::Instance;
@@ -18,7 +19,7 @@ pub trait Stream: Send {
     fn begin(&mut self, windows: Vec<Vec<u32>>);
     /// Waits for the next run and returns its images in their stored order: images × channels × rows ×
     /// columns. An error ends the training.
-    fn next(&mut self) -> Result<Vec<i16>, String>;
+    fn next(&mut self) -> Result<Window, String>;
 }
 
 /// Stores images in one of the ways of a [`Mix`], given by its place. It takes and returns images × channels × rows × columns.
@@ -141,25 +142,24 @@ impl Feed {
         Ok(moments)
     }
 
-    /// Passes all images to `take` in the order of the split, with their positions in it.
+    /// Passes all images to `take` in the order of the split, with their positions in it. The windows are the same for
+    /// resident and streamed images, because the processes of a team may differ in that.
     pub(crate) fn each_window(
         &mut self,
         window_bytes: u64,
         mut take: impl FnMut(&Planes, Range<usize>) -> Result<(), EngineError>,
     ) -> Result<(), EngineError> {
-        let window_images = self.images_in(window_bytes);
-        let stream = match &mut self.images {
-            Images::Resident(planes) => return take(planes, 0..planes.len()),
-            Images::Streamed(stream) => stream,
-        };
-        let windows = Order::straight(&self.groups, window_images).windows;
-        stream.begin(windows.iter().map(|window| window.groups.clone()).collect());
+        let windows = Order::straight(&self.groups, self.images_in(window_bytes)).windows;
+        if let Images::Streamed(stream) = &mut self.images {
+            stream.begin(windows.iter().map(|window| window.groups.clone()).collect());
+        }
         for window in &windows {
-            let planes = next(stream.as_mut(), self.shape, self.blocks, window.local.len())?;
-            take(
-                &planes,
-                window.start as usize..window.start as usize + planes.len(),
-            )?;
+            let (start, len) = (window.start as usize, window.local.len());
+            let planes = match &mut self.images {
+                Images::Resident(planes) => planes.part(start, len)?,
+                Images::Streamed(stream) => next(stream.as_mut(), self.shape, self.blocks, len)?,
+            };
+            take(&planes, start..start + len)?;
         }
         Ok(())
     }
@@ -183,7 +183,7 @@ impl Feed {
             Some(_) => (0..self.len() as i64).collect(),
         };
         Ok(Epoch {
-            labels: Tensor::f_from_slice(&labels)?.f_to_device(device)?,
+            labels: Tensor::f_from_slice(&labels)?.upload(device)?,
             feed: self,
             order,
             at: None,
@@ -288,7 +288,7 @@ fn reach<'a>(
                 .find(|window| window.places().contains(&place))
                 .ok_or_else(|| EngineError::BadData(format!("an epoch has no image at position {place}")))?;
             let device = device::device();
-            let picks = |numbers: &[i64]| Tensor::f_from_slice(numbers)?.f_to_device(device);
+            let picks = |numbers: &[i64]| Tensor::f_from_slice(numbers)?.upload(device);
             let (shape, blocks) = (feed.shape, feed.blocks);
             let global = picks(&window.global)?;
             let (planes, local) = match &mut feed.images {
@@ -321,7 +321,7 @@ fn next(
             "{values} values do not make up {images} images of {shape}"
         )));
     }
-    Planes::new(&values, shape, blocks)
+    Planes::of(values.upload()?, shape, blocks)
 }
 
 impl Feeds {

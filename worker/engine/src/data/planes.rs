@@ -2,6 +2,7 @@
 //! `imgcalc_data::columns`.
 
 use super::{Blocks, check_shape};
+use crate::transfer::{Window, upload_slice};
 use crate::{EngineError, device};
 use imgcalc_shared::format::{Quantisation, Step};
 use imgcalc_shared::training::InputShape;
@@ -24,20 +25,58 @@ pub struct Planes {
 impl Planes {
     /// Copies images to the device: images × channels × rows × columns.
     pub fn new(values: &[i16], shape: InputShape, blocks: Blocks) -> Result<Self, EngineError> {
+        Planes::of(upload_slice(values, device::device())?, shape, blocks)
+    }
+
+    /// Copies this many images to the device, window by window, so that they need not fit into main memory.
+    pub fn of_windows<E: From<EngineError>>(
+        images: usize,
+        windows: impl Iterator<Item = Result<Window, E>>,
+        shape: InputShape,
+        blocks: Blocks,
+    ) -> Result<Self, E> {
+        let all = (images * shape.values()) as i64;
+        let flat = Tensor::f_empty([all], (Kind::Int16, device::device())).map_err(EngineError::from)?;
+        let mut done = 0;
+        for window in windows {
+            let window = window?;
+            let len = window.len() as i64;
+            window.copy_to(&flat.f_narrow(0, done, len).map_err(EngineError::from)?)?;
+            done += len;
+        }
+        if done != all {
+            return Err(EngineError::BadData(format!(
+                "{done} values do not make up {images} images of {shape}"
+            ))
+            .into());
+        }
+        Ok(Planes::of(flat, shape, blocks)?)
+    }
+
+    /// The images in a flat tensor on the device.
+    pub(super) fn of(flat: Tensor, shape: InputShape, blocks: Blocks) -> Result<Self, EngineError> {
         check_shape(shape, blocks).map_err(EngineError::BadData)?;
-        if values.is_empty() || !values.len().is_multiple_of(shape.values()) {
-            let values = values.len();
+        let values = flat.numel();
+        if values == 0 || !values.is_multiple_of(shape.values()) {
             return Err(EngineError::BadData(format!(
                 "{values} values do not make up whole images of {shape}"
             )));
         }
         Ok(Planes {
-            held: upload(values, shape, device::device())?,
+            held: flat.f_view(batch_size(shape))?,
             held_blocks: blocks,
             shape,
             blocks,
             mask: None,
             steps: None,
+        })
+    }
+
+    /// `len` consecutive images, in the same memory.
+    pub(super) fn part(&self, start: usize, len: usize) -> Result<Planes, EngineError> {
+        Ok(Planes {
+            held: self.held.f_narrow(0, start as i64, len as i64)?,
+            ..self.clone()
         })
     }
 
@@ -124,7 +163,7 @@ impl Planes {
             return Ok(images);
         }
         let (from, to) = (i64::from(self.held_blocks.side()), i64::from(self.blocks.side()));
-        let [n, channels, rows, columns] = self.sizes();
+        let [n, channels, rows, columns] = batch_size(self.shape);
         let blocks = images.f_view([n, channels, rows / to, from, columns / to, from])?;
         let part = blocks.f_narrow(3, 0, to)?.f_narrow(5, 0, to)?;
         let mut part = part.f_reshape([n, channels, rows, columns])?;
@@ -135,16 +174,6 @@ impl Planes {
             Some(steps) => divide(&part, steps),
             None => Ok(part),
         }
-    }
-
-    /// Size of a batch as it is viewed: any number of images × channels × rows × columns.
-    fn sizes(&self) -> [i64; 4] {
-        let InputShape {
-            channels,
-            height,
-            width,
-        } = self.shape;
-        [-1, channels.into(), height.into(), width.into()]
     }
 }
 
@@ -162,22 +191,14 @@ impl Clone for Planes {
     }
 }
 
+/// Any number of images × channels × rows × columns.
+fn batch_size(shape: InputShape) -> [i64; 4] {
+    [-1, shape.channels.into(), shape.height.into(), shape.width.into()]
+}
+
 /// Copies integers from main memory to the device.
 pub(crate) fn upload(values: &[i16], shape: InputShape, device: Device) -> Result<Tensor, EngineError> {
-    let InputShape {
-        channels,
-        height,
-        width,
-    } = shape;
-    let size = [-1, channels.into(), height.into(), width.into()];
-    let planes = Tensor::f_from_slice(values)?.f_view(size)?;
-    if !device.is_cuda() {
-        return Ok(planes);
-    }
-    // From pinned memory, the copy runs in the background while the CPU decodes the next images.
-    Ok(planes
-        .f_pin_memory(device)?
-        .f_to_device_(device, Kind::Int16, true, false)?)
+    Ok(upload_slice(values, device)?.f_view(batch_size(shape))?)
 }
 
 /// Divides undivided integers as the codec does.

@@ -1,6 +1,7 @@
 //! Operations on boxes, with the same results as torchvision's.
 
 use crate::EngineError;
+use crate::transfer::Upload;
 use imgcalc_shared::detection::Edges;
 use imgcalc_shared::net::Heads;
 use std::f32::consts::{FRAC_1_SQRT_2, SQRT_2};
@@ -83,7 +84,7 @@ pub(super) fn align(features: &Tensor, boxes: &[Edges], side: usize) -> Result<T
     let (images, channels, rows, columns) = features.size4()?;
     let weights = |axis: usize, positions: i64| {
         let weights = interpolation(boxes, axis, side, positions as usize);
-        Tensor::f_from_slice(&weights)?.f_to_device(features.device())
+        Tensor::f_from_slice(&weights)?.upload(features.device())
     };
     let (count, side) = (boxes.len() as i64, side as i64);
     let features = features

@@ -4,6 +4,7 @@ use super::{BOX_FACTORS, Detector, PROPOSER_FACTORS, Proposed, boxes, mask_logit
 use crate::EngineError;
 use crate::net::Graph;
 use crate::random::Random;
+use crate::transfer::Upload;
 use imgcalc_shared::detection::{Edges, Instance};
 use imgcalc_shared::net::Heads;
 use tch::{Kind, Reduction, Tensor};
@@ -60,7 +61,7 @@ impl Detector {
             None => IGNORED,
         };
         let labels: Vec<i64> = examples.iter().map(label).collect();
-        let labels = Tensor::f_from_slice(&labels)?.f_to_device(features.device())?;
+        let labels = Tensor::f_from_slice(&labels)?.upload(features.device())?;
         let classes = logits.f_cross_entropy_loss::<&Tensor>(&labels, None, Reduction::Sum, IGNORED, 0.0)?;
         let both = classes.f_add(&offset_loss(&offsets, &examples, BOX_FACTORS)?)?;
         loss = loss.f_add(&mean(&both, &examples)?)?;
@@ -89,7 +90,7 @@ fn proposer_loss(
             examples.push(Some(example));
         }
     }
-    let outputs = outputs.f_index_select(0, &Tensor::f_from_slice(&rows)?.f_to_device(outputs.device())?)?;
+    let outputs = outputs.f_index_select(0, &Tensor::f_from_slice(&rows)?.upload(outputs.device())?)?;
     let (logits, offsets) = (outputs.f_narrow(1, 0, 1)?, outputs.f_narrow(1, 1, 4)?);
     let instances = like(&logits, &instances)?;
     let found =
@@ -224,5 +225,5 @@ fn mean(sum: &Tensor, examples: &[Option<Example>]) -> Result<Tensor, EngineErro
 /// The numbers as a tensor with the shape and device of another.
 fn like(other: &Tensor, numbers: &[f32]) -> Result<Tensor, EngineError> {
     let numbers = Tensor::f_from_slice(numbers)?.f_view(other.size().as_slice())?;
-    Ok(numbers.f_to_device(other.device())?)
+    Ok(numbers.upload(other.device())?)
 }

@@ -2,6 +2,7 @@
 
 use crate::EngineError;
 use crate::random::Random;
+use crate::transfer::Upload;
 use imgcalc_shared::net::{Activation, Layer, Window};
 use std::collections::BTreeMap;
 use tch::{TchError, Tensor};
@@ -274,7 +275,7 @@ fn dropped(x: &Tensor, mask: &[i64], probability: f64, pass: &mut Pass) -> Resul
         Pass::Train(random) if probability > 0.0 => {
             let kept = random.dropout_factors(mask.iter().product::<i64>() as usize, probability);
             let kept = Tensor::f_from_slice(&kept)?.f_view(mask)?;
-            x.f_mul(&kept.f_to_device(x.device())?)
+            x.f_mul(&kept.upload(x.device())?)
         }
         _ => Ok(x.shallow_clone()),
     }

@@ -8,7 +8,6 @@
 use super::graph::Pass;
 use crate::EngineError;
 use crate::container::Refusal;
-use crate::error::is_out_of_memory;
 use imgcalc_shared::envelope::higher_version;
 use imgcalc_shared::net::{Role, SCRIPT_BYTES_MAX, Variable};
 use imgcalc_shared::training::Normalisation;
@@ -197,8 +196,5 @@ fn fault(what: &str, error: TchError) -> EngineError {
     let mut errors = text.lines().filter(|line| line.contains("Error: "));
     let line = errors.next_back().or_else(|| text.lines().next());
     let reason: String = line.unwrap_or_default().chars().take(SHOWN).collect();
-    match is_out_of_memory(&text) {
-        true => EngineError::OutOfMemory(reason),
-        false => bad(format!("it {what}: {reason}")),
-    }
+    EngineError::of_resources(&text, &reason).unwrap_or_else(|| bad(format!("it {what}: {reason}")))
 }

@@ -50,7 +50,12 @@ impl ScriptCheck {
         let labels = Tensor::f_from_slice(&[0_i64; IMAGES as usize])?.f_to_device(logits.device())?;
         let loss = logits.f_cross_entropy_loss::<&Tensor>(&labels, None, Reduction::Mean, -100, 0.0)?;
         loss.f_backward()
-            .map_err(|error| script::bad(format!("its gradients cannot be computed: {error}")))?;
+            .map_err(|error| match EngineError::from(error) {
+                EngineError::Torch(reason) => {
+                    script::bad(format!("its gradients cannot be computed: {reason}"))
+                }
+                error => error,
+            })?;
         let mut reached = false;
         for leaf in &leaves {
             let gradient = leaf.f_grad()?;

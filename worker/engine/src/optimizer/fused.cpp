@@ -4,9 +4,13 @@
 #include "../native.h"
 
 #include <ATen/core/Tensor.h>
+#include <ATen/ops/_foreach_copy.h>
+#include <ATen/ops/_foreach_norm.h>
 #include <ATen/ops/_fused_adamw.h>
 #include <ATen/ops/_fused_sgd.h>
 #include <ATen/ops/full.h>
+#include <ATen/ops/norm.h>
+#include <ATen/ops/stack.h>
 #include <cstddef>
 #include <vector>
 
@@ -42,6 +46,25 @@ struct Reached {
 extern "C" const char *imgcalc_forget_gradients(at::Tensor *const *leaves, size_t count) {
     return guarded([&] {
         for (size_t place = 0; place < count; ++place) leaves[place]->mutable_grad().reset();
+    });
+}
+
+// Sets `norm` to the Euclidean norm of all gradients. Without gradients, it stays as it is.
+extern "C" const char *imgcalc_gradient_norm(at::Tensor *const *leaves, size_t count, at::Tensor *norm) {
+    return guarded([&] {
+        const Reached reached(leaves, count);
+        if (!reached.gradients.empty()) *norm = at::norm(at::stack(at::_foreach_norm(reached.gradients)));
+    });
+}
+
+extern "C" const char *imgcalc_copy_each(at::Tensor *const *to, at::Tensor *const *from, size_t count) {
+    return guarded([&] {
+        Tensors targets, sources;
+        for (size_t place = 0; place < count; ++place) {
+            targets.push_back(*to[place]);
+            sources.push_back(*from[place]);
+        }
+        at::_foreach_copy_(targets, sources);
     });
 }
 

@@ -18,6 +18,9 @@ pub(super) struct Factors {
 
 unsafe extern "C" {
     fn imgcalc_forget_gradients(leaves: *const *const c_void, count: usize) -> *const c_char;
+    fn imgcalc_gradient_norm(leaves: *const *const c_void, count: usize, norm: *mut c_void) -> *const c_char;
+    fn imgcalc_copy_each(to: *const *const c_void, from: *const *const c_void, count: usize)
+    -> *const c_char;
     fn imgcalc_sgd(
         leaves: *const *const c_void,
         momenta: *const *const c_void,
@@ -45,6 +48,21 @@ pub(super) fn forget_gradients(leaves: &[Tensor]) -> Result<(), EngineError> {
     let leaves = addresses(leaves);
     // SAFETY: the list holds `count` tensor addresses, none of which is retained.
     to_result(unsafe { imgcalc_forget_gradients(leaves.as_ptr(), leaves.len()) })
+}
+
+/// Sets `norm` to the Euclidean norm of the leaves' gradients, if they have any.
+pub(super) fn gradient_norm(leaves: &[Tensor], norm: &mut Tensor) -> Result<(), EngineError> {
+    let leaves = addresses(leaves);
+    // SAFETY: the list holds `count` tensor addresses, none of which is retained; `norm` is assigned to.
+    to_result(unsafe { imgcalc_gradient_norm(leaves.as_ptr(), leaves.len(), norm.as_mut_ptr().cast()) })
+}
+
+/// Copies many tensors with a few launches.
+pub(crate) fn copy_each(to: &[Tensor], from: &[Tensor]) -> Result<(), EngineError> {
+    assert_eq!(to.len(), from.len());
+    let (to, from) = (addresses(to), addresses(from));
+    // SAFETY: both lists hold `count` tensor addresses, none of which is retained.
+    to_result(unsafe { imgcalc_copy_each(to.as_ptr(), from.as_ptr(), to.len()) })
 }
 
 /// One SGD step over all leaves that have a gradient. `momenta` is in the same order as `leaves`.

@@ -7,6 +7,7 @@
 use crate::data::Standardisation;
 use crate::net::Values;
 use crate::random::Random;
+use crate::transfer::Upload;
 use crate::{EngineError, container, device};
 use tch::{Device, Kind, Tensor};
 
@@ -25,6 +26,8 @@ pub(super) struct Gate {
     selected: usize,
     /// Number of steps during which the gate learns.
     steps: u64,
+    /// 1 for each selected channel and 0 for the others, once the gate has stopped learning.
+    fixed: Option<Tensor>,
 }
 
 impl Gate {
@@ -34,6 +37,7 @@ impl Gate {
             logits: upload(&vec![LOGIT_FIRST; channels])?,
             selected: selected.into(),
             steps: steps.div_ceil(3),
+            fixed: None,
         })
     }
 
@@ -47,7 +51,11 @@ impl Gate {
     ) -> Result<Tensor, EngineError> {
         let (images, channels) = (input.size()[0], self.logits.size()[0]);
         if done >= self.steps {
-            return Ok(input.f_mul(&upload(&self.factors(done)?)?.f_view([1, channels, 1, 1])?)?);
+            let fixed = match self.fixed.take() {
+                Some(fixed) => fixed,
+                None => upload(&self.factors(done)?)?.f_view([1, channels, 1, 1])?,
+            };
+            return Ok(input.f_mul(self.fixed.insert(fixed))?);
         }
         // The earlier images get their draws too, so that the result does not depend on how a team divides the batch.
         let draws = (0..(first + images) * channels).map(|_| (random.symmetric(0.5) + 0.5) as f32);
@@ -130,12 +138,13 @@ impl Gate {
     /// Restores the state from values that [`Gate::take`] has accepted.
     pub(super) fn fill(&mut self, values: &Values) -> Result<(), EngineError> {
         self.logits = upload(&values[LOGITS].1)?;
+        self.fixed = None;
         Ok(())
     }
 }
 
 fn upload(numbers: &[f32]) -> Result<Tensor, EngineError> {
-    Ok(Tensor::f_from_slice(numbers)?.f_to_device(device::device())?)
+    Ok(Tensor::f_from_slice(numbers)?.upload(device::device())?)
 }
 
 fn download(numbers: &Tensor) -> Result<Vec<f32>, EngineError> {

@@ -76,6 +76,7 @@ pub(crate) struct Run<'a> {
     pub(crate) present: PartialEpoch,
     unseen: Vec<Unseen>,
     images_here: u64, // since this process started or resumed the training
+    steps_here: u64,
     time_here: Duration,
 }
 
@@ -158,6 +159,7 @@ impl<'a> Run<'a> {
             present: PartialEpoch::default(),
             unseen: Vec::new(),
             images_here: 0,
+            steps_here: 0,
             time_here: Duration::ZERO,
         })
     }

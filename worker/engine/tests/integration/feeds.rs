@@ -1,7 +1,7 @@
 //! Trainings whose images are read window by window.
 
 use crate::support::*;
-use imgcalc_engine::{Definition, EngineError, Feed, Feeds, Init, Stream, Wish, train};
+use imgcalc_engine::{Definition, EngineError, Feed, Feeds, Init, Stream, Window, Wish, train};
 use imgcalc_shared::training::{Hyper, Optimizer, Precision, Schedule};
 
 /// Images per row group.
@@ -20,7 +20,7 @@ impl Stream for Memory {
         self.requested = windows.into_iter();
     }
 
-    fn next(&mut self) -> Result<Vec<i16>, String> {
+    fn next(&mut self) -> Result<Window, String> {
         self.left = self.left.checked_sub(1).ok_or("the cable is cut")?;
         let image = self.samples.shape.values();
         let group = |group: u32| {
@@ -29,7 +29,10 @@ impl Stream for Memory {
             self.samples.values[first * image..last * image].to_vec()
         };
         let window = self.requested.next().expect("a requested window");
-        Ok(window.into_iter().flat_map(group).collect())
+        let values: Vec<i16> = window.into_iter().flat_map(group).collect();
+        let mut window = Window::zeros(values.len()).unwrap();
+        window.values().copy_from_slice(&values);
+        Ok(window)
     }
 }
 

@@ -28,18 +28,18 @@ pub(in crate::stages) struct Spent {
 /// of warm-up and measured repeats.
 ///
 /// A round affected by other work is repeated for as long as `steady` allows.
-pub(in crate::stages) fn access(
+pub(in crate::stages) fn access<T: Default>(
     steady: &mut Steady,
     images: u32,
     bytes: f64,
-    mut once: impl FnMut(usize) -> Result<(Spent, Vec<i16>), Failure>,
-    mut transfer: impl FnMut(&[i16], usize, usize) -> Result<Vec<Duration>, Failure>,
+    mut once: impl FnMut(usize) -> Result<(Spent, T), Failure>,
+    mut transfer: impl FnMut(&T, usize, usize) -> Result<Vec<Duration>, Failure>,
 ) -> Result<Access, Failure> {
     let repeats = if images == 1 { REPEATS_SINGLE } else { REPEATS };
     let limit = steady.limit;
     let (access, circumstances) = steady.measure(|| {
         let mut spent = Vec::with_capacity(repeats);
-        let mut planes = Vec::new();
+        let mut planes = T::default();
         let start = Instant::now();
         for repeat in 0..WARMUP + repeats {
             if spent.len() >= REPEATS_MIN && start.elapsed() > limit {
@@ -98,11 +98,11 @@ mod tests {
                     read,
                     ..Spent::default()
                 },
-                vec![1, 2],
+                [1, 2],
             ))
         };
-        let transfer = |planes: &[i16], _, repeats| {
-            assert_eq!(planes, [1, 2]);
+        let transfer = |planes: &[i16; 2], _, repeats| {
+            assert_eq!(*planes, [1, 2]);
             Ok(vec![Duration::from_micros(40); repeats])
         };
         let access = access(&mut Steady::alone(), 4, 12.5, once, transfer).unwrap();

@@ -43,6 +43,8 @@ struct Part {
     devices: u16,
     /// The kind of device, which all processes must share.
     kind: String,
+    /// Whether it may keep more than a window of images on its GPU.
+    is_large: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -61,11 +63,12 @@ pub(super) fn useful(devices: u16, batch: usize) -> u16 {
 pub(super) fn with<T>(
     task: TrainTask,
     devices: u16,
+    is_large: bool,
     train: impl FnOnce(&Team) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let failed = |error: io::Error| Failure::machine(format!("cannot use {devices} devices: {error}"));
     let folder = tempfile::tempdir().map_err(failed)?;
-    let mut companions = Companions::start(task, devices, folder.path()).map_err(failed)?;
+    let mut companions = Companions::start(task, devices, is_large, folder.path()).map_err(failed)?;
     companions.wait()?;
     let team = Team::join(&folder.path().join(MEETING), 0, devices);
     let trained = team.map_err(Failure::from).and_then(|team| {
@@ -88,7 +91,7 @@ struct Companions {
 }
 
 impl Companions {
-    fn start(task: TrainTask, devices: u16, folder: &Path) -> io::Result<Companions> {
+    fn start(task: TrainTask, devices: u16, is_large: bool, folder: &Path) -> io::Result<Companions> {
         let (sender, reports) = channel();
         let mut companions = Companions {
             children: Vec::new(),
@@ -101,13 +104,15 @@ impl Companions {
             number: 0,
             devices,
             kind: imgcalc_engine::device_name().into(),
+            is_large,
         };
         for number in 1..devices {
             part.number = number;
+            let gpu = (part.kind == "cuda").then(|| crate::gpus::select(number..number + 1));
             let mut child = Command::new(std::env::current_exe()?)
                 .args(std::env::args_os().skip(1))
                 .arg(ARGUMENT)
-                .env(crate::gpus::VISIBLE, crate::gpus::select(number..number + 1))
+                .envs(gpu.map(|gpu| (crate::gpus::VISIBLE, gpu)))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()?;
@@ -258,6 +263,9 @@ fn train_part(part: &Part, open: impl FnOnce() -> Result<Context, Failure>) -> R
     }
     imgcalc_engine::set_threads(task.threads.into());
     let mut context = open()?;
+    if !part.is_large {
+        context.images.use_windows();
+    }
     let net = definition::of(context.base(), &task.net)?;
     let (mut feeds, read) = context.feeds_of(task)?;
     report(&Report::Ready).map_err(|error| Failure::machine(error.to_string()))?;
@@ -273,8 +281,8 @@ fn train_part(part: &Part, open: impl FnOnce() -> Result<Context, Failure>) -> R
     stay()
 }
 
-/// The runner alone decides when to stop and what to store.
-struct Silent;
+/// For a training that reports and stores nothing. In a team, the runner alone decides when to stop and what to store.
+pub(crate) struct Silent;
 
 impl imgcalc_engine::Observer for Silent {
     fn progress(&mut self, _: &Progress) {}

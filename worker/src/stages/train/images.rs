@@ -8,7 +8,7 @@
 use super::stream::{Reader, RowGroups, Shared};
 use crate::stages::stored::{self, PIXEL_SHIFT};
 use imgcalc_data::{Base, columns, dataset};
-use imgcalc_engine::{Blocks, Feed, Feeds, Planes};
+use imgcalc_engine::{Blocks, Feed, Feeds, Planes, Window};
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Failure, Input};
@@ -17,21 +17,28 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// Default size of a window in bytes. If all images fit into one window, they stay in memory. Otherwise the
-/// order of an epoch is random only within each window, so changing this changes the results of larger
-/// trainings: bump the code version for trainings.
+/// order of an epoch is random only within each window, even if a GPU has room for them all. So changing this changes
+/// the results of larger trainings: bump the code version for trainings.
 pub const WINDOW_BYTES: u64 = 1 << 30;
 
 /// Maximum size in bytes of the images that are kept between trainings on a CPU.
 const KEPT_BYTES_MAX: u64 = 2 << 30;
 
-/// On a GPU, images may occupy up to half of its memory.
+/// Images may fill a GPU until half of its memory is in use, by whichever workers share it.
 const KEPT_SHARE: u64 = 2;
+
+/// Images that stay on a GPU travel there in pieces of about this many bytes, which limits the pinned memory.
+const PIECE_BYTES: usize = 256 << 20;
 
 /// Recently used images, on the device. The next link of a chain needs a subset of them.
 #[derive(Debug, Default)]
 pub(crate) struct ImageCache {
     /// Most recently used last.
     held: Vec<Held>,
+    /// Whether the latest training has more than a window of images on the GPU.
+    is_large: bool,
+    /// Whether that is no longer tried.
+    only_windows: bool,
 }
 
 /// Images of one dataset in one format, or as pixels.
@@ -75,9 +82,16 @@ impl ImageCache {
         let image_bytes = 2 * shape.values() as u64;
         let fits = |images: u64| images.saturating_mul(image_bytes) <= window_bytes;
         let all: u64 = ranges.iter().map(|range| range.len() as u64).sum();
-        let parts = match fits(all) {
-            true => self.resident(base, manifest, images, input, shape, &shared)?,
-            false => ranges.clone().map(|_| None),
+        let is_held = self
+            .held
+            .iter()
+            .any(|held| held.serves(manifest.digest, images, input));
+        let has_room = |room: u64| is_held || all * image_bytes <= room;
+        self.is_large = !fits(all) && !self.only_windows && self.room_on_gpu().is_some_and(has_room);
+        let parts = if fits(all) || self.is_large {
+            self.resident(base, manifest, images, input, shape, &shared)?
+        } else {
+            ranges.clone().map(|_| None)
         };
         // Created when first needed, once for all splits, because it looks up the existing columns.
         let mut made: Option<Reader> = None;
@@ -92,8 +106,7 @@ impl ImageCache {
             let planes = match planes {
                 None if !range.is_empty() && fits(range.len() as u64) => {
                     let reader = reader()?;
-                    let values = shared.counted(base, || reader(&[range]))?;
-                    Some(Planes::new(&values, shape, blocks(input))?)
+                    Some(shared.counted(base, || in_pieces(&reader, &groups, shape, input))?)
                 }
                 planes => planes,
             };
@@ -142,17 +155,11 @@ impl ImageCache {
                 let count: u64 = ranges.iter().map(|range| range.len() as u64).sum();
                 // Memory is freed before the new images are read, because there may not be enough for both old and new.
                 self.make_room(count * 2 * shape.values() as u64);
-                let parts = shared.counted(base, || read(base, manifest, images, input))?;
-                let planes = |values: Vec<i16>| match values.is_empty() {
-                    true => Ok(None),
-                    false => Planes::new(&values, shape, blocks(input)).map(Some),
-                };
-                let [train, validation, test] = parts;
                 Held {
                     dataset: manifest.digest,
                     input,
                     images,
-                    parts: [planes(train)?, planes(validation)?, planes(test)?],
+                    parts: shared.counted(base, || read(base, manifest, images, input, self.is_large))?,
                 }
             }
         };
@@ -170,12 +177,29 @@ impl ImageCache {
         !std::mem::take(&mut self.held).is_empty()
     }
 
+    /// Whether the latest training has more than a window of images on the GPU.
+    pub(in crate::stages) fn is_large(&self) -> bool {
+        self.is_large
+    }
+
+    /// From now on, reads images window by window if they exceed one.
+    pub(in crate::stages) fn use_windows(&mut self) {
+        *self = ImageCache {
+            only_windows: true,
+            ..ImageCache::default()
+        };
+    }
+
+    /// The bytes that images may occupy on the GPU, including those that are held. `None` on a CPU.
+    fn room_on_gpu(&self) -> Option<u64> {
+        let memory = imgcalc_engine::device_memory()?;
+        let held: u64 = self.held.iter().map(Held::bytes).sum();
+        Some((memory.free_bytes + held).saturating_sub(memory.all_bytes / KEPT_SHARE))
+    }
+
     /// Drops the least recently used images until this many bytes fit alongside the rest.
     fn make_room(&mut self, bytes: u64) {
-        let most = match imgcalc_engine::device_memory() {
-            Some(memory) => memory.all_bytes / KEPT_SHARE,
-            None => KEPT_BYTES_MAX,
-        };
+        let most = self.room_on_gpu().unwrap_or(KEPT_BYTES_MAX);
         let mut kept = bytes;
         let fitting = self.held.iter().rev().take_while(|held| {
             kept = kept.saturating_add(held.bytes());
@@ -198,7 +222,7 @@ pub(in crate::stages) fn row_groups(
         .subset(images)
         .into_iter()
         .flat_map(|range| manifest.cut(&range));
-    Ok(runs.map(move |run| Ok(Planes::new(&reader(&[run])?, shape, blocks(input))?)))
+    Ok(runs.map(move |run| in_pieces(&reader, &[run], shape, input)))
 }
 
 pub(in crate::stages) fn shape(manifest: &Manifest, input: Input) -> Result<InputShape, Failure> {
@@ -233,46 +257,81 @@ pub(in crate::stages) fn blocks(input: Input) -> Blocks {
     }
 }
 
-fn read(base: &Base, manifest: &Manifest, images: Subset, input: Input) -> Result<[Vec<i16>; 3], Failure> {
-    let ranges = manifest.subset(images);
-    match input {
-        Input::Format(format) => {
+/// All splits on the device. Unless they are large, they are read together, because they may share row groups.
+fn read(
+    base: &Base,
+    manifest: &Manifest,
+    images: Subset,
+    input: Input,
+    is_large: bool,
+) -> Result<[Option<Planes>; 3], Failure> {
+    let (shape, ranges) = (shape(manifest, input)?, manifest.subset(images));
+    let [train, validation, test] = match input {
+        Input::Format(format) if !is_large => {
             let columns = columns::stored_or_made(base, manifest, format, images)?;
-            columns::load_parts(base, manifest, &columns, format, ranges)
+            let planes = |values: &[i16]| Planes::new(values, shape, blocks(input)).map_err(Failure::from);
+            columns::load_parts(base, manifest, &columns, format, ranges)?
+                .map(|values| (!values.is_empty()).then(|| planes(&values)))
         }
-        Input::Pixels | Input::Encoded(_) => {
-            let [train, validation, test] = ranges.map(|range| pixels(base, manifest, input, &[range]));
-            Ok([train?, validation?, test?])
+        _ => {
+            let reader = reader(base, manifest, images, input)?;
+            let planes =
+                |range: &Range<u32>| in_pieces(&reader, &Vec::from_iter(manifest.cut(range)), shape, input);
+            ranges.map(|range| (!range.is_empty()).then(|| planes(&range)))
         }
-    }
+    };
+    Ok([train.transpose()?, validation.transpose()?, test.transpose()?])
+}
+
+/// The images of consecutive row groups on the device.
+fn in_pieces(
+    reader: &Reader,
+    groups: &[Range<u32>],
+    shape: InputShape,
+    input: Input,
+) -> Result<Planes, Failure> {
+    let largest = groups.iter().map(ExactSizeIterator::len).max().unwrap_or(0);
+    let at_once = (PIECE_BYTES / (2 * largest * shape.values()).max(1)).max(1);
+    let pieces = groups.chunks(at_once).map(|piece| {
+        let run = piece[0].start..piece[piece.len() - 1].end;
+        reader(&[run])
+    });
+    Planes::of_windows(
+        groups.iter().map(ExactSizeIterator::len).sum(),
+        pieces,
+        shape,
+        blocks(input),
+    )
 }
 
 /// A reader for arbitrary runs of images.
 fn reader(base: &Base, manifest: &Manifest, images: Subset, input: Input) -> Result<Reader, Failure> {
-    let (base, manifest) = (base.clone(), manifest.clone());
-    Ok(match input {
-        Input::Format(format) => {
-            let columns = columns::stored_or_made(&base, &manifest, format, images)?;
-            Arc::new(move |runs| columns::load_runs(&base, &manifest, &columns, format, runs))
+    let (base, manifest, values) = (base.clone(), manifest.clone(), shape(manifest, input)?.values());
+    let columns = match input {
+        Input::Format(format) => Some((columns::stored_or_made(&base, &manifest, format, images)?, format)),
+        Input::Pixels | Input::Encoded(_) => None,
+    };
+    Ok(Arc::new(move |runs| {
+        let mut window = Window::zeros(runs.iter().map(ExactSizeIterator::len).sum::<usize>() * values)?;
+        let mut rest = window.values();
+        if let Some((columns, format)) = &columns {
+            columns::load_runs(&base, &manifest, columns, *format, runs, rest)?;
+            return Ok(window);
         }
-        Input::Pixels | Input::Encoded(_) => Arc::new(move |runs| pixels(&base, &manifest, input, runs)),
-    })
+        for run in runs {
+            let (own, later) = rest.split_at_mut(run.len() * values);
+            own.copy_from_slice(&pixels(&base, &manifest, input, run.clone())?);
+            rest = later;
+        }
+        Ok(window)
+    }))
 }
 
 /// The pixels of the dataset or, if the input is encoded, the result of encoding and decoding them.
-fn pixels(base: &Base, manifest: &Manifest, input: Input, runs: &[Range<u32>]) -> Result<Vec<i16>, Failure> {
-    let mut all = Vec::new();
-    for run in runs {
-        let run = run.clone();
-        if let Input::Encoded(_) = input {
-            all.extend(stored::planes(
-                &dataset::load_pictures(base, manifest, run)?,
-                input,
-            )?);
-            continue;
-        }
-        let planes = dataset::load_pixel_planes(base, manifest, run)?;
-        all.extend(planes.into_iter().map(|value| value - PIXEL_SHIFT));
+fn pixels(base: &Base, manifest: &Manifest, input: Input, run: Range<u32>) -> Result<Vec<i16>, Failure> {
+    if let Input::Encoded(_) = input {
+        return stored::planes(&dataset::load_pictures(base, manifest, run)?, input);
     }
-    Ok(all)
+    let planes = dataset::load_pixel_planes(base, manifest, run)?;
+    Ok(planes.into_iter().map(|value| value - PIXEL_SHIFT).collect())
 }

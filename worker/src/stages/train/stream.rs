@@ -2,7 +2,7 @@
 //! the current one.
 
 use imgcalc_data::Base;
-use imgcalc_engine::Stream;
+use imgcalc_engine::{Stream, Window};
 use imgcalc_shared::task::Failure;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 /// Reads runs of images and returns their values, one run after the other.
-pub(super) type Reader = Arc<dyn Fn(&[Range<u32>]) -> Result<Vec<i16>, Failure> + Send + Sync>;
+pub(super) type Reader = Arc<dyn Fn(&[Range<u32>]) -> Result<Window, Failure> + Send + Sync>;
 
 /// What the readers of a training's images report back.
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ pub(super) struct RowGroups {
 
 /// The thread that reads ahead. At most one window is waiting to be consumed.
 struct Ahead {
-    windows: Option<Receiver<Result<Vec<i16>, Failure>>>,
+    windows: Option<Receiver<Result<Window, Failure>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -96,7 +96,7 @@ impl Stream for RowGroups {
         });
     }
 
-    fn next(&mut self) -> Result<Vec<i16>, String> {
+    fn next(&mut self) -> Result<Window, String> {
         let windows = self.ahead.as_ref().and_then(|ahead| ahead.windows.as_ref());
         match windows.map(Receiver::recv) {
             Some(Ok(Ok(values))) => Ok(values),
@@ -135,18 +135,18 @@ mod tests {
     #[test]
     fn windows_come_in_the_requested_order_and_a_new_request_replaces_the_previous_one() {
         let reader: Reader = Arc::new(|runs| {
-            Ok(runs
-                .iter()
-                .flat_map(|run| run.start as i16..run.end as i16)
-                .collect())
+            let values = Vec::from_iter(runs.iter().flat_map(|run| run.start as i16..run.end as i16));
+            let mut window = Window::zeros(values.len())?;
+            window.values().copy_from_slice(&values);
+            Ok(window)
         });
         let (mut stream, _) = row_groups(reader);
         assert!(stream.next().is_err());
         stream.begin(vec![vec![0, 2], vec![1]]);
-        assert_eq!(stream.next().unwrap(), [0, 1, 2, 6]);
+        assert_eq!(stream.next().unwrap().values(), [0, 1, 2, 6]);
         stream.begin(vec![vec![1], vec![0]]);
-        assert_eq!(stream.next().unwrap(), [3, 4, 5]);
-        assert_eq!(stream.next().unwrap(), [0, 1, 2]);
+        assert_eq!(stream.next().unwrap().values(), [3, 4, 5]);
+        assert_eq!(stream.next().unwrap().values(), [0, 1, 2]);
         assert!(stream.next().is_err());
     }
 

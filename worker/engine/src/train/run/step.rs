@@ -1,12 +1,16 @@
 //! One step of a training.
 
 use super::Run;
-use crate::device::Bfloat16;
+use crate::device::{Bfloat16, Tf32};
 use crate::net::Pass;
 use crate::random::Random;
 use crate::{EngineError, schedule};
 use imgcalc_shared::training::Precision;
+use std::ops::Range;
 use tch::{Kind, Tensor};
+
+/// A team checks that all its processes have had enough memory in this many steps. The first one needs less than the others.
+const CHECKED_STEPS: u64 = 2;
 
 impl Run<'_> {
     /// Runs one step on the whole batch or on this process's share of it. `done` is the number of earlier steps
@@ -17,12 +21,45 @@ impl Run<'_> {
         labels: &Tensor,
         done: u64,
     ) -> Result<Tensor, EngineError> {
-        // Random draws are determined by the step number, so a checkpoint contains no random state.
-        let random =
-            |purpose: &str| Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"));
         let team = self.course.team;
         let images = values.size()[0];
         let share = team.map_or(0..images, |team| team.share(images));
+        let weight = (share.end - share.start) as f64 / images as f64;
+        let loss = self.backward(values, labels, share, done);
+        let loss = match team {
+            Some(team) if self.steps_here < CHECKED_STEPS => team.agree(loss)?,
+            _ => loss?,
+        };
+        self.steps_here += 1;
+        if let Some(team) = team {
+            let mut all = self.optimizer.gradients()?;
+            all.extend([&loss, &self.network.statistics].map(Tensor::shallow_clone));
+            if let Some(gate) = &self.gate {
+                all.extend(gate.gradient()?);
+            }
+            team.average(&all, weight)?;
+        }
+        if let Some(gate) = &mut self.gate {
+            gate.learn()?;
+        }
+        let rate = schedule::rate(self.course.hyper, done, self.steps);
+        self.optimizer_steps += 1;
+        self.optimizer.step(rate, self.optimizer_steps)?;
+        Ok(loss)
+    }
+
+    /// Computes the gradients for a share of the batch, and returns its loss.
+    fn backward(
+        &mut self,
+        values: &Tensor,
+        labels: &Tensor,
+        share: Range<i64>,
+        done: u64,
+    ) -> Result<Tensor, EngineError> {
+        let _fast = Tf32::allow();
+        // Random draws are determined by the step number, so a checkpoint contains no random state.
+        let random =
+            |purpose: &str| Random::new(self.course.hyper.seed, &format!("{purpose} of step {done}"));
         let (first, len) = (share.start, share.end - share.start);
         let (values, labels) = (values.f_narrow(0, first, len)?, &labels.f_narrow(0, first, len)?);
         let (mut input, statistics) = self.prepare(&values, first, done, &mut random("augmentation"))?;
@@ -62,22 +99,7 @@ impl Run<'_> {
         if let Some(before) = statistics {
             self.network.statistics.f_copy_(&before)?;
         }
-        let loss = loss.f_detach()?;
-        if let Some(team) = team {
-            let mut all = self.optimizer.gradients()?;
-            all.extend([&loss, &self.network.statistics].map(Tensor::shallow_clone));
-            if let Some(gate) = &self.gate {
-                all.extend(gate.gradient()?);
-            }
-            team.average(&mut all, len as f64 / images as f64)?;
-        }
-        if let Some(gate) = &mut self.gate {
-            gate.learn()?;
-        }
-        let rate = schedule::rate(self.course.hyper, done, self.steps);
-        self.optimizer_steps += 1;
-        self.optimizer.step(rate, self.optimizer_steps)?;
-        Ok(loss)
+        Ok(loss.f_detach()?)
     }
 
     /// The net's input for a batch. If the step must not change the running statistics, also a copy of them: the
