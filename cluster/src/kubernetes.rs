@@ -92,6 +92,7 @@ fn read(text: &str) -> Result<Value, ClusterError> {
 fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
     let mut labels = template["metadata"]["labels"].take();
     let mut pod = template["template"].take();
+    let pod_has_cpus = names_cpus(&pod["spec"]);
     let Some(container) = pod["spec"]["containers"].get_mut(0) else {
         return Err(ClusterError::Command {
             command: "kubectl get podtemplate".into(),
@@ -105,14 +106,12 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
         .map(|text| text.replace('$', "$$"));
     let host = ["--host".to_string(), format!("$({NODE})")];
     extend(&mut container["args"], arguments.chain(host).map(Value::String));
-    let threads = worker.threads.to_string();
-    let env = [
-        json!({ "name": NODE, "valueFrom": { "fieldRef": { "fieldPath": "spec.nodeName" } } }),
-        // Idle threads would otherwise spin and take CPU time from others.
-        json!({ "name": "OMP_WAIT_POLICY", "value": "PASSIVE" }),
-        json!({ "name": "OMP_NUM_THREADS", "value": threads }),
-    ];
-    extend(&mut container["env"], env);
+    let env = variables(worker, &container["env"]);
+    container["env"] = env.into();
+    // Without a request, a pod gets the smallest share of a busy node, and its times do not match its hardware class.
+    if let Some(cpus) = worker.cpus.filter(|_| !pod_has_cpus && !names_cpus(container)) {
+        container["resources"]["requests"]["cpu"] = json!(cpus.to_string());
+    }
     pod["spec"]["restartPolicy"] = json!("Never");
     labels[MANAGED_BY] = json!("imgcalc");
     pod["metadata"]["labels"][MANAGED_BY] = json!("imgcalc");
@@ -131,6 +130,28 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
             "template": pod,
         },
     }))
+}
+
+/// Whether a pod or a container has a request for CPUs, or a limit, which is then also the request.
+fn names_cpus(holder: &Value) -> bool {
+    let resources = &holder["resources"];
+    !resources["requests"]["cpu"].is_null() || !resources["limits"]["cpu"].is_null()
+}
+
+/// The container's variables. The pool's own override those of the template, and both override the defaults.
+fn variables(worker: &Worker, of_template: &Value) -> Vec<Value> {
+    let plain = |name: &str, value: &str| json!({ "name": name, "value": value.replace('$', "$$") });
+    let own = worker.env.iter().map(|(name, value)| plain(name, value));
+    let of_template = of_template.as_array().into_iter().flatten().cloned();
+    let defaults = worker.default_env().map(|(name, value)| plain(name, &value));
+    let mut all =
+        vec![json!({ "name": NODE, "valueFrom": { "fieldRef": { "fieldPath": "spec.nodeName" } } })];
+    for variable in own.chain(of_template).chain(defaults) {
+        if all.iter().all(|earlier| earlier["name"] != variable["name"]) {
+            all.push(variable);
+        }
+    }
+    all
 }
 
 fn extend(list: &mut Value, more: impl IntoIterator<Item = Value>) {
@@ -217,5 +238,41 @@ mod tests {
             ["file:///$$(HOME)/$$$$", "--host", "$(IMGCALC_NODE)"]
         );
         assert!(super::job(&worker, json!({})).is_err());
+    }
+
+    #[test]
+    fn a_job_requests_cpus_unless_the_template_does() {
+        let worker = Worker {
+            cpus: Some(8),
+            ..worker(1)
+        };
+        let (gpu, cpu) = (json!({ "nvidia.com/gpu": 1 }), json!({ "cpu": "7" }));
+        for (of_pod, of_container, requested) in [
+            (json!(null), json!(null), json!("8")),
+            (json!(null), json!({ "limits": gpu }), json!("8")),
+            (json!(null), json!({ "requests": cpu }), json!("7")),
+            (json!(null), json!({ "limits": cpu }), json!(null)),
+            (json!({ "limits": cpu }), json!(null), json!(null)),
+        ] {
+            let pod = json!({ "resources": of_pod, "containers": [{ "resources": of_container }] });
+            let job = job(&worker, json!({ "template": { "spec": pod } })).unwrap();
+            let container = &job["spec"]["template"]["spec"]["containers"][0];
+            assert_eq!(container["resources"]["requests"]["cpu"], requested, "{pod}");
+        }
+    }
+
+    #[test]
+    fn the_pool_overrides_the_variables_of_the_template_and_that_overrides_the_defaults() {
+        let worker = Worker {
+            env: [("A".into(), "$(B)".into())].into(),
+            ..worker(1)
+        };
+        let variable = |name: &str, value: &str| json!({ "name": name, "value": value });
+        let policy = variable("OMP_WAIT_POLICY", "ACTIVE");
+        let all = variables(&worker, &json!([variable("A", "old"), policy]));
+        assert_eq!(
+            all[1..],
+            [variable("A", "$$(B)"), policy, variable("OMP_NUM_THREADS", "1")]
+        );
     }
 }

@@ -60,7 +60,8 @@ impl Place {
         match self {
             Place::Local { logs } => Ok(Box::new(Local::new(crate::find_program()?, logs))),
             Place::Slurm { logs, arguments } => {
-                Ok(Box::new(Slurm::new(crate::find_program()?, logs, arguments)))
+                let (program, variables) = (crate::find_program()?, std::env::vars_os().collect());
+                Ok(Box::new(Slurm::new(program, logs, arguments, variables)))
             }
             Place::Kubernetes { template, namespace } => Ok(Box::new(Kubernetes::new(template, namespace))),
             Place::Custom { program } => Ok(Box::new(Custom::new(program))),

@@ -4,25 +4,61 @@
 //! started by `exec srun`, because Slurm then signals it as soon as the job is pre-empted, rather than when its grace period
 //! is over.
 
+mod queue;
+mod site;
+
 use crate::command::{quoted, run, run_fully};
-use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use crate::{ClusterError, Listed, Provider, Worker};
+use site::{Site, Variables};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
 
 /// Runs workers on the nodes of a Slurm cluster. They keep running when this is dropped.
-#[derive(Debug)]
 pub(crate) struct Slurm {
     program: PathBuf,
     logs: PathBuf,
     arguments: Vec<String>,
+    site: Site,
+    /// Jobs that `sbatch` has accepted and `squeue` has not shown, by worker. Their names may not find them.
+    unlisted: BTreeMap<String, JobId>,
+    /// Workers whose jobs were `PENDING` in the last list.
+    pending: BTreeSet<String>,
+}
+
+struct JobId {
+    number: u64,
+    cluster: Option<String>,
+}
+
+impl JobId {
+    /// Finds `NUMBER` or `NUMBER;CLUSTER` in the output of `sbatch --parsable`. A site's wrapper may print other lines.
+    fn find(output: &str) -> Option<JobId> {
+        output.lines().rev().find_map(|line| {
+            let mut parts = line.trim().split(';');
+            Some(JobId {
+                number: parts.next()?.parse().ok()?,
+                cluster: parts.next().map(String::from),
+            })
+        })
+    }
 }
 
 impl Slurm {
-    pub(crate) fn new(program: PathBuf, logs: PathBuf, arguments: Vec<String>) -> Slurm {
+    /// `variables` is the environment of this process.
+    pub(crate) fn new(
+        program: PathBuf,
+        logs: PathBuf,
+        arguments: Vec<String>,
+        variables: Variables,
+    ) -> Slurm {
         Slurm {
             program,
             logs,
+            site: Site::new(&arguments, variables),
             arguments,
+            unlisted: BTreeMap::new(),
+            pending: BTreeSet::new(),
         }
     }
 
@@ -31,124 +67,110 @@ impl Slurm {
         let program = quoted(&self.program.display().to_string());
         let arguments = worker.all_arguments();
         let arguments: Vec<String> = arguments.iter().map(|argument| quoted(argument)).collect();
+        let own = worker
+            .env
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.clone()));
+        let variables = worker.default_env().into_iter().chain(own);
+        let exports: String = variables
+            .map(|(name, value)| format!("export {name}={}\n", quoted(&value)))
+            .collect();
         // Since Slurm 22.05, `srun` no longer takes the number of CPUs from the job.
         let cpus = "${SLURM_CPUS_PER_TASK:+--cpus-per-task=$SLURM_CPUS_PER_TASK}";
-        // Idle threads would otherwise spin and take CPU time from others.
+        // `srun` would inherit the job's `--export=NONE`, and drop the variables.
         format!(
-            "#!/bin/sh\nexport OMP_WAIT_POLICY=PASSIVE OMP_NUM_THREADS={}\nexec srun --ntasks=1 {cpus} {program} {}\n",
-            worker.threads,
+            "#!/bin/sh\n{exports}exec srun --ntasks=1 --export=ALL {cpus} {program} {}\n",
             arguments.join(" ")
         )
     }
 
-    fn sbatch(&self, worker: &Worker, more: &[&str]) -> Result<String, ClusterError> {
+    /// The user's arguments for `sbatch`, after a request for the worker's CPUs if they contain none.
+    fn request(&self, worker: &Worker) -> Vec<String> {
+        let cpus = worker.cpus.filter(|_| !self.site.requests_cpus(&self.arguments));
+        let cpus = cpus.map(|cpus| format!("--cpus-per-task={cpus}"));
+        cpus.into_iter().chain(self.arguments.iter().cloned()).collect()
+    }
+
+    /// Returns the output and the error output.
+    fn sbatch(&self, worker: &Worker, more: &[&str]) -> Result<(String, String), ClusterError> {
         let log = self.logs.join(format!("{}.log", worker.name));
         std::fs::create_dir_all(&self.logs).map_err(|error| ClusterError::Log {
             path: self.logs.clone(),
             error,
         })?;
-        let mut command = Command::new("sbatch");
+        let mut command = self.site.command("sbatch");
         // A requeued job waits for two minutes; a new worker does not.
         command.args(["--no-requeue", "--parsable", "--job-name", &worker.name]);
-        command.arg("--output").arg(log).args(&self.arguments).args(more);
-        // `sbatch --test-only` writes its result to stderr.
-        run_fully(&mut command, &self.script(worker)).map(|(output, error)| output + &error)
+        command.arg("--output").arg(log);
+        run_fully(
+            command.args(self.request(worker)).args(more),
+            &self.script(worker),
+        )
+    }
+
+    fn scancel(&self, name: &str, filters: &[&str]) -> Result<(), ClusterError> {
+        let mut command = self.site.for_own_jobs("scancel");
+        run(command.args(filters).args(["--name", name]), "").map(drop)
     }
 }
 
 impl Provider for Slurm {
     fn start(&mut self, worker: &Worker) -> Result<(), ClusterError> {
-        self.sbatch(worker, &[]).map(drop)
+        let (output, _) = self.sbatch(worker, &[])?;
+        if let Some(id) = JobId::find(&output) {
+            self.unlisted.insert(worker.name.clone(), id);
+        }
+        Ok(())
     }
 
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError> {
-        let mut command = Command::new("squeue");
-        // Finished jobs stay listed for a few minutes.
-        let listed = run(
-            command.args(["--me", "--noheader", "--states=all", "--format=%j|%T|%r"]),
-            "",
-        )?;
-        Ok(listed
-            .lines()
-            .filter_map(|line| listed_job(line, &self.logs))
-            .collect())
+        self.list_within(Duration::ZERO)
+    }
+
+    fn list_within(&mut self, age: Duration) -> Result<Vec<Listed>, ClusterError> {
+        let jobs = queue::jobs(&self.site, age)?;
+        self.pending.clear();
+        for job in &jobs {
+            self.unlisted.remove(&job.name);
+            if job.state == "PENDING" {
+                self.pending.insert(job.name.clone());
+            }
+        }
+        Ok(jobs.iter().map(|job| job.listed(&self.logs)).collect())
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {
-        run(Command::new("scancel").args(["--me", "--name", name]), "").map(drop)
+        let Some(JobId { number, cluster }) = self.unlisted.remove(name) else {
+            return self.scancel(name, &[]);
+        };
+        let mut command = self.site.command("scancel");
+        let cluster = cluster.or_else(|| self.site.clusters.clone());
+        command.args(cluster.map(|cluster| format!("--clusters={cluster}")));
+        run(command.arg(number.to_string()), "").map(drop)
     }
 
     fn withdraw(&mut self, name: &str) -> Result<(), ClusterError> {
-        let mut command = Command::new("scancel");
-        run(command.args(["--me", "--state=PENDING", "--name", name]), "").map(drop)
+        if self.pending.contains(name) {
+            // This spares a job that has started in the meantime.
+            self.scancel(name, &["--state=PENDING"])
+        } else {
+            // The filter would miss a job that is suspended or whose node is booting.
+            self.stop(name)
+        }
     }
 
     fn preview(&self, worker: &Worker) -> Result<String, ClusterError> {
-        let answer = self.sbatch(worker, &["--test-only"])?;
-        let arguments = self.arguments.join(" ");
-        Ok(format!("sbatch {arguments}\n{}{answer}", self.script(worker)))
+        // `sbatch --test-only` writes its result to stderr.
+        let (output, error) = self.sbatch(worker, &["--test-only"])?;
+        // A pool whose jobs cannot be listed starts none.
+        queue::jobs(&self.site, Duration::ZERO)?;
+        let arguments = self.request(worker).join(" ");
+        Ok(format!(
+            "sbatch {arguments}\n{}{output}{error}",
+            self.script(worker)
+        ))
     }
-}
-
-/// Parses a line of output from `squeue`: name, state and reason.
-fn listed_job(line: &str, logs: &Path) -> Option<Listed> {
-    let (rest, reason) = line.trim().rsplit_once('|')?;
-    let (name, state) = rest.rsplit_once('|')?;
-    let state = match state {
-        "PENDING" | "CONFIGURING" | "REQUEUED" | "SUSPENDED" => WorkerState::Queued(match reason {
-            "None" => String::new(),
-            reason => reason.into(),
-        }),
-        "RUNNING" | "COMPLETING" | "SIGNALING" | "STAGE_OUT" => WorkerState::Running,
-        "PREEMPTED" | "NODE_FAIL" | "BOOT_FAIL" => WorkerState::Preempted,
-        ended => WorkerState::Ended(format!("{ended}; see {}/{name}.log", logs.display())),
-    };
-    Some(Listed {
-        name: name.into(),
-        state,
-    })
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::provider::tests::worker;
-
-    #[test]
-    fn the_script_survives_any_argument_and_passes_on_the_cpus() {
-        let folder = tempfile::tempdir().unwrap();
-        let slurm = Slurm::new("/opt/it's here/worker".into(), folder.path().into(), Vec::new());
-        let worker = Worker {
-            arguments: vec!["--base".into(), "file:///a b/$HOME".into()],
-            ..worker(1)
-        };
-        let script = slurm
-            .script(&worker)
-            .replace("exec srun --ntasks=1", "printf '%s\\n'");
-        let mut shell = Command::new("sh");
-        let output = shell
-            .args(["-c", &script])
-            .env("SLURM_CPUS_PER_TASK", "8")
-            .output();
-        let lines = String::from_utf8(output.unwrap().stdout).unwrap();
-        let expected = "--cpus-per-task=8\n/opt/it's here/worker\n--coordinators\n127.0.0.1:1\n--threads\n1\n--name\nlocal-1\n--base\nfile:///a b/$HOME\n";
-        assert_eq!(lines, expected);
-    }
-
-    #[test]
-    fn a_job_is_queued_running_or_has_ended() {
-        let state = |text: &str| {
-            let line = format!("a-1|{text}|Resources");
-            listed_job(&line, Path::new("/logs")).unwrap().state
-        };
-        assert_eq!(state("PENDING"), WorkerState::Queued("Resources".into()));
-        assert_eq!(state("RUNNING"), WorkerState::Running);
-        assert_eq!(state("PREEMPTED"), WorkerState::Preempted);
-        for ended in ["COMPLETED", "FAILED", "TIMEOUT"] {
-            assert_eq!(
-                state(ended),
-                WorkerState::Ended(format!("{ended}; see /logs/a-1.log"))
-            );
-        }
-    }
-}
+mod tests;

@@ -1,5 +1,6 @@
 //! One pool: what is known about its workers, and what happens to it at each check.
 
+mod capabilities;
 mod roster;
 
 use super::spec::PoolSpec;
@@ -7,6 +8,7 @@ use crate::scale::{Demand, HoursBudget, PoolView, Waiting, WorkerView};
 use crate::{
     ClusterError, Decision, Limits, Listed, Provider, QUEUED_MAX, Scaler, Seen, Worker, WorkerState,
 };
+use capabilities::Capabilities;
 use imgcalc_program::note;
 use roster::{Roster, workers_of};
 use std::hash::{BuildHasher, RandomState};
@@ -30,6 +32,9 @@ pub struct Pool {
     queued_since: Option<Duration>,
     /// Start of the period in which the provider has been unable to list its workers.
     unlisted_since: Option<Duration>,
+    /// How old the next list may be: zero if it must show what this scaler or another one has just done, and unlimited
+    /// while the pool has no workers.
+    list_age: Duration,
     /// The spec's `max`, minus the workers that cannot work at present or have left a machine that is still running.
     max: usize,
     /// What its workers have in common; `None` until their hardware class is known.
@@ -46,24 +51,6 @@ pub struct Coordinators {
     /// Id of their group. Workers carry it in their names, because several groups may use the same cluster. Empty if it is
     /// not known.
     pub group: String,
-}
-
-/// What all workers of a pool have in common.
-#[derive(Clone)]
-struct Capabilities {
-    hardware: String,
-    /// The only base that they use; `None` means any.
-    base: Option<String>,
-}
-
-impl Capabilities {
-    fn suits(&self, waiting: &Waiting) -> bool {
-        waiting
-            .hardware
-            .as_ref()
-            .is_none_or(|wanted| *wanted == self.hardware)
-            && self.base.as_ref().is_none_or(|base| *base == waiting.base)
-    }
 }
 
 impl Pool {
@@ -86,6 +73,7 @@ impl Pool {
             gone: Vec::new(),
             queued_since: None,
             unlisted_since: None,
+            list_age: Duration::ZERO,
             max: spec.max,
             capabilities: hardware.map(|hardware| Capabilities { hardware, base: None }),
             view,
@@ -151,20 +139,12 @@ impl Pool {
             );
             // The other scaler sees what becomes of the workers that this one has started.
             self.roster = Roster::default();
+            self.list_age = Duration::ZERO;
             return Vec::new();
         }
         if let Some((decision, listed)) = self.decide(demand, met, coordinators, now) {
             self.start(decision.start, coordinators, now);
-            // Slurm and Kubernetes list the front of the queue first.
-            let queued = listed
-                .iter()
-                .rev()
-                .filter(|listed| matches!(listed.state, WorkerState::Queued(_)));
-            for listed in queued.take(decision.withdraw / self.size()) {
-                self.roster.forget(&listed.name);
-                // If this fails, the next check finds it again.
-                let _ = self.provider.withdraw(&listed.name);
-            }
+            self.withdraw(decision.withdraw / self.size(), &listed, &demand.workers);
         }
         let workers = demand
             .workers
@@ -191,7 +171,7 @@ impl Pool {
         let mut registered = demand.workers.clone();
         registered.retain(|worker| self.view.owns(&worker.name));
         let is_spent = self.is_spent();
-        let listed = self.provider.list();
+        let listed = self.list(!registered.is_empty() || !demand.waiting.is_empty());
         // A worker may register and exit while the provider is preparing its list.
         let mut met = met.lock().unwrap_or_else(PoisonError::into_inner).clone();
         met.retain(|worker| self.view.owns(&worker.name));
@@ -214,22 +194,26 @@ impl Pool {
         listed.retain(|listed| self.view.owns(&listed.name) && listed.name.starts_with(&prefix));
         let has_ended =
             |listed: &&Listed| matches!(listed.state, WorkerState::Ended(_) | WorkerState::Preempted);
+        if self.roster.is_empty() && listed.iter().all(|listed| has_ended(&listed)) {
+            self.list_age = Duration::MAX;
+        }
         let ended = listed.iter().filter(has_ended);
         let gone = ended.flat_map(|listed| workers_of(&listed.name, &registered));
         self.gone = gone.map(|worker| worker.name.clone()).collect();
         for (name, how) in self.roster.take_failed(&listed, now) {
-            self.fail(
-                format!("worker {name} ended before it reached a coordinator: {how}"),
-                now,
-            );
+            match how {
+                Some(how) => self.fail(
+                    format!("worker {name} ended before it reached a coordinator: {how}"),
+                    now,
+                ),
+                // It may be waiting for a machine where the list does not reach.
+                None => self.give_up(&name, "is no longer listed", now),
+            }
         }
         self.view.seen = self.observe(&registered, &listed, demand, now);
         for name in self.roster.take_silent(now) {
-            // If this fails, it is retried after another 30 minutes.
-            let _ = self.provider.stop(&name);
-            let why =
-                format!("worker {name} was stopped because it did not reach a coordinator within 30 minutes");
-            self.fail(why, now);
+            // If it cannot be stopped, that is tried again after another 30 minutes.
+            self.give_up(&name, "did not reach a coordinator within 30 minutes", now);
         }
         self.view.obstacle = obstacle(&listed);
         if is_spent {
@@ -243,14 +227,17 @@ impl Pool {
         Some((self.scaler.decide(self.limits(), self.view.seen, now), listed))
     }
 
+    fn list(&mut self, has_work: bool) -> Result<Vec<Listed>, ClusterError> {
+        let usual = self.spec.list_interval();
+        let age = std::mem::replace(&mut self.list_age, usual);
+        let is_needed = has_work || self.limits().min > 0;
+        self.provider
+            .list_within(if is_needed { age.min(usual) } else { age })
+    }
+
     /// Learns from the workers that have registered.
     fn meet(&mut self, registered: &[WorkerView]) {
-        let known = registered.iter().find_map(|worker| {
-            Some(Capabilities {
-                hardware: worker.hardware.clone()?,
-                base: worker.base.clone(),
-            })
-        });
+        let known = registered.iter().find_map(Capabilities::of);
         self.capabilities = known.or(self.capabilities.take());
         self.view.hardware = self.capabilities.as_ref().map(|known| known.hardware.clone());
         if self.roster.meet(registered) {
@@ -331,6 +318,7 @@ impl Pool {
     fn start(&mut self, count: usize, coordinators: &Coordinators, now: Duration) {
         let seen = self.view.seen;
         if count > 0 {
+            self.list_age = Duration::ZERO;
             self.say(match (&self.capabilities, seen.needed) {
                 (None, 0) => "starting a worker to find out its hardware class".into(),
                 (_, needed) => format!("workers needed for waiting tasks: {needed}; new workers: {count}"),
@@ -347,6 +335,34 @@ impl Pool {
             }
             self.roster.started(worker.name);
         }
+    }
+
+    /// Cancels this many queued allocations.
+    fn withdraw(&mut self, count: usize, listed: &[Listed], registered: &[WorkerView]) {
+        // Slurm and Kubernetes list the front of the queue first. A suspended job may hold a task.
+        let queued = listed.iter().rev().filter(|Listed { name, state }| {
+            matches!(state, WorkerState::Queued(_)) && workers_of(name, registered).next().is_none()
+        });
+        for Listed { name, .. } in queued.take(count) {
+            self.roster.forget(name);
+            if let Err(error) = self.provider.withdraw(name) {
+                // The next check finds it again.
+                let why = format!("worker {name} cannot be withdrawn: {error}");
+                self.view.obstacle = Some(why.clone());
+                return self.say(why);
+            }
+            self.list_age = Duration::ZERO;
+        }
+    }
+
+    /// Stops an allocation and counts it as failed. `why` follows its name.
+    fn give_up(&mut self, name: &str, why: &str, now: Duration) {
+        self.list_age = Duration::ZERO;
+        let end = match self.provider.stop(name) {
+            Ok(()) => "so it was stopped".into(),
+            Err(error) => format!("and cannot be stopped: {error}"),
+        };
+        self.fail(format!("worker {name} {why}, {end}"), now);
     }
 
     fn fail(&mut self, why: String, now: Duration) {
@@ -366,27 +382,10 @@ impl Pool {
 
     /// A new worker. Without `idle_seconds`, it keeps running when it has nothing to do.
     fn worker(&self, coordinators: &Coordinators, idle_seconds: Option<u32>) -> Worker {
-        let argument = |name: &str, value: u32| [name.to_string(), value.to_string()];
-        let idle = idle_seconds.map(|seconds| argument("--idle-seconds", seconds));
-        let devices = (self.spec.devices > 1).then(|| argument("--devices", self.spec.devices.into()));
-        let workers = (self.size() > 1).then(|| argument("--workers", self.spec.workers_per_machine.into()));
-        Worker {
-            name: format!(
-                "{}{:07x}",
-                self.prefix(coordinators),
-                RandomState::new().hash_one(0) as u32 >> 4
-            ),
-            coordinators: coordinators.addresses.clone(),
-            threads: self.spec.threads,
-            arguments: self
-                .spec
-                .worker
-                .iter()
-                .cloned()
-                .chain([devices, workers, idle].into_iter().flatten().flatten())
-                .collect(),
-            ..Worker::default()
-        }
+        let random = RandomState::new().hash_one(0) as u32 >> 4;
+        let name = format!("{}{random:07x}", self.prefix(coordinators));
+        self.spec
+            .worker(name, coordinators.addresses.clone(), idle_seconds)
     }
 
     fn pause(&mut self, why: String) {

@@ -1,9 +1,16 @@
 //! The file that defines the worker pools.
 
-use crate::Place;
+use crate::{Place, Worker};
 use imgcalc_shared::field::{FieldError, SECONDS_MAX, ensure};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// Default of `squeue_seconds`. Slurm's manual asks programs to call `squeue` as seldom as they can.
+const SQUEUE_SECONDS: u32 = 30;
+/// By default, Slurm forgets a job 300 s after its end.
+const SQUEUE_SECONDS_MAX: u32 = 120;
 
 /// Options of `imgcalc-worker` that a pool must not repeat.
 const SET_BY_SCALER: [&str; 6] = [
@@ -46,13 +53,18 @@ pub struct PoolSpec {
     pub(super) idle_seconds: u32,
     /// Extra arguments for `imgcalc-worker`, such as `--base`.
     #[serde(default)]
-    pub(super) worker: Vec<String>,
+    worker: Vec<String>,
+    /// Environment variables for `imgcalc-worker`.
+    #[serde(default)]
+    env: BTreeMap<String, String>,
     /// Hardware class of its workers. If missing, the first worker reports it.
     pub(super) hardware: Option<String>,
     /// GPU hours that its workers may spend on tasks.
     pub(super) hours: Option<f64>,
     /// Arguments for `sbatch`.
     slurm: Option<Vec<String>>,
+    /// Time between two calls of `squeue`, unless the scaler has just submitted or cancelled a job.
+    squeue_seconds: Option<u32>,
     /// The pods that `kubectl` starts.
     kubernetes: Option<PodSpec>,
     /// A program that starts workers, and its first arguments.
@@ -109,6 +121,32 @@ impl PoolSpec {
             },
             (None, None, None) => Place::Local { logs },
         }
+    }
+
+    /// The settings of one allocation. Without `idle_seconds`, it keeps running when it has nothing to do.
+    pub(super) fn worker(&self, name: String, coordinators: String, idle_seconds: Option<u32>) -> Worker {
+        let (devices, workers) = (u32::from(self.devices), u32::from(self.workers_per_machine));
+        let options = [
+            ("--devices", (devices > 1).then_some(devices)),
+            ("--workers", (workers > 1).then_some(workers)),
+            ("--idle-seconds", idle_seconds),
+        ];
+        let options = options
+            .into_iter()
+            .filter_map(|(option, value)| Some([option.to_string(), value?.to_string()]));
+        Worker {
+            name,
+            coordinators,
+            threads: self.threads,
+            arguments: self.worker.iter().cloned().chain(options.flatten()).collect(),
+            env: self.env.clone(),
+            cpus: Some(u32::from(self.threads) * devices * workers),
+        }
+    }
+
+    /// How old a list of its workers may be, if its provider keeps lists.
+    pub(super) fn list_interval(&self) -> Duration {
+        Duration::from_secs(self.squeue_seconds.unwrap_or(SQUEUE_SECONDS).into())
     }
 
     pub fn is_local(&self) -> bool {
@@ -198,10 +236,43 @@ impl PoolSpec {
             repeated.unwrap_or_default(),
             "is set by the scaler; remove it, and use the pool's own fields",
         )?;
+        self.check_env()?;
+        if let Some(seconds) = self.squeue_seconds {
+            let (field, allowed) = (
+                "pool.squeue_seconds",
+                format!("must be at most {SQUEUE_SECONDS_MAX}"),
+            );
+            ensure(seconds <= SQUEUE_SECONDS_MAX, field, seconds, allowed)?;
+            ensure(
+                self.slurm.is_some(),
+                field,
+                seconds,
+                "applies only to pools with `slurm`; remove it",
+            )?;
+        }
         let is_empty = self.command.as_ref().is_some_and(Vec::is_empty);
         ensure(!is_empty, "pool.command", "[]", "must name a program")?;
         let allowed = "takes at most one of `slurm`, `kubernetes` and `command`; without any, workers run on this machine";
         ensure(self.places() <= 1, "pool", &self.name, allowed)
+    }
+
+    /// Errors name the variable, and never its value.
+    fn check_env(&self) -> Result<(), FieldError> {
+        for (name, value) in &self.env {
+            let is_name = name.starts_with(|c: char| !c.is_ascii_digit())
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            let check = |holds, allowed: &str| ensure(holds, "pool.env", format!("{name:?}"), allowed);
+            check(
+                is_name,
+                "must be letters, digits and underscores, and not start with a digit",
+            )?;
+            check(!value.contains('\0'), "must not hold a zero byte")?;
+            check(
+                self.command.is_none(),
+                "cannot reach the workers of a `command`; set it where that program starts them",
+            )?;
+        }
+        Ok(())
     }
 }
 

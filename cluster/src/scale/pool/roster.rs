@@ -38,6 +38,11 @@ impl Roster {
         self.unregistered.insert(name, None);
     }
 
+    /// Whether every allocation that this process has started has registered or ended.
+    pub(super) fn is_empty(&self) -> bool {
+        self.unregistered.is_empty()
+    }
+
     pub(super) fn forget(&mut self, name: &str) {
         self.unregistered.remove(name);
         self.silent.remove(name);
@@ -51,8 +56,9 @@ impl Roster {
         self.unregistered.len() < before
     }
 
-    /// Takes the allocations that ended before they reached a coordinator, each with how it ended.
-    pub(super) fn take_failed(&mut self, listed: &[Listed], now: Duration) -> Vec<(String, String)> {
+    /// Takes the allocations that ended before they reached a coordinator, each with how it ended, or with `None` if it is
+    /// no longer listed.
+    pub(super) fn take_failed(&mut self, listed: &[Listed], now: Duration) -> Vec<(String, Option<String>)> {
         let mut failed = Vec::new();
         self.unregistered.retain(|name, missing_since| {
             let found = listed.iter().find(|listed| listed.name == *name);
@@ -64,8 +70,8 @@ impl Roster {
                 None if now - *missing_since.get_or_insert(now) < LAG => return true,
                 // Not a failure: the next check starts another one.
                 Some(WorkerState::Preempted) => return false,
-                Some(WorkerState::Ended(how)) => how.clone(),
-                None => "it is no longer listed".into(),
+                Some(WorkerState::Ended(how)) => Some(how.clone()),
+                None => None,
             };
             failed.push((name.clone(), how));
             false

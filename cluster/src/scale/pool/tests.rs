@@ -16,6 +16,9 @@ struct State {
     listed: Option<Vec<Listed>>,
     started: Vec<String>,
     stopped: Vec<String>,
+    cannot_stop: bool,
+    /// How old the last list was allowed to be.
+    age: Duration,
 }
 
 impl Provider for Fake {
@@ -33,8 +36,20 @@ impl Provider for Fake {
     }
 
     fn stop(&mut self, name: &str) -> Result<(), ClusterError> {
-        self.0.lock().unwrap().stopped.push(name.into());
+        let mut state = self.0.lock().unwrap();
+        if state.cannot_stop {
+            return Err(ClusterError::Command {
+                command: "stop".into(),
+                reason: "not allowed".into(),
+            });
+        }
+        state.stopped.push(name.into());
         Ok(())
+    }
+
+    fn list_within(&mut self, age: Duration) -> Result<Vec<Listed>, ClusterError> {
+        self.0.lock().unwrap().age = age;
+        self.list()
     }
 
     fn withdraw(&mut self, name: &str) -> Result<(), ClusterError> {
@@ -135,6 +150,55 @@ fn a_new_worker_may_be_missing_from_the_list_for_a_minute() {
     step(&mut pool, &mut demand(Vec::new()), 65);
     let paused = pool.view.paused.unwrap();
     assert!(paused.contains("no longer listed"), "{paused}");
+    let place = place.0.lock().unwrap();
+    assert_eq!(place.stopped, place.started);
+}
+
+fn queued(names: &[&str]) -> Option<Vec<Listed>> {
+    let listed = names.iter().map(|name| Listed {
+        name: (*name).into(),
+        state: WorkerState::Queued(String::new()),
+    });
+    Some(listed.collect())
+}
+
+#[test]
+fn lists_are_new_after_a_change_and_not_needed_while_a_pool_is_idle() {
+    let (mut pool, place) = pool("", &[]);
+    let mut age = |mut demand: Demand| {
+        step(&mut pool, &mut demand, 0);
+        let mut place = place.0.lock().unwrap();
+        place.listed = queued(&place.started.iter().map(String::as_str).collect::<Vec<_>>());
+        place.age.as_secs()
+    };
+    let (idle, waiting) = (Demand::default, || demand(Vec::new()));
+    assert_eq!([age(idle()), age(idle()), age(idle())], [0, u64::MAX, u64::MAX]);
+    // The first of these checks starts a worker.
+    assert_eq!(
+        [age(waiting()), age(waiting()), age(waiting()), age(idle())],
+        [30, 0, 30, 30]
+    );
+    age(Demand {
+        taken: vec!["a".into()],
+        ..idle()
+    });
+    assert_eq!(age(waiting()), 0);
+}
+
+#[test]
+fn a_failed_withdrawal_is_reported_and_a_registered_worker_is_never_withdrawn() {
+    let (mut pool, place) = pool("", &[]);
+    let other = "a-01230000001";
+    place.0.lock().unwrap().listed = queued(&[other, OWN]);
+    for (seconds, cannot_stop) in [(0, false), (15, true), (20, false)] {
+        place.0.lock().unwrap().cannot_stop = cannot_stop;
+        let mut demand = demand(vec![registered(Vec::new())]);
+        demand.waiting.clear();
+        step(&mut pool, &mut demand, seconds);
+        let is_reported = pool.view.note().is_some_and(|note| note.contains("not allowed"));
+        assert_eq!(is_reported, cannot_stop);
+    }
+    assert_eq!(place.0.lock().unwrap().stopped, [other]);
 }
 
 #[test]

@@ -64,6 +64,22 @@ mod tests {
                 "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nworker = [\"--threads=3\"]",
                 "--threads",
             ),
+            (
+                "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nenv = { \"A B\" = \"1\" }",
+                "pool.env = \"A B\": must be letters",
+            ),
+            (
+                "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nenv = { A = \"1\" }\ncommand = [\"x\"]",
+                "cannot reach the workers",
+            ),
+            (
+                "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nslurm = []\nsqueue_seconds = 121",
+                "must be at most 120",
+            ),
+            (
+                "[[pool]]\nname = \"a\"\nmax = 2\nthreads = 1\nsqueue_seconds = 60",
+                "only to pools with `slurm`",
+            ),
             ("", "pool"),
         ] {
             let error = format!("{:#}", parse(text).unwrap_err());
