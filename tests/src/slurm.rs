@@ -1,11 +1,14 @@
-//! A real Slurm cluster on this machine, with virtual nodes. It does not need root, and shuts down when its [`Slurm`]
-//! is dropped.
+//! A real Slurm cluster on this machine, with virtual nodes. It shuts down when its [`Slurm`] is dropped.
+//!
+//! Whoever runs the test administers the cluster. If that is root, the cluster also has an ordinary user, `nobody`. Without
+//! root, Slurm cannot start jobs for anyone else, so its only user is the administrator, from whom nothing is hidden.
 
 use crate::processes::{signal, within};
 use crate::{programs, root};
-use rustix::process::Signal;
+use rustix::process::{Signal, getuid};
 use std::collections::BTreeMap;
-use std::net::TcpListener;
+use std::ffi::OsStr;
+use std::net::{IpAddr, Ipv4Addr, TcpListener, ToSocketAddrs};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -14,9 +17,19 @@ use tempfile::TempDir;
 /// Time limit for all nodes to register.
 const START_LIMIT: Duration = Duration::from_secs(60);
 /// Nodes with two CPUs each.
-const NODES: [&str; 2] = ["n1", "n2"];
+const NODES: [&str; 3] = ["n1", "n2", "service"];
+const PARTITIONS: [&str; 3] = ["main", "spot", "service"];
+/// With these options of `setpriv`, a process that changes its user can still use root's files, such as the programs and the
+/// test's folder. Slurm looks only at the user.
+const KEEP_FILES: [&str; 3] = [
+    "--securebits=+no_setuid_fixup",
+    "--inh-caps=+dac_override",
+    "--ambient-caps=+dac_override",
+];
+const NOBODY: [&str; 3] = ["--reuid=65534", "--regid=65534", "--clear-groups"];
 
-/// A cluster with two partitions: `main`, and `spot`, whose jobs are preempted by those in `main`.
+/// A cluster with three partitions. `main` and the hidden `spot` share two nodes, and jobs in `main` preempt those in `spot`.
+/// `service` has a node of its own.
 #[derive(Debug)]
 pub struct Slurm {
     folder: TempDir,
@@ -52,15 +65,19 @@ impl Slurm {
         slurm.configure();
         slurm.start_controller();
         NODES.into_iter().for_each(|node| slurm.start_node(node));
-        let idle = || {
-            slurm.ask(
-                "sinfo",
-                &["--noheader", "--partition=main", "--states=idle", "--format=%D"],
-            )
+        let is_idle = |node: &str| {
+            let options = [
+                "--all",
+                "--noheader",
+                "--states=idle",
+                "--format=%N",
+                "--nodes",
+                node,
+            ];
+            slurm.ask("sinfo", &options).trim() == node
         };
-        let all = NODES.len().to_string();
         assert!(
-            within(START_LIMIT, || idle().trim() == all),
+            within(START_LIMIT, || NODES.into_iter().all(is_idle)),
             "no idle nodes:\n{}",
             slurm.logs()
         );
@@ -103,7 +120,27 @@ impl Slurm {
         env
     }
 
-    /// Runs one of Slurm's programs and returns its output.
+    /// Whether [`Slurm::as_user`] is someone other than the administrator.
+    pub fn has_ordinary_user(&self) -> bool {
+        getuid().is_root()
+    }
+
+    /// A command that runs a program as a user of this cluster.
+    pub fn as_user(&self, program: impl AsRef<OsStr>) -> Command {
+        self.with_privileges(&[KEEP_FILES, NOBODY].concat(), program.as_ref())
+    }
+
+    fn with_privileges(&self, options: &[&str], program: &OsStr) -> Command {
+        let mut command = Command::new(program);
+        if self.has_ordinary_user() {
+            command = Command::new("setpriv");
+            command.args(options).arg(program);
+        }
+        command.envs(self.env());
+        command
+    }
+
+    /// Runs one of Slurm's programs as the administrator and returns its output.
     pub fn ask(&self, program: &str, arguments: &[&str]) -> String {
         let mut command = Command::new(self.packages.join("usr/bin").join(program));
         programs::run(command.args(arguments).envs(self.env())).stdout
@@ -112,7 +149,7 @@ impl Slurm {
     /// Names of the jobs in these states, for example `RUNNING`.
     pub fn jobs(&self, states: &str) -> Vec<String> {
         let states = format!("--states={states}");
-        let listed = self.ask("squeue", &["--noheader", "--format=%j", &states]);
+        let listed = self.ask("squeue", &["--all", "--noheader", "--format=%j", &states]);
         listed.lines().map(|line| line.trim().to_string()).collect()
     }
 
@@ -121,9 +158,10 @@ impl Slurm {
         for folder in ["state"].into_iter().chain(NODES) {
             std::fs::create_dir(run.join(folder)).expect("an empty folder");
         }
+        let (address, binding) = binding();
         // Kept open until all ports are chosen, so that the ports differ.
         let listeners: Vec<TcpListener> = (0..=NODES.len())
-            .map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"))
+            .map(|_| TcpListener::bind((address, 0)).expect("a free port"))
             .collect();
         let port = |at: usize| listeners[at].local_addr().expect("it is bound").port();
         let user = programs::run(Command::new("id").arg("-un")).stdout;
@@ -133,11 +171,12 @@ impl Slurm {
         let nodes: Vec<String> = (1..)
             .zip(NODES)
             .map(|(at, node)| {
-                format!("NodeName={node} NodeHostname=localhost NodeAddr=127.0.0.1 Port={} CPUs=2 RealMemory=1000", port(at))
+                format!("NodeName={node} NodeHostname=localhost NodeAddr={address} Port={} CPUs=2 RealMemory=1000", port(at))
             })
             .collect();
         let text = format!(
-            "ClusterName=test\nSlurmctldHost=localhost(127.0.0.1)\nSlurmctldPort={}\nSlurmUser={user}\nSlurmdUser={user}\n\
+            "ClusterName=test\nSlurmctldHost=localhost({address})\nSlurmctldPort={}\nSlurmUser={user}\nSlurmdUser={user}\n\
+             {binding}\n\
              AuthType=auth/none\nCredType=cred/none\nPluginDir={plugins}\nStateSaveLocation={run}/state\n\
              SlurmdSpoolDir={run}/%n\nSlurmctldPidFile={run}/slurmctld.pid\nSlurmdPidFile={run}/%n.pid\n\
              SlurmctldLogFile={run}/slurmctld.log\nSlurmdLogFile={run}/%n.log\nMailProg=/bin/true\n\
@@ -147,8 +186,9 @@ impl Slurm {
              SlurmdParameters=config_overrides\nReturnToService=2\nKillWait=10\nMessageTimeout=4\n\
              PreemptType=preempt/partition_prio\n\
              PreemptMode=CANCEL\n{}\n\
-             PartitionName=main Nodes=ALL Default=YES MaxTime=60 PriorityTier=10 PreemptMode=OFF\n\
-             PartitionName=spot Nodes=ALL MaxTime=60 PriorityTier=1 GraceTime=20\n",
+             PartitionName=main Nodes=n1,n2 Default=YES MaxTime=60 PriorityTier=10 PreemptMode=OFF\n\
+             PartitionName=spot Nodes=n1,n2 Hidden=YES MaxTime=60 PriorityTier=1 GraceTime=20\n\
+             PartitionName=service Nodes=service MaxTime=60 PreemptMode=OFF\n",
             port(0),
             nodes.join("\n"),
         );
@@ -186,9 +226,8 @@ impl Slurm {
     }
 
     fn daemon(&self, name: &str, arguments: &[&str]) -> Child {
-        Command::new(self.packages.join("usr/sbin").join(name))
+        self.with_privileges(&KEEP_FILES, self.packages.join("usr/sbin").join(name).as_os_str())
             .args(arguments)
-            .envs(self.env())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -208,11 +247,25 @@ impl Slurm {
 impl Drop for Slurm {
     fn drop(&mut self) {
         // Jobs are no longer children of the daemons, so they must be cancelled first.
-        self.ask("scancel", &["--me"]);
+        for partition in PARTITIONS {
+            self.ask("scancel", &["--partition", partition]);
+        }
         within(Duration::from_secs(20), || {
-            self.jobs("PENDING,RUNNING,COMPLETING").is_empty()
+            self.jobs("PENDING,RUNNING,SUSPENDED,COMPLETING").is_empty()
         });
         self.nodes.values_mut().chain(&mut self.controller).for_each(end);
+    }
+}
+
+/// The address of the daemons, and the setting that makes them listen there. Slurm listens either on all addresses or on
+/// that of the host name, so it can be kept to loopback only where that is such an address.
+fn binding() -> (IpAddr, &'static str) {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let addresses = (host.trim(), 0).to_socket_addrs().into_iter().flatten();
+    let first = addresses.map(|address| address.ip()).find(IpAddr::is_ipv4);
+    match first.filter(IpAddr::is_loopback) {
+        Some(address) => (address, "CommunicationParameters=NoCtldInAddrAny,NoInAddrAny"),
+        None => (Ipv4Addr::LOCALHOST.into(), ""),
     }
 }
 

@@ -18,6 +18,10 @@ const REFUSAL: &str = "this team has no GPUs";
 fn the_chart_starts_a_group_whose_workers_come_and_go() {
     let sandbox = Sandbox::new();
     let cluster = Kubernetes::start(&sandbox, 2);
+    let restricted = "pod-security.kubernetes.io/enforce=restricted";
+    cluster
+        .kubectl(&["label", "namespace", "default", restricted])
+        .ok();
     refuse_jobs_of_the_wrong_pool(&cluster);
     install(&sandbox, &cluster);
     let credentials = client_credentials(&sandbox, &cluster);
@@ -65,12 +69,16 @@ fn the_chart_starts_a_group_whose_workers_come_and_go() {
     let pages = to.split(',').map(|address| format!("https://{address}/metrics"));
     scaling::assert_metrics(&options.chain(pages).collect::<Vec<_>>());
 
-    // This pod needs the whole node, so the scheduler pre-empts the workers.
+    // This pod needs the whole node, so the scheduler pre-empts the workers, for whose threads CPUs were requested.
     cluster.create(&json!({
         "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": { "name": "urgent" }, "value": 1000,
     }));
     let container = json!({
         "name": "urgent", "image": "any", "command": ["true"], "resources": { "requests": { "cpu": 2 } },
+        "securityContext": {
+            "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" },
+            "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] },
+        },
     });
     scenario.preempt(|| {
         cluster.create(&json!({
@@ -124,17 +132,25 @@ fn refuse_jobs_of_the_wrong_pool(cluster: &Kubernetes) {
 
 /// Validates, installs and upgrades the chart.
 fn install(sandbox: &Sandbox, cluster: &Kubernetes) {
-    let pod = json!({ "securityContext": { "supplementalGroups": [5] }, "volumes": [{ "name": "data", "emptyDir": {} }] });
+    let pod = json!({ "securityContext": { "supplementalGroups": [5], "runAsGroup": null }, "volumes": [{ "name": "data", "emptyDir": {} }] });
     let cache = format!("--cache=/data/{DOLLARS}");
     let spot = json!({
         "name": "spot", "max": 2, "threads": 1, "idle_seconds": 3, "worker": ([&WORKER_ARGUMENTS[..], &[&cache]].concat()),
-        "resources": { "requests": { "cpu": 1 } }, "pod": pod, "volumeMounts": [{ "name": "data", "mountPath": "/data" }],
+        "env": { "OF_POOL": 10_000_000 }, "pod": pod, "volumeMounts": [{ "name": "data", "mountPath": "/data" }],
+    });
+    let wrong = json!({
+        "name": "wrong", "max": 1, "threads": 1, "labels": { "team": "other" }, "resources": { "limits": { "nvidia.com/gpu": 1 } },
     });
     let values = json!({
+        "controlImage": "small",
+        "imagePullSecrets": [{ "name": "registry" }],
+        "env": { "OF_ALL": true, "OF_POOL": "replaced" },
+        "serviceAccount": { "annotations": { "cloud/role": "images" } },
+        "podLabels": { "cloud/identity": "true" },
         "coordinators": { "storage": "", "resources": null },
         "hours": 7.5,
         "logFormat": "json",
-        "pools": [spot, { "name": "wrong", "max": 1, "threads": 1, "labels": { "team": "other" } }],
+        "pools": [spot, wrong],
         "metrics": { "dashboard": true },
     });
     let write = |name: &str, text: String| {
@@ -171,14 +187,51 @@ fn install(sandbox: &Sandbox, cluster: &Kubernetes) {
     }
     let refused = helm("upgrade", &["--set", "coordinators.count=5"]).stderr;
     assert!(refused.contains("cannot change"), "{refused}");
-    let get = ["get", "podtemplate", "imgcalc-spot", "--output=json"];
-    let template = cluster.kubectl(&get).json();
-    let pod = &template["template"]["spec"];
-    assert_eq!(
-        pod["securityContext"],
-        json!({ "runAsNonRoot": true, "runAsUser": 1000, "runAsGroup": 1000, "fsGroup": 1000, "supplementalGroups": [5] })
-    );
-    assert_eq!(list(&pod["volumes"]).len(), 2, "{pod}");
+    assert_values_reach_the_pods(cluster, &helm("template", &[]).ok().stdout);
+}
+
+/// Checks what the test's node ignores.
+fn assert_values_reach_the_pods(cluster: &Kubernetes, manifests: &str) {
+    // The hook, the coordinators and the scaler, and then the two pools.
+    for (text, count) in [
+        ("image: small", 3),
+        ("imagePullSecrets:", 5),
+        ("cloud/identity", 5),
+    ] {
+        assert_eq!(manifests.matches(text).count(), count, "{text}");
+    }
+    let get = |object: &str| cluster.kubectl(&["get", object, "--output=json"]).json();
+    let pod = |pool: &str| get(&format!("podtemplate/imgcalc-{pool}"))["template"]["spec"].take();
+    let (spot, wrong) = (pod("spot"), pod("wrong"));
+    let security = json!({
+        "runAsNonRoot": true, "runAsUser": 1000, "fsGroup": 1000, "fsGroupChangePolicy": "OnRootMismatch",
+        "seccompProfile": { "type": "RuntimeDefault" }, "supplementalGroups": [5],
+    });
+    assert_eq!(spot["securityContext"], security);
+    assert_eq!(list(&spot["volumes"]).len(), 3, "{spot}");
+    assert_eq!(spot["volumes"][1]["emptyDir"]["medium"], "Memory");
+    assert_eq!(spot["containers"][0]["volumeMounts"][1]["mountPath"], "/dev/shm");
+    for (pod, name, expected) in [
+        (&spot, "OF_ALL", Some("true")),
+        (&spot, "OF_POOL", Some("10000000")),
+        (&spot, "IMGCALC_DEVICE", None),
+        (&wrong, "IMGCALC_DEVICE", Some("cuda")),
+    ] {
+        let mut variables = pod["containers"][0]["env"].as_array().into_iter().flatten();
+        let variable = variables.find(|variable| variable["name"] == name);
+        assert_eq!(
+            variable.and_then(|variable| variable["value"].as_str()),
+            expected,
+            "{name}"
+        );
+    }
+    for account in [
+        "imgcalc",
+        spot["serviceAccountName"].as_str().expect("an account"),
+    ] {
+        let account = get(&format!("serviceaccount/{account}"));
+        assert_eq!(account["metadata"]["annotations"]["cloud/role"], "images");
+    }
 }
 
 /// Copies the client's credentials from their Secret to a folder.
