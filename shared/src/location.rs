@@ -14,15 +14,57 @@ const PLAIN: &str = "/._-+=,@";
 pub enum Location {
     /// A file or folder. Only an absolute path has a URL.
     Local(PathBuf),
-    /// All keys with a given prefix in an S3-compatible object store.
+    /// All keys with a given prefix in an object store.
     Store {
-        /// What S3 calls a bucket.
+        /// The protocol.
+        cloud: Cloud,
+        /// What S3 and Google call a bucket, and Azure a container.
         place: String,
-        /// Has no leading or trailing slash; empty for the whole S3 bucket.
+        /// Has no leading or trailing slash; empty for the whole place.
         prefix: String,
     },
     /// The memory of this process.
     Memory,
+}
+
+/// The protocol that an object store speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cloud {
+    /// Amazon's store, and the many others that speak its protocol.
+    S3,
+    /// Google Cloud Storage.
+    Google,
+    /// Azure Blob Storage.
+    Azure,
+}
+
+impl Cloud {
+    /// What its URLs begin with.
+    pub fn scheme(self) -> &'static str {
+        match self {
+            Cloud::S3 => "s3",
+            Cloud::Google => "gs",
+            Cloud::Azure => "az",
+        }
+    }
+
+    /// What the names of the environment variables for this store begin with.
+    pub fn variable_prefix(self) -> &'static str {
+        match self {
+            Cloud::S3 => "AWS_",
+            Cloud::Google => "GOOGLE_",
+            Cloud::Azure => "AZURE_",
+        }
+    }
+
+    /// The form of its URLs.
+    pub fn form(self) -> &'static str {
+        match self {
+            Cloud::S3 => "s3://bucket/prefix",
+            Cloud::Google => "gs://bucket/prefix",
+            Cloud::Azure => "az://container/prefix",
+        }
+    }
 }
 
 impl Location {
@@ -44,11 +86,14 @@ impl Location {
         if let Some((scheme, rest)) = url(bytes) {
             return match scheme.as_str() {
                 "file" => local(rest),
-                "s3" => store(rest),
+                "s3" => store(Cloud::S3, rest),
+                "gs" => store(Cloud::Google, rest),
+                "az" => store(Cloud::Azure, rest),
                 "memory" if rest == b"//" => Ok(Location::Memory),
                 _ => Err(format!(
-                    "{scheme}: is not supported; write a path, file:///folder or s3://bucket/prefix (in WSL, drive \
-                     C: is /mnt/c; if this is a relative path, put ./ before it)"
+                    "{scheme}: is not supported; write a path, file:///folder, s3://bucket/prefix, \
+                     gs://bucket/prefix or az://container/prefix (in WSL, drive C: is /mnt/c; if this is a relative \
+                     path, put ./ before it)"
                 )),
             };
         }
@@ -114,18 +159,19 @@ fn local(rest: &[u8]) -> Result<Location, String> {
     Ok(Location::Local(OsString::from_vec(name).into()))
 }
 
-fn store(rest: &[u8]) -> Result<Location, String> {
-    let form = || "write s3://bucket/prefix".to_string();
+fn store(cloud: Cloud, rest: &[u8]) -> Result<Location, String> {
+    let form = || format!("write {}", cloud.form());
     let text = std::str::from_utf8(rest)
         .ok()
         .and_then(|rest| rest.strip_prefix("//"));
     let text = text.ok_or_else(form)?;
     let (place, prefix) = text.split_once('/').unwrap_or((text, ""));
     if place.contains('@') || text.contains(['?', '#']) {
-        return Err(
-            "credentials and options do not belong in an s3 URL: put them in AWS_* environment variables"
-                .into(),
-        );
+        return Err(format!(
+            "credentials and options do not belong in the URL: {}, and put them in {}* environment variables",
+            form(),
+            cloud.variable_prefix()
+        ));
     }
     let prefix = percent_decode(prefix.as_bytes())
         .decode_utf8()
@@ -141,6 +187,7 @@ fn store(rest: &[u8]) -> Result<Location, String> {
         return Err(form());
     }
     Ok(Location::Store {
+        cloud,
         place: place.into(),
         prefix: parts.join("/"),
     })
@@ -155,8 +202,8 @@ impl fmt::Display for Location {
                 let path: PathBuf = path.components().collect();
                 encode(path.as_os_str().as_bytes(), formatter)
             }
-            Location::Store { place, prefix } => {
-                write!(formatter, "s3://{place}")?;
+            Location::Store { cloud, place, prefix } => {
+                write!(formatter, "{}://{place}", cloud.scheme())?;
                 if !prefix.is_empty() {
                     formatter.write_str("/")?;
                 }
@@ -222,6 +269,9 @@ mod tests {
             ("s3://place", "s3://place"),
             ("S3://place/some//prefix/", "s3://place/some/prefix"),
             ("s3://place/a b%23", "s3://place/a%20b%23"),
+            ("GS://place/a b/", "gs://place/a%20b"),
+            ("az://place//a", "az://place/a"),
+            ("gs:1/x", "file:///work/gs%3A1/x"),
             ("memory://", "memory://"),
         ] {
             let location = parse(text).unwrap_or_else(|error| panic!("{text:?}: {error}"));
@@ -251,6 +301,9 @@ mod tests {
             ("s3:///x", "s3://bucket/prefix"),
             ("s3://bucket/../x", "s3://bucket/prefix"),
             ("s3://a b/x", "s3://bucket/prefix"),
+            ("gs:/bucket", "gs://bucket/prefix"),
+            ("az://place@account.blob.core.windows.net/x", "AZURE_*"),
+            ("abfss://place/x", "az://container/prefix"),
             ("file:", "file:///folder"),
             ("file://", "file:///folder"),
             ("file:data", "file:///folder"),
@@ -269,6 +322,7 @@ mod tests {
             "s3://place/a#hush",
             "http://user:hush@host/x?y=hush",
             "s3://key:hush@",
+            "az://place/x?sig=hush",
         ] {
             assert!(!parse(text).expect_err(text).contains("hush"));
         }

@@ -4,17 +4,20 @@
 //! remote base are retried within [`Limits`]; all other errors are returned immediately.
 
 mod again;
+mod azure;
 mod conditions;
 mod contact;
 mod credentials;
 mod errors;
 mod explain;
+mod google;
 mod limits;
 mod open;
-mod profile;
+mod program;
 mod proxy;
 mod read;
 mod reason;
+mod remote;
 mod s3;
 mod seen;
 mod settings;
@@ -28,11 +31,12 @@ use futures::TryStreamExt;
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
+use imgcalc_shared::location::Cloud;
 use imgcalc_shared::task::Failure;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
-use open::Opened;
+use open::{Opened, Remote};
 use reason::{Kind, Reason};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -58,9 +62,9 @@ struct Inner {
     store: Box<dyn ObjectStore>,
     /// The same location without fsync. Set only for a folder on disk.
     unsynced: Option<LocalFileSystem>,
-    /// Drives stores that use sockets. Disk and memory need no runtime: when called outside one, they do their
+    /// Set for stores that use sockets. Disk and memory need no runtime: when called outside one, they do their
     /// work on the calling thread, and profiles rely on that.
-    runtime: Option<tokio::runtime::Runtime>,
+    remote: Option<Remote>,
     limits: Limits,
     /// The limits for reads. Disk and memory read whole objects at no extra cost, so their requests can be of any size.
     read_limits: Limits,
@@ -74,17 +78,25 @@ struct Inner {
 }
 
 impl Base {
-    /// Opens a folder (created if missing), `s3://bucket/prefix` (settings from the `AWS_*` environment
-    /// variables) or `memory://` (empty at first, dropped with its last clone). See [`imgcalc_program::arguments::base`] for the
-    /// syntax.
+    /// Opens a folder (created if missing), an `s3://`, `gs://` or `az://` URL (settings from the `AWS_*`, `GOOGLE_*` or
+    /// `AZURE_*` environment variables) or `memory://` (empty at first, dropped with its last clone). See
+    /// [`imgcalc_program::arguments::base`] for the syntax.
     pub fn open(url: &str) -> Result<Base, Failure> {
-        Base::open_with(url, &s3::from_env(), Limits::default())
+        Base::open_with(url, &settings::from_env(), Limits::default())
     }
 
     /// Like [`Base::open`], but for reading only: a missing folder is an error and is not created.
     pub fn open_existing(url: &str) -> Result<Base, Failure> {
         let limits = Limits::default();
-        Base::opened(open::open(url, &s3::from_env(), &limits, false)?, limits)
+        Base::opened(open::open(url, &settings::from_env(), &limits, false)?, limits)
+    }
+
+    /// Like [`Base::open`], with a shell command that replaces the `aws` program for profiles with a role or single
+    /// sign-on. It prints the credentials of `$AWS_PROFILE` as a `credential_process` does.
+    pub fn open_with_exporter(url: &str, command: &str) -> Result<Base, Failure> {
+        let mut settings = settings::from_env();
+        settings.push((s3::EXPORTER.into(), command.into()));
+        Base::open_with(url, &settings, Limits::default())
     }
 
     /// Like [`Base::open`], with explicit limits and settings. Each setting has the same name as its environment
@@ -98,10 +110,10 @@ impl Base {
             url,
             store,
             unsynced,
-            runtime,
+            remote,
         } = opened;
         let mut read_limits = limits.clone();
-        if runtime.is_none() {
+        if remote.is_none() {
             read_limits.request_bytes_max = u64::MAX;
         }
         Ok(Base {
@@ -110,7 +122,7 @@ impl Base {
                 url,
                 store,
                 unsynced,
-                runtime,
+                remote,
                 limits,
                 read_limits,
                 place_seen: AtomicBool::new(false),
@@ -284,15 +296,21 @@ impl Base {
     }
 
     fn is_remote(&self) -> bool {
-        self.inner.runtime.is_some()
+        self.inner.remote.is_some()
+    }
+
+    fn cloud(&self) -> Option<Cloud> {
+        self.inner.remote.as_ref().map(|remote| remote.cloud)
     }
 
     fn wait<T, F: Future<Output = object_store::Result<T>>>(
         &self,
         mut operation: impl FnMut() -> F,
     ) -> object_store::Result<T> {
-        match &self.inner.runtime {
-            Some(runtime) => runtime.block_on(again::persist(&self.inner.limits, operation)),
+        match &self.inner.remote {
+            Some(Remote {
+                runtime, credentials, ..
+            }) => runtime.block_on(again::persist(&self.inner.limits, &**credentials, operation)),
             None => futures::executor::block_on(operation()),
         }
     }
@@ -301,8 +319,8 @@ impl Base {
 impl Drop for Inner {
     fn drop(&mut self) {
         // A runtime waits for its threads when it is dropped, which is not allowed in async code.
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
+        if let Some(remote) = self.remote.take() {
+            remote.runtime.shutdown_background();
         }
     }
 }

@@ -3,10 +3,11 @@
 import os
 import pickle
 import signal
+import socket
+import threading
 
 import numpy as np
 import pytest
-from botocore.exceptions import ConnectionClosedError
 
 import imgcalc
 
@@ -68,14 +69,36 @@ def test_errors_name_missing_stores_and_objects(url, place):
             base.get(outside)
 
 
-def test_a_closed_connection_is_an_error_of_the_store(url, monkeypatch):
-    def closed(**_):
-        raise ConnectionClosedError(endpoint_url="http://store")
+def test_ctrl_c_ends_the_wait_for_a_store(place, monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setenv("AWS_ENDPOINT", f"http://127.0.0.1:{silent.getsockname()[1]}")
+        base, connections = imgcalc.open_base(place), []
 
-    base = imgcalc.open_base(url)
-    monkeypatch.setattr(base._connected(), "get_object", closed)
-    with pytest.raises(imgcalc.StorageError, match="cannot read a/b in .*: Connection was closed"):
-        base.get("a/b")
+        def interrupt():
+            connections.append(silent.accept()[0])
+            signal.raise_signal(signal.SIGUSR1)
+
+        before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+        threading.Thread(target=interrupt).start()
+        # If the store's failure came first, it would be the context of the interruption.
+        with pytest.raises(KeyboardInterrupt) as interruption:
+            base.get("a/b")
+        assert interruption.value.__context__ is None
+        signal.signal(signal.SIGUSR1, before)
+        connections[0].close()
+
+
+def test_a_role_is_assumed_without_the_aws_program(url, monkeypatch, tmp_path):
+    profile = "role_arn = arn:aws:iam::123456789012:role/reader\nsource_profile = role\n"
+    (tmp_path / "config").write_text(f"[profile role]\n{profile}aws_access_key_id = a\naws_secret_access_key = b\n")
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_PROFILE", "role")
+    monkeypatch.setenv("AWS_ENDPOINT_URL_STS", os.environ["AWS_ENDPOINT"])
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert imgcalc.open_base(url).list("columns")
 
 
 @pytest.mark.parametrize(

@@ -96,8 +96,12 @@ impl Contact {
 
 impl HttpConnector for Contact {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let mut options = options.clone();
+        if let Some(proxy) = &self.0.route.proxy {
+            options = options.with_proxy_url(&proxy.url).with_proxy_excludes("");
+        }
         Ok(HttpClient::new(Client {
-            http: ReqwestConnector::default().connect(options)?,
+            http: ReqwestConnector::default().connect(&options)?,
             contact: self.clone(),
         }))
     }
@@ -151,7 +155,7 @@ impl Client {
             return Ok(HttpResponse::from_parts(head, body.into()));
         };
         if may_redirect && reason.kind == Kind::Refused && !self.contact.state().worked {
-            reason = redirected(&uri, limits).await.unwrap_or(reason);
+            reason = redirected(&uri, route, limits).await.unwrap_or(reason);
         }
         // An upload that the store does not recognise must be restarted, which the store's client cannot do.
         let kind = match head.status.as_u16() {
@@ -175,7 +179,7 @@ impl Client {
 
 /// Explains a refusal after a redirect, for example from HTTP to HTTPS. The HTTP client follows the redirect, but drops
 /// the signature.
-async fn redirected(uri: &http::Uri, limits: &Limits) -> Option<Reason> {
+async fn redirected(uri: &http::Uri, route: &Route, limits: &Limits) -> Option<Reason> {
     let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
     let client = client.timeout(limits.connect_max).build().ok()?;
     let answer = client.head(uri.to_string()).send().await.ok()?;
@@ -186,6 +190,6 @@ async fn redirected(uri: &http::Uri, limits: &Limits) -> Option<Reason> {
     Some(Reason::new(
         Kind::Permanent,
         format!("it redirects to {target}, where signatures for another address are not valid"),
-        format!("set AWS_ENDPOINT={target}"),
+        format!("set {}={target}", route.variable),
     ))
 }

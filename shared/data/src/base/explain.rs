@@ -2,15 +2,17 @@
 
 use super::proxy::Proxy;
 use super::reason::{Kind, Reason, cause, element, innermost, short};
-use super::settings::{KEYS, SKIP_SIGNATURE};
 use http::response::Parts;
+use imgcalc_shared::location::Cloud;
 use object_store::client::HttpError;
 use rustls::{CertificateError, Error as TlsError};
 use std::time::{Duration, SystemTime};
 
 /// Error codes that indicate a transient error, regardless of the HTTP status.
-const TRANSIENT: [&str; 7] = [
+const TRANSIENT: [&str; 8] = [
     "InternalError",
+    // Azure discards the parts of an upload if another one to the same key is completed.
+    "InvalidBlockList",
     "NoSuchUpload",
     "RequestTimeout",
     "ServiceUnavailable",
@@ -26,7 +28,10 @@ const SKEW_MIN: Duration = Duration::from_secs(5 * 60);
 /// The details of the route to a store that are needed to explain errors.
 #[derive(Debug)]
 pub(super) struct Route {
+    pub cloud: Cloud,
     pub address: String,
+    /// The setting that changes the address.
+    pub variable: &'static str,
     /// The host part of the address.
     pub host: String,
     pub proxy: Option<Proxy>,
@@ -59,21 +64,26 @@ impl Route {
     }
 
     fn no_tls(&self, error: &TlsError) -> Reason {
-        let address = &self.address;
+        let Route {
+            address, variable, ..
+        } = self;
+        let prefix = self.cloud.variable_prefix();
         let (text, advice) = match error {
             TlsError::InvalidCertificate(error) => {
                 let advice = match error {
                     CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                        "renew it, or correct this machine's clock"
+                        "renew it, or correct this machine's clock".into()
                     }
                     CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                        "correct this machine's clock"
+                        "correct this machine's clock".into()
                     }
                     CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                        "set AWS_ENDPOINT to a name that the certificate contains"
+                        format!("set {variable} to a name that the certificate contains")
                     }
                     _ => {
-                        "if it is signed by your own CA, set AWS_CA_BUNDLE to a file with that CA's certificate"
+                        format!(
+                            "if it is signed by your own CA, set {prefix}CA_BUNDLE to a file with that CA's certificate"
+                        )
                     }
                 };
                 (
@@ -83,11 +93,11 @@ impl Route {
             }
             TlsError::InvalidMessage(_) => (
                 format!("{address} does not use TLS"),
-                "set AWS_ENDPOINT to an address with http://, and AWS_ALLOW_HTTP=true",
+                format!("set {variable} to an address with http://, and {prefix}ALLOW_HTTP=true"),
             ),
             error => (
                 format!("no TLS connection to {address}: {error}"),
-                "check AWS_ENDPOINT",
+                format!("check {variable}"),
             ),
         };
         Reason::new(Kind::Permanent, text + &self.through_proxy(), advice)
@@ -97,10 +107,22 @@ impl Route {
     /// status: for a missing or changed object, and for one that already exists.
     pub(super) fn answer(&self, answer: &Parts, body: &str) -> Option<Reason> {
         let status = answer.status;
-        let (code, message) = (element(body, "Code"), element(body, "Message"));
+        let (variable, is_azure) = (self.variable, self.cloud == Cloud::Azure);
+        let code = match header(answer, "x-ms-error-code") {
+            "" => element(body, "Code"),
+            code => short(code),
+        };
+        // Azure adds lines with the request's id and time.
+        let message = element(&body.replace("\nRequestId:", "</Message>"), "Message");
         let is_page = is_page(body);
-        if (status.is_success() && !is_page && code.is_empty()) || matches!(status.as_u16(), 304 | 409 | 412)
-        {
+        let is_for_client = match status.as_u16() {
+            // Azure deletes in batches, whose responses have a part for each object.
+            200..=299 => !is_page && (code.is_empty() || code == "BlobNotFound"),
+            // Azure has other conflicts, such as with an archived object.
+            409 => !is_azure || code == "BlobAlreadyExists",
+            status => matches!(status, 304 | 412),
+        };
+        if is_for_client {
             return None;
         }
         let details = [&code, &message].into_iter().filter(|part| !part.is_empty());
@@ -108,8 +130,22 @@ impl Route {
         let text = format!("it responded with {status}{details}{}", self.through_proxy());
         let (kind, advice) = match (status.as_u16(), code.as_str()) {
             (_, "NoSuchBucket") => {
-                let advice = "check the URL and AWS_ENDPOINT, or create the bucket first";
-                return Some(Reason::new(Kind::NoPlace, "there is no such S3 bucket", advice));
+                let kind = if self.cloud == Cloud::S3 {
+                    "S3 bucket"
+                } else {
+                    "bucket"
+                };
+                let advice = format!("check the URL and {variable}, or create the bucket first");
+                return Some(Reason::new(
+                    Kind::NoPlace,
+                    format!("there is no such {kind}"),
+                    advice,
+                ));
+            }
+            (_, "ContainerNotFound") => {
+                let text = format!("there is no such container at {}", self.address);
+                let advice = "check the URL and the storage account, or create the container first";
+                return Some(Reason::new(Kind::NoPlace, text, advice));
             }
             (_, code) if TRANSIENT.contains(&code) => (Kind::Transient, self.check()),
             (408 | 429 | 500 | 502..=504 | 520..=599, _) => (Kind::Transient, self.check()),
@@ -124,33 +160,45 @@ impl Route {
                     self.through_proxy()
                 );
                 let advice = match &self.proxy {
-                    Some(proxy) => format!("check AWS_ENDPOINT, or {}", self.without(proxy)),
-                    None => "set AWS_ENDPOINT to the address of the store's S3 API, not of its web interface"
-                        .into(),
+                    Some(proxy) => format!("check {variable}, or {}", self.without(proxy)),
+                    None => {
+                        format!("set {variable} to the address of the store's API, not of its web interface")
+                    }
                 };
                 return Some(Reason::new(Kind::Permanent, text, advice));
             }
             (404, _) => return None,
             (300..=399, _) | (_, "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException") => {
-                (Kind::Permanent, elsewhere(answer, body))
+                (Kind::Permanent, self.elsewhere(answer, body))
             }
             (401 | 403, _)
-            | (_, "ExpiredToken" | "InvalidToken" | "InvalidAccessKeyId" | "SignatureDoesNotMatch") => {
+            | (
+                _,
+                "ExpiredToken"
+                | "InvalidToken"
+                | "TokenRefreshRequired"
+                | "InvalidAccessKeyId"
+                | "SignatureDoesNotMatch",
+            ) => (Kind::Refused, self.refused(&code, answer)),
+            (_, "AuthenticationFailed" | "AuthorizationPermissionMismatch") => {
                 (Kind::Refused, self.refused(&code, answer))
             }
             (507, _) => (Kind::Permanent, "free some space in the store".into()),
             _ => (Kind::Permanent, String::new()),
         };
         Some(Reason {
-            unexplained: body.is_empty() && kind != Kind::Transient,
+            unexplained: body.is_empty() && code.is_empty() && kind != Kind::Transient,
             ..Reason::new(kind, text, advice)
         })
     }
 
     fn refused(&self, code: &str, answer: &Parts) -> String {
         let from = &self.credentials;
-        if from == SKIP_SIGNATURE {
-            return format!("remove {SKIP_SIGNATURE}, and set {} and {}", KEYS[0], KEYS[1]);
+        if from.ends_with("_SKIP_SIGNATURE") {
+            return match self.cloud {
+                Cloud::S3 => format!("remove {from}, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"),
+                Cloud::Google | Cloud::Azure => format!("remove {from}, and give credentials"),
+            };
         }
         let skew = skew(answer);
         if code == "RequestTimeTooSkewed" || skew.is_some() {
@@ -158,7 +206,17 @@ impl Route {
             return format!("this machine's clock {skew}: correct it, for example with NTP");
         }
         match code {
-            "ExpiredToken" | "InvalidToken" => format!("get new credentials for {from}"),
+            "ExpiredToken"
+            | "InvalidToken"
+            | "TokenRefreshRequired"
+            | "AuthenticationRequired"
+            | "InvalidAuthenticationInfo" => format!("get new credentials for {from}"),
+            "AuthorizationPermissionMismatch" => {
+                format!("{from} must allow this; an identity needs the role Storage Blob Data Contributor")
+            }
+            "AccessDenied" if self.cloud == Cloud::Google => format!(
+                "{from} needs the role roles/storage.objectUser, and a virtual machine also the scope cloud-platform"
+            ),
             "InvalidAccessKeyId" => {
                 format!("the store does not know this key: check {from} and AWS_ENDPOINT")
             }
@@ -171,7 +229,26 @@ impl Route {
     fn check(&self) -> String {
         match &self.proxy {
             Some(proxy) => format!("check the store and the proxy, or {}", self.without(proxy)),
-            None => "check that the store and the network are up, and check AWS_ENDPOINT".into(),
+            None => format!(
+                "check that the store and the network are up, and check {}",
+                self.variable
+            ),
+        }
+    }
+
+    /// What to change if the bucket is in another region or at another address.
+    fn elsewhere(&self, answer: &Parts, body: &str) -> String {
+        let region = match header(answer, "x-amz-bucket-region") {
+            "" => element(body, "Region"),
+            region => region.into(),
+        };
+        // The query may hold a signature.
+        let location = header(answer, "location").split('?').next().unwrap_or_default();
+        match (region.as_str(), location) {
+            ("", "") if self.cloud == Cloud::S3 => "check AWS_REGION and AWS_ENDPOINT".into(),
+            ("", "") => format!("check {}", self.variable),
+            ("", location) => format!("the store is at {}: check {}", short(location), self.variable),
+            (region, _) => format!("set AWS_REGION={region}"),
         }
     }
 
@@ -184,8 +261,7 @@ impl Route {
     fn without(&self, proxy: &Proxy) -> String {
         format!(
             "add {} to {} if it can be reached without a proxy",
-            self.host,
-            proxy.exceptions()
+            self.host, proxy.exceptions
         )
     }
 }
@@ -200,19 +276,6 @@ fn is_page(body: &str) -> bool {
     let start: String = body.trim_start().chars().take(14).collect();
     let start = start.to_ascii_lowercase();
     start.starts_with("<!doctype html") || start.starts_with("<html")
-}
-
-/// What to change if an S3 bucket is in another region or at another address.
-fn elsewhere(answer: &Parts, body: &str) -> String {
-    let region = match header(answer, "x-amz-bucket-region") {
-        "" => element(body, "Region"),
-        region => region.into(),
-    };
-    match (region.as_str(), header(answer, "location")) {
-        ("", "") => "check AWS_REGION and AWS_ENDPOINT".into(),
-        ("", location) => format!("the store is at {}: check AWS_ENDPOINT", short(location)),
-        (region, _) => format!("set AWS_REGION={region}"),
-    }
 }
 
 /// How far off this machine's clock is, if that explains a refusal.

@@ -7,7 +7,7 @@ const MEBI: u64 = 1 << 20;
 
 /// Time limit for asking a metadata or token service for credentials. Without this limit, a missing service
 /// would delay the error by minutes.
-const CREDENTIALS_TOTAL_MAX: Duration = Duration::from_secs(5);
+pub(super) const CREDENTIALS_TOTAL_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 pub struct Limits {

@@ -1,18 +1,20 @@
 //! Opens the store behind a URL.
 
+use super::credentials::Renew;
 use super::limits::Limits;
-use super::s3::{self, Setting};
+use super::remote::{Connection, Target};
+use super::settings::Setting;
 use crate::local_files::create_folder;
 use imgcalc_program::arguments;
-use imgcalc_shared::location::Location;
+use imgcalc_shared::location::{Cloud, Location};
 use imgcalc_shared::task::Failure;
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
 use tokio::runtime::Runtime;
-use url::Url;
 
 /// Threads that drive the sockets of one handle. Transfers wait for the network, not for these threads.
 const RUNTIME_THREADS: usize = 2;
@@ -21,7 +23,15 @@ pub(super) struct Opened {
     pub url: String,
     pub store: Box<dyn ObjectStore>,
     pub unsynced: Option<LocalFileSystem>,
-    pub runtime: Option<Runtime>,
+    pub remote: Option<Remote>,
+}
+
+/// What a store behind sockets needs.
+#[derive(Debug)]
+pub(super) struct Remote {
+    pub cloud: Cloud,
+    pub runtime: Runtime,
+    pub credentials: Arc<dyn Renew>,
 }
 
 pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool) -> Result<Opened, Failure> {
@@ -41,19 +51,25 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
                 // Committed objects must survive a power failure: files and their folders are synced before a
                 // put returns.
                 store: Box::new(store.with_fsync(true)),
-                runtime: None,
+                remote: None,
                 url,
             })
         }
         Location::Memory => Ok(Opened {
             store: Box::new(InMemory::new()),
             unsynced: None,
-            runtime: None,
+            remote: None,
             url,
         }),
-        Location::Store { .. } => {
-            let parsed = Url::parse(&url).map_err(|error| cannot(error.to_string()))?;
-            let store = s3::store(&parsed, settings, limits).map_err(cannot)?;
+        Location::Store { cloud, place, prefix } => {
+            let target = Target {
+                url: &url,
+                cloud,
+                place: &place,
+                prefix: &prefix,
+                limits,
+            };
+            let Connection { store, credentials } = target.open(settings).map_err(cannot)?;
             let runtime = tokio::runtime::Builder::new_multi_thread()
                 .worker_threads(RUNTIME_THREADS)
                 .thread_name("base")
@@ -63,7 +79,11 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
             Ok(Opened {
                 store,
                 unsynced: None,
-                runtime: Some(runtime),
+                remote: Some(Remote {
+                    cloud,
+                    runtime,
+                    credentials,
+                }),
                 url,
             })
         }

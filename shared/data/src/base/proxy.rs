@@ -11,7 +11,9 @@ pub(super) struct Proxy {
     /// Includes the credentials, if any.
     pub url: String,
     shown: String,
-    variable: &'static str,
+    variable: String,
+    /// The variable that lists the hosts that bypass the proxy.
+    pub exceptions: String,
 }
 
 impl Proxy {
@@ -32,13 +34,19 @@ impl Proxy {
             Some("https") => [https, https_lower],
             _ => [http, http_lower],
         };
-        let names: [&[&'static str]; 3] = [&["AWS_PROXY_URL"], &of_scheme, &[all, all_lower]];
+        let own = settings.own("PROXY_URL");
+        let names: [&[&str]; 3] = [&[&own], &of_scheme, &[all, all_lower]];
         let Some((variable, value)) = names.into_iter().find_map(|names| settings.first(names)) else {
             return Ok(None);
         };
-        let except = match variable {
-            "AWS_PROXY_URL" => settings.get("AWS_PROXY_EXCLUDES"),
-            _ => settings.first(&[none, none_lower]).map(|(_, except)| except),
+        let (except, exceptions) = if variable == own {
+            let excludes = settings.own("PROXY_EXCLUDES");
+            (settings.get(&excludes), excludes)
+        } else {
+            (
+                settings.first(&[none, none_lower]).map(|(_, except)| except),
+                none_lower.into(),
+            )
         };
         let proxy = |url: &str, except: &str| {
             let matcher = Matcher::builder()
@@ -58,19 +66,12 @@ impl Proxy {
                     format!("http://{value}")
                 },
                 shown: proxy.uri().to_string().trim_end_matches('/').to_string(),
-                variable,
+                variable: variable.into(),
+                exceptions,
             })),
             _ => Err(format!(
                 "{variable} does not specify a usable proxy: write http://HOST:PORT"
             )),
-        }
-    }
-
-    /// The variable that lists the hosts that bypass the proxy.
-    pub(super) fn exceptions(&self) -> &'static str {
-        match self.variable {
-            "AWS_PROXY_URL" => "AWS_PROXY_EXCLUDES",
-            _ => "no_proxy",
         }
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
+use imgcalc_shared::location::Cloud;
 use imgcalc_shared::task::Failure;
 use object_store::path::Path;
 use object_store::{Error as StoreError, GetOptions, GetRange, ObjectMeta, ObjectStoreExt};
@@ -152,10 +153,15 @@ impl Base {
         let found: Vec<ObjectMeta> = self
             .wait(list)
             .map_err(|error| self.failed("list", prefix, error))?;
+        // Azure quotes a tag in the response to a read, but not in a listing. The two must be equal.
+        let quoted = |tag: String| match self.cloud() {
+            Some(Cloud::Azure) if !tag.starts_with('"') => format!("\"{tag}\""),
+            _ => tag,
+        };
         let object = |meta: ObjectMeta| {
             let version = ObjectVersion {
                 length: meta.size,
-                tag: meta.e_tag,
+                tag: meta.e_tag.map(quoted),
             };
             (meta.location.to_string(), version)
         };

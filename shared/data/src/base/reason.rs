@@ -1,6 +1,5 @@
 //! Why an operation on a store fails, and whether a retry can help.
 
-use super::credentials::NoCredentials;
 use object_store::Error as StoreError;
 use object_store::client::HttpError;
 use std::error::Error;
@@ -48,27 +47,6 @@ impl Reason {
     }
 
     pub(super) fn of(error: &StoreError) -> Reason {
-        if let Some(NoCredentials { from, error }) = cause(error) {
-            let text = innermost(error);
-            let why = match element(&text, "Code") {
-                code if code.is_empty() => short(&text),
-                code => format!("{code}, {}", element(&text, "Message")),
-            };
-            return match from {
-                Some(from) => Reason::new(
-                    Kind::Refused,
-                    format!("no credentials from {from}: {why}"),
-                    format!("check {from}"),
-                ),
-                None => Reason::new(
-                    Kind::Refused,
-                    format!(
-                        "no setting contains credentials, and this machine's metadata service provided none: {why}"
-                    ),
-                    "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
-                ),
-            };
-        }
         if let Some(reason) = cause::<Reason>(error) {
             return reason.clone();
         }
@@ -111,7 +89,7 @@ pub(super) fn innermost(error: &(dyn Error + 'static)) -> String {
     causes(error).last().map(ToString::to_string).unwrap_or_default()
 }
 
-/// The text of an XML element in an S3 response. The rest of the response is not shown, because it may reveal how
+/// The text of an XML element in a store's response. The rest of the response is not shown, because it may reveal how
 /// a request was signed.
 pub(super) fn element(body: &str, name: &str) -> String {
     let inner = || {

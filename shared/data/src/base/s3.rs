@@ -1,145 +1,131 @@
-//! Opens an S3 store from a URL and settings.
+//! Opens Amazon S3, or another store that speaks its protocol.
 
-use super::contact::Contact;
-use super::credentials::MarkingProvider;
-use super::explain::Route;
-use super::limits::Limits;
-use super::proxy::Proxy;
-use super::settings::{KEYS, Settings, trimmed};
-use http::Uri;
-use object_store::aws::{AmazonS3Builder, AwsCredential};
-use object_store::path::Path;
-use object_store::prefix::PrefixStore;
-use object_store::{Certificate, ClientOptions, ObjectStore, StaticCredentialProvider};
-use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use std::sync::Arc;
-use url::Url;
+mod access;
+mod keys;
+mod profile;
 
-pub(super) use super::settings::{Setting, from_env};
+use super::credentials::{Credentials, library};
+use super::remote::{Connection, Target, rejected};
+use super::settings::{Settings, shown, trimmed};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use url::{Host, Url};
 
-/// Errors mention neither the URL, which the caller shows, nor secrets.
-pub(super) fn store(
-    url: &Url,
-    settings: &[Setting],
-    limits: &Limits,
-) -> Result<Box<dyn ObjectStore>, String> {
-    // An error only means that the process already has a provider.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let place = place(url)?;
-    let settings = Settings::check(settings)?;
-    let mut client = limits.client();
-    if let Some(file) = settings.get("AWS_CA_BUNDLE") {
-        client = trusting(client, file).map_err(|error| format!("AWS_CA_BUNDLE is {file:?}: {error}"))?;
-    }
-    let mut builder = AmazonS3Builder::new().with_client_options(client);
-    for (key, _, value) in settings.known() {
+pub(super) use access::EXPORTER;
+pub(super) use profile::FILES;
+
+/// The variables for the store's address. The first one that is set is used, as in Amazon's own tools.
+const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+/// Puts the bucket into the host name instead of the path.
+const VIRTUAL: &str = "AWS_VIRTUAL_HOSTED_STYLE_REQUEST";
+
+/// Other settings that are addresses.
+const ADDRESSES: [&str; 3] = [
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_ENDPOINT_URL_STS",
+    "AWS_METADATA_ENDPOINT",
+];
+
+pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection, String> {
+    settings.check::<AmazonS3ConfigKey>(&ADDRESSES)?;
+    let (origin, source) = access::find(&mut settings)?;
+    let endpoint = settings.endpoint(&ENDPOINTS)?;
+    let region = region(&settings, endpoint.is_some())?;
+    let known = || {
+        let known = settings.known::<AmazonS3ConfigKey>();
+        known.filter(|(_, name, _)| !ENDPOINTS.contains(name))
+    };
+    let wrong = |error| {
+        let fails = |key, value| {
+            let alone = AmazonS3Builder::new()
+                .with_access_key_id("any")
+                .with_secret_access_key("any");
+            alone
+                .with_bucket_name(target.place)
+                .with_config(key, value)
+                .build()
+                .is_err()
+        };
+        rejected(
+            known().find_map(|(key, name, value)| fails(key, value).then_some(name)),
+            error,
+        )
+    };
+    let mut builder = AmazonS3Builder::new().with_client_options(target.client(&settings)?);
+    for (key, _, value) in known() {
         builder = builder.with_config(key, value);
     }
-    if let Some(endpoint) = &settings.endpoint {
-        builder = builder.with_endpoint(trimmed(endpoint));
-    }
     // Objects are deleted one by one, because not all stores support bulk deletion.
-    builder = builder.with_bucket_name(place).with_disable_bulk_delete(true);
-    let wrong = |error: object_store::Error| match culprit(&settings) {
-        Some(name) => format!("the value of {name} is invalid: {error}"),
-        None => error.to_string(),
-    };
-    if settings.get(KEYS[0]).is_none() {
-        let impatient = builder.clone().with_retry(limits.retry_of_credentials());
-        builder = builder.with_credentials(Arc::new(MarkingProvider {
-            provider: impatient.build().map_err(wrong)?.credentials().clone(),
-            from: settings.credentials.clone(),
-        }));
+    builder = builder
+        .with_bucket_name(target.place)
+        .with_disable_bulk_delete(true);
+    let mut address = format!("https://s3.{region}.amazonaws.com");
+    if let Some(endpoint) = endpoint {
+        let with_place = settings
+            .flag(VIRTUAL)?
+            .then(|| with_place(&endpoint, target.place))
+            .flatten();
+        address = trimmed(with_place.as_ref().unwrap_or(&endpoint));
+        builder = builder
+            .with_endpoint(&address)
+            .with_virtual_hosted_style_request(with_place.is_some());
     }
-    let address = match &settings.endpoint {
-        Some(endpoint) => trimmed(endpoint),
-        None => format!(
-            "https://s3.{}.amazonaws.com",
-            settings.region().unwrap_or_default()
-        ),
+    let source = match source {
+        Some(source) => source,
+        None => {
+            let impatient = builder.clone().with_retry(target.limits.retry_of_credentials());
+            library(impatient.build().map_err(wrong)?.credentials().clone())
+        }
     };
-    let uri = address.parse::<Uri>();
-    let uri = uri.map_err(|error| format!("{address} is not a valid address: {error}"))?;
-    let route = Route {
-        host: uri.host().unwrap_or_default().into(),
-        proxy: Proxy::find(&settings, &uri)?,
-        address,
-        credentials: match &settings.credentials {
-            Some(from) => from.clone(),
-            None => "this machine's role".into(),
-        },
-    };
-    if let Some(proxy) = &route.proxy {
-        builder = builder.with_proxy_url(&proxy.url).with_proxy_excludes("");
-    }
-    let store = builder
-        .with_http_connector(Contact::new(url.to_string(), route, limits))
-        .with_retry(limits.retry())
-        .build()
-        .map_err(wrong)?;
-    let prefix = Path::from_url_path(url.path()).map_err(|error| error.to_string())?;
-    Ok(if prefix.as_ref().is_empty() {
-        Box::new(store)
-    } else {
-        Box::new(PrefixStore::new(store, prefix))
+    let contact = target.contact(&settings, ("AWS_ENDPOINT", address), &origin)?;
+    let credentials = Credentials::new(source, origin);
+    let builder = builder
+        .with_credentials(credentials.clone())
+        .with_http_connector(contact);
+    Ok(Connection {
+        store: Box::new(builder.with_retry(target.limits.retry()).build().map_err(wrong)?),
+        credentials,
     })
 }
 
-/// The first part of the URL, which S3 calls a bucket.
-fn place(url: &Url) -> Result<&str, String> {
-    if url.port().is_some() {
-        return Err("put the address of the store in AWS_ENDPOINT, and write s3://bucket/prefix".into());
-    }
-    let place = url.host_str().unwrap_or_default();
-    // It becomes part of the address of every request.
-    match !place.is_empty()
-        && place
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+/// The address of the bucket itself, which `endpoint` may already be. `None` for an IP address, which has no names
+/// below it.
+fn with_place(endpoint: &Url, place: &str) -> Option<Url> {
+    let host = endpoint.host_str()?;
+    if host == place
+        || host.starts_with(&format!("{place}."))
+        || trimmed(endpoint).ends_with(&format!("/{place}"))
     {
-        true => Ok(place),
-        false => Err(format!(
-            "{place:?} is not a valid S3 bucket name: use letters, digits, `-`, `_` and `.`"
+        return Some(endpoint.clone());
+    }
+    let Host::Domain(_) = endpoint.host()? else {
+        return None;
+    };
+    let mut address = endpoint.clone();
+    address.set_host(Some(&format!("{place}.{host}"))).ok()?;
+    Some(address)
+}
+
+fn region(settings: &Settings, has_endpoint: bool) -> Result<&str, String> {
+    match settings.first(&REGIONS) {
+        // Most other stores ignore the region, but Amazon redirects to the right one, which fails later.
+        None if has_endpoint => Ok(""),
+        None => Err(format!(
+            "{} is not set: set it to the region of the S3 bucket, such as eu-central-1; for a store other than \
+             Amazon's, set AWS_ENDPOINT",
+            REGIONS[0]
+        )),
+        // The region becomes part of a host name.
+        Some((_, region))
+            if region
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) =>
+        {
+            Ok(region)
+        }
+        Some((name, value)) => Err(format!(
+            "{}: write a region such as eu-central-1",
+            shown(name, value)
         )),
     }
-}
-
-/// Also accepts certificates that are signed by a CA in this file.
-fn trusting(mut client: ClientOptions, file: &str) -> Result<ClientOptions, String> {
-    let certificates = CertificateDer::pem_file_iter(file).map_err(|error| error.to_string())?;
-    let mut trusted = 0;
-    for certificate in certificates {
-        let certificate = certificate.map_err(|error| error.to_string())?;
-        // System CA bundles contain a few old certificates that TLS libraries cannot parse.
-        if RootCertStore::empty().add(certificate.clone()).is_ok() {
-            let certificate = Certificate::from_der(&certificate).map_err(|error| error.to_string())?;
-            client = client.with_root_certificate(certificate);
-            trusted += 1;
-        }
-    }
-    match trusted {
-        0 => Err("it contains no certificate in PEM format".into()),
-        _ => Ok(client),
-    }
-}
-
-/// The setting that the store's client rejects. The client's own errors do not name it.
-fn culprit(settings: &Settings) -> Option<&str> {
-    let credentials = AwsCredential {
-        key_id: String::new(),
-        secret_key: String::new(),
-        token: None,
-    };
-    let provider = Arc::new(StaticCredentialProvider::new(credentials));
-    let fails = |key, value| {
-        let alone = AmazonS3Builder::new()
-            .with_bucket_name("any")
-            .with_credentials(provider.clone());
-        alone.with_config(key, value).build().is_err()
-    };
-    settings
-        .known()
-        .find_map(|(key, name, value)| fails(key, value).then_some(name))
 }

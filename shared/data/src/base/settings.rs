@@ -1,18 +1,14 @@
-//! Checks the settings of an S3 store before the first request. The store's client panics on some invalid
+//! The settings of an object store, checked before the first request. The store's client panics on some invalid
 //! values, ignores others, and takes minutes to give up on the rest.
 
-use super::profile::{self, Profiles};
-use object_store::aws::AmazonS3ConfigKey;
+use super::{azure, google, s3};
+use imgcalc_shared::location::Cloud;
 use std::collections::BTreeMap;
+use std::str::FromStr;
 use url::Url;
 
 /// Name and value of an environment variable.
 pub(super) type Setting = (String, String);
-
-/// The variables for the store's address. The first one that is set is used, as in Amazon's own tools.
-const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
-
-const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
 /// The standard proxy variables, which other programs also use.
 pub(super) const PROXIES: [&str; 8] = [
@@ -26,46 +22,6 @@ pub(super) const PROXIES: [&str; 8] = [
     "no_proxy",
 ];
 
-/// The variables for an access key and its secret.
-pub(super) const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
-const TOKEN: &str = "AWS_SESSION_TOKEN";
-
-/// Pairs of settings that provide credentials only if both are set.
-const PAIRS: [[&str; 2]; 3] = [
-    KEYS,
-    ["AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"],
-    [
-        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-        "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
-    ],
-];
-
-/// Sends requests without credentials.
-pub(super) const SKIP_SIGNATURE: &str = "AWS_SKIP_SIGNATURE";
-
-const RELATIVE_URI: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
-
-/// Other settings that are addresses.
-const ADDRESSES: [&str; 4] = [
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    "AWS_ENDPOINT_URL_STS",
-    "AWS_METADATA_ENDPOINT",
-    "AWS_PROXY_URL",
-];
-
-/// Profile entries and the corresponding variables.
-const ENTRIES: [(&str, &str); 6] = [
-    ("aws_access_key_id", KEYS[0]),
-    ("aws_secret_access_key", KEYS[1]),
-    ("aws_session_token", TOKEN),
-    ("region", REGIONS[0]),
-    ("endpoint_url", ENDPOINTS[1]),
-    ("ca_bundle", "AWS_CA_BUNDLE"),
-];
-
-/// Profile entries for credentials that only Amazon's tools can obtain.
-const INDIRECT: [&str; 4] = ["credential_process", "role_arn", "sso_session", "sso_start_url"];
-
 pub(super) fn from_env() -> Vec<Setting> {
     let variables = std::env::vars_os().map(|(name, value)| {
         // Values that are not valid UTF-8 are rejected later, by the check.
@@ -74,71 +30,101 @@ pub(super) fn from_env() -> Vec<Setting> {
             value.to_string_lossy().into_owned(),
         )
     });
-    let mut settings: Vec<Setting> = variables
-        .filter(|(name, _)| name.starts_with("AWS_") || PROXIES.contains(&name.as_str()))
-        .collect();
-    for (name, path) in profile::FILES {
+    let prefixes = [Cloud::S3, Cloud::Google, Cloud::Azure].map(Cloud::variable_prefix);
+    let is_setting = |name: &str| {
+        prefixes.iter().any(|prefix| name.starts_with(prefix))
+            || PROXIES.contains(&name)
+            || name == azure::IDENTITY_ENDPOINT
+    };
+    let mut settings: Vec<Setting> = variables.filter(|(name, _)| is_setting(name)).collect();
+    let in_home = |(name, path)| (name, std::env::home_dir().map(|home| home.join::<&str>(path)));
+    for (name, file) in s3::FILES
+        .map(in_home)
+        .into_iter()
+        .chain([(google::FILE, google::default_file())])
+    {
         let set = settings
             .iter()
             .any(|(other, value)| other == name && !value.is_empty());
-        if let (false, Some(home)) = (set, std::env::home_dir()) {
-            settings.push((name.into(), home.join(path).to_string_lossy().into_owned()));
+        if let (false, Some(file)) = (set, file) {
+            settings.push((name.into(), file.to_string_lossy().into_owned()));
         }
     }
     settings
 }
 
-/// Valid settings. Errors never contain a secret.
+/// The settings for one store. Errors never contain a secret.
 pub(super) struct Settings {
+    cloud: Cloud,
     /// Keyed by variable name. No value is empty.
     values: BTreeMap<String, String>,
-    /// Where the credentials come from, as shown in messages. `None` if only the machine's metadata service
-    /// can provide them.
-    pub credentials: Option<String>,
-    /// `None` for Amazon's own store.
-    pub endpoint: Option<Url>,
 }
 
 impl Settings {
-    pub(super) fn check(given: &[Setting]) -> Result<Settings, String> {
-        let mut settings = Settings {
-            values: given.iter().cloned().collect(),
-            credentials: None,
-            endpoint: None,
-        };
+    pub(super) fn new(cloud: Cloud, given: &[Setting]) -> Settings {
+        let mut values: BTreeMap<String, String> = given.iter().cloned().collect();
         // In env files, a variable with an empty value counts as unset.
-        settings.values.retain(|_, value| !value.trim().is_empty());
-        for (name, value) in &settings.values {
-            check_text(name, value)?;
-        }
-        let profile = settings.add_profile()?;
-        settings.credentials = settings.find_credentials(profile)?;
-        settings.endpoint = settings.find_endpoint()?;
-        for name in ADDRESSES {
-            if let Some(value) = settings.get(name) {
+        values.retain(|_, value| !value.trim().is_empty());
+        Settings { cloud, values }
+    }
+
+    /// Checks the settings that the store's client knows as a `Key`, and those that are addresses. Variables that belong
+    /// to other programs are not checked.
+    pub(super) fn check<Key: FromStr>(&mut self, addresses: &[&str]) -> Result<(), String> {
+        self.known::<Key>()
+            .try_for_each(|(_, name, value)| check_text(name, value))?;
+        let proxy = self.own("PROXY_URL");
+        for name in addresses.iter().copied().chain([proxy.as_str()]) {
+            if let Some(value) = self.get(name) {
                 let address = address(name, value)?;
-                settings.values.insert(name.into(), trimmed(&address));
+                self.values.insert(name.into(), trimmed(&address));
             }
         }
-        settings.check_region()?;
-        Ok(settings)
+        Ok(())
+    }
+
+    pub(super) fn check_pair(&self, [one, other]: [&str; 2]) -> Result<(), String> {
+        let (set, missing) = match (self.get(one), self.get(other)) {
+            (Some(_), None) => (one, other),
+            (None, Some(_)) => (other, one),
+            _ => return Ok(()),
+        };
+        Err(format!("{set} is set, but {missing} is not: set both or neither"))
+    }
+
+    /// Adds a setting that does not come from its variable.
+    pub(super) fn add(&mut self, name: &str, value: &str) -> Result<(), String> {
+        check_text(name, value)?;
+        self.values.insert(name.into(), value.into());
+        Ok(())
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
     }
 
-    /// The settings that the store's client recognises.
-    pub(super) fn known(&self) -> impl Iterator<Item = (AmazonS3ConfigKey, &str, &str)> {
-        let known = self
-            .values
-            .iter()
-            .filter_map(|(name, value)| Some((key(name)?, name.as_str(), value.as_str())));
-        known.filter(|(key, name, _)| *key != AmazonS3ConfigKey::Bucket && !ENDPOINTS.contains(name))
+    pub(super) fn all(&self) -> Vec<Setting> {
+        self.values.clone().into_iter().collect()
     }
 
-    pub(super) fn region(&self) -> Option<&str> {
-        self.first(&REGIONS).map(|(_, region)| region)
+    /// This cloud's name for a setting that all of them have.
+    pub(super) fn own(&self, setting: &str) -> String {
+        format!("{}{setting}", self.cloud.variable_prefix())
+    }
+
+    /// The settings that the store's client recognises, with their names and values.
+    pub(super) fn known<Key: FromStr>(&self) -> impl Iterator<Item = (Key, &str, &str)> {
+        let own = self
+            .values
+            .iter()
+            .filter(|(name, _)| name.starts_with(self.cloud.variable_prefix()));
+        own.filter_map(|(name, value)| {
+            Some((
+                name.to_ascii_lowercase().parse().ok()?,
+                name.as_str(),
+                value.as_str(),
+            ))
+        })
     }
 
     pub(super) fn flag(&self, name: &str) -> Result<bool, String> {
@@ -153,175 +139,43 @@ impl Settings {
     }
 
     /// The first of several variables that is set, with its value.
-    pub(super) fn first(&self, names: &[&'static str]) -> Option<(&'static str, &str)> {
+    pub(super) fn first<'n>(&self, names: &[&'n str]) -> Option<(&'n str, &str)> {
         names.iter().find_map(|name| Some((*name, self.get(name)?)))
     }
 
-    fn has_all(&self, names: &[&str]) -> bool {
+    pub(super) fn has_all(&self, names: &[&str]) -> bool {
         names.iter().all(|name| self.get(name).is_some())
     }
 
-    /// Fills gaps from the profile. Returns its name if the credentials come from it.
-    fn add_profile(&mut self) -> Result<Option<String>, String> {
-        let given = self.first(&[KEYS[0], KEYS[1], TOKEN]).is_some()
-            || PAIRS.iter().any(|pair| self.has_all(pair))
-            || self.get(RELATIVE_URI).is_some()
-            || self.flag(SKIP_SIGNATURE)?;
-        let name = self.get("AWS_PROFILE").unwrap_or(profile::DEFAULT).to_string();
-        let files: Vec<String> = profile::FILES
-            .iter()
-            .filter_map(|(file, _)| self.values.get(*file).cloned())
-            .collect();
-        let profiles = Profiles::read(files.iter().map(String::as_str))?;
-        let Some(profile) = profiles.get(&name) else {
-            if given || self.get("AWS_PROFILE").is_none() {
-                return Ok(None);
-            }
-            let known = match profiles.names() {
-                names if names.is_empty() => "there are no profiles".to_string(),
-                names => format!("{} hold {}", files.join(" and "), names.join(", ")),
-            };
-            return Err(format!(
-                "AWS_PROFILE is {name:?}, but {known}; name an existing profile, or set {} and {}",
-                KEYS[0], KEYS[1]
-            ));
-        };
-        for (entry, variable) in ENTRIES {
-            let groups: [&[&'static str]; 2] = [&ENDPOINTS, &REGIONS];
-            let same = groups.into_iter().find(|names| names.contains(&variable));
-            let is_credential = KEYS.contains(&variable) || variable == TOKEN;
-            let replaced = self.first(same.unwrap_or(&[variable])).is_some() || (given && is_credential);
-            if let (false, Some(value)) = (replaced, profile.get(entry).filter(|value| !value.is_empty())) {
-                check_text(variable, value).map_err(|error| format!("in the profile {name:?}, {error}"))?;
-                self.values.insert(variable.into(), value.clone());
-            }
-        }
-        if given {
-            return Ok(None);
-        }
-        if let (false, Some(entry)) = (
-            self.has_all(&KEYS),
-            INDIRECT.iter().find(|entry| profile.contains_key(**entry)),
-        ) {
-            return Err(format!(
-                "the profile {name:?} gets its credentials through {entry}, which only Amazon's tools can do; run \
-                 eval \"$(aws configure export-credentials --profile {name} --format env)\" first"
-            ));
-        }
-        Ok(self.has_all(&KEYS).then_some(name))
-    }
-
-    /// Finds out where the credentials come from. `None` if no setting names a source.
-    fn find_credentials(&self, profile: Option<String>) -> Result<Option<String>, String> {
-        if self.flag(SKIP_SIGNATURE)? {
-            return Ok(Some(SKIP_SIGNATURE.into()));
-        }
-        if let Some(name) = profile {
-            return Ok(Some(format!("the profile {name:?}")));
-        }
-        let half = |pair: &[&'static str; 2]| {
-            let (set, missing) = match (self.get(pair[0]), self.get(pair[1])) {
-                (Some(_), None) => (pair[0], pair[1]),
-                (None, Some(_)) => (pair[1], pair[0]),
-                _ => return None,
-            };
-            Some(format!("{set} is set, but {missing} is not: set both or neither"))
-        };
-        // Keys take precedence over everything else, so there is no fallback if one of the two is missing.
-        if let Some(error) = half(&KEYS) {
-            return Err(error);
-        }
-        if let Some(pair) = PAIRS.iter().find(|pair| self.has_all(*pair)) {
-            return Ok(Some(pair.join(" and ")));
-        }
-        if let Some(path) = self.get(RELATIVE_URI) {
-            let uri: Result<http::Uri, _> = format!("http://localhost{path}").parse();
-            return match path.starts_with('/') && uri.is_ok() {
-                true => Ok(Some(RELATIVE_URI.into())),
-                false => Err(format!(
-                    "{}: write a path such as /v2/credentials",
-                    shown(RELATIVE_URI, path)
-                )),
-            };
-        }
-        if let Some(error) = PAIRS.iter().find_map(half) {
-            return Err(error);
-        }
-        let set = format!("set {} and {}, or AWS_PROFILE", KEYS[0], KEYS[1]);
-        if self.get(TOKEN).is_some() {
-            return Err(format!(
-                "{TOKEN} is set, but AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not: set all three or none"
-            ));
-        }
-        if self.flag("AWS_EC2_METADATA_DISABLED")? {
-            return Err(format!("there are no credentials: {set}"));
-        }
-        Ok(None)
-    }
-
-    fn find_endpoint(&self) -> Result<Option<Url>, String> {
-        let http_allowed = self.flag("AWS_ALLOW_HTTP")?;
-        let Some((name, value)) = self.first(&ENDPOINTS) else {
+    /// The store's address, from the first of these variables that is set.
+    pub(super) fn endpoint(&self, names: &[&str]) -> Result<Option<Url>, String> {
+        let allow_http = self.own("ALLOW_HTTP");
+        let http_allowed = self.flag(&allow_http)?;
+        let Some((name, value)) = self.first(names) else {
             return Ok(None);
         };
         let url = address(name, value)?;
-        if url.scheme() == "http" && !http_allowed {
-            return Err(format!(
-                "{}, which is not encrypted: use https://, or allow it with AWS_ALLOW_HTTP=true",
-                shown(name, value)
-            ));
-        }
-        if url.query().is_some() || url.fragment().is_some() {
-            return Err(format!(
-                "{}: keep only the part before the `?` or `#`",
-                shown(name, value)
-            ));
-        }
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err(format!(
-                "{}: credentials do not belong there; set {} and {}",
-                shown(name, value),
-                KEYS[0],
-                KEYS[1]
-            ));
-        }
-        Ok(Some(url))
-    }
-
-    fn check_region(&self) -> Result<(), String> {
-        let Some((name, value)) = self.first(&REGIONS) else {
-            // Most other stores ignore the region, but Amazon redirects to the right one, which fails later.
-            return match &self.endpoint {
-                Some(_) => Ok(()),
-                None => Err(format!(
-                    "{} is not set: set it to the region of the S3 bucket, such as eu-central-1; for a store other than \
-                     Amazon's, set AWS_ENDPOINT",
-                    REGIONS[0]
-                )),
-            };
+        let remedy = if url.scheme() == "http" && !http_allowed {
+            format!(", which is not encrypted: use https://, or allow it with {allow_http}=true")
+        } else if url.query().is_some() || url.fragment().is_some() {
+            ": keep only the part before the `?` or `#`".into()
+        } else if !url.username().is_empty() || url.password().is_some() {
+            ": credentials do not belong there; they have their own variables".into()
+        } else {
+            return Ok(Some(url));
         };
-        // The region becomes part of a host name.
-        match value
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-        {
-            true => Ok(()),
-            false => Err(format!(
-                "{}: write a region such as eu-central-1",
-                shown(name, value)
-            )),
-        }
+        Err(shown(name, value) + &remedy)
     }
 }
 
-fn key(name: &str) -> Option<AmazonS3ConfigKey> {
-    name.to_ascii_lowercase().parse().ok()
-}
-
-/// Fails if a value cannot be what the user meant. Variables that belong to other programs are not checked.
-fn check_text(name: &str, value: &str) -> Result<(), String> {
-    // A path may contain anything, and a certificate has several lines.
-    if key(name).is_none() || name.ends_with("_FILE") || name.ends_with("_CERTIFICATE") {
+/// Fails if a value cannot be what the user meant.
+pub(super) fn check_text(name: &str, value: &str) -> Result<(), String> {
+    // A path may contain anything, and a certificate or a key file has several lines.
+    if name.ends_with("_FILE")
+        || name.ends_with("_CERTIFICATE")
+        || name.ends_with("_CA_BUNDLE")
+        || is_google_key(name)
+    {
         return Ok(());
     }
     let wrong = |how: &str| Err(format!("{}: {how}", shown(name, value)));
@@ -341,7 +195,7 @@ fn check_text(name: &str, value: &str) -> Result<(), String> {
 }
 
 /// Parses the address of a server.
-pub(super) fn address(name: &str, value: &str) -> Result<Url, String> {
+fn address(name: &str, value: &str) -> Result<Url, String> {
     let wrong = |how: String| format!("{}: {how}", shown(name, value));
     let lower = value.to_ascii_lowercase();
     if !lower.starts_with("http://") && !lower.starts_with("https://") {
@@ -367,13 +221,22 @@ pub(super) fn trimmed(url: &Url) -> String {
     url.as_str().trim_end_matches('/').to_string()
 }
 
+/// Whether a variable holds a file with Google's credentials, or its path.
+fn is_google_key(name: &str) -> bool {
+    name == google::FILE || name.starts_with("GOOGLE_SERVICE_ACCOUNT")
+}
+
 /// Shows a setting with its value, unless the value is secret.
-fn shown(name: &str, value: &str) -> String {
-    if name.contains("KEY") || (name.contains("TOKEN") && !name.ends_with("_FILE")) {
+pub(super) fn shown(name: &str, value: &str) -> String {
+    if ["KEY", "SECRET", "TOKEN"].iter().any(|word| name.contains(word)) && !name.ends_with("_FILE") {
         return format!("the value of {name} is invalid");
     }
-    match value.rsplit_once('@') {
-        Some((_, host)) => format!("{name} is \"…@{host}\""),
-        None => format!("{name} is {value:?}"),
-    }
+    // An address may have a password in front of its host, and a signature in its query.
+    let value = value
+        .rsplit_once('@')
+        .map_or(value.into(), |(_, host)| format!("…@{host}"));
+    let value = value
+        .split_once('?')
+        .map_or(value.clone(), |(address, _)| format!("{address}?…"));
+    format!("{name} is {value:?}")
 }

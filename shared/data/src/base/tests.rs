@@ -1,4 +1,4 @@
-//! Tests that need no store. `tests/base_conformance.rs` tests what every store must do.
+//! Tests that need no store. `tests/integration/base_conformance.rs` tests what every store must do.
 
 use super::*;
 use imgcalc_shared::task::FailureClass;
@@ -235,7 +235,7 @@ fn credentials_come_from_the_keys_a_profile_or_a_service() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("credentials");
     let profiles = "[default]\naws_access_key_id = a\n[prod]\naws_access_key_id = a\naws_secret_access_key = hush\n\
-                    region = eu-west-1\n[sso]\nsso_session = x\n";
+                    region = eu-west-1\n[sso]\nsso_session = x\nservices = own\n";
     std::fs::write(&file, profiles).unwrap();
     let file = file.to_str().unwrap();
     let without = [
@@ -260,9 +260,13 @@ fn credentials_come_from_the_keys_a_profile_or_a_service() {
     .unwrap();
     for (more, says) in [
         (&[files, ("AWS_PROFILE", "pord")], "default, prod, sso"),
+        (&[files, ("AWS_PROFILE", "sso")], "no section [services own]"),
         (
-            &[files, ("AWS_PROFILE", "sso")],
-            "export-credentials --profile sso",
+            &[
+                region,
+                ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://other.invalid/keys"),
+            ],
+            "need https://",
         ),
         (&[files, region], "AWS_SECRET_ACCESS_KEY is not"),
         (&[region, ("AWS_PROFILE", "prod")], "AWS_PROFILE is \"prod\""),

@@ -56,7 +56,8 @@ pub(super) async fn read_range(
     read_pieces(store, path, existing, meta.e_tag, limits, meter).await
 }
 
-/// Reads the last `bytes` bytes of an object (all of it if it is shorter) and its version in one request.
+/// Reads the last `bytes` bytes of an object (all of it if it is shorter) and its version. This takes one
+/// request, or two on Azure, which cannot count from the end.
 pub(super) async fn read_end(
     store: &dyn ObjectStore,
     path: &Path,
@@ -68,7 +69,19 @@ pub(super) async fn read_end(
         ..GetOptions::default()
     };
     meter.request();
-    let got = store.get_opts(path, options).await?;
+    let got = match store.get_opts(path, options).await {
+        Err(object_store::Error::NotSupported { .. }) => {
+            let meta = store.head(path).await?;
+            let options = GetOptions {
+                range: (meta.size > bytes).then(|| GetRange::Bounded(meta.size - bytes..meta.size)),
+                if_match: meta.e_tag,
+                ..GetOptions::default()
+            };
+            meter.request();
+            store.get_opts(path, options).await?
+        }
+        got => got?,
+    };
     let version = ObjectVersion {
         length: got.meta.size,
         tag: got.meta.e_tag.clone(),

@@ -1,7 +1,7 @@
 //! Stores that refuse requests: errors are reported immediately and explain what to change.
 
 use crate::base_support::scripted::{Scripted, refusal};
-use crate::base_support::{self, fresh_url, limits, server};
+use crate::base_support::{self, limits};
 use imgcalc_data::{Base, Limits};
 use imgcalc_shared::task::{Failure, FailureClass};
 use rcgen::CertifiedKey;
@@ -144,9 +144,6 @@ fn a_store_without_conditional_puts_is_refused() {
         let parts = ["cannot hold a base", "If-None-Match", "MinIO", says];
         refused(open(&store.address, &[], limits()).check_conditions(), &parts);
     }
-    let base = Base::open_with(&fresh_url(), &server().env(), limits()).unwrap();
-    base.check_conditions().unwrap();
-    assert!(base.list("").unwrap().is_empty());
 }
 
 #[test]

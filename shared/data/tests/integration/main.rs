@@ -1,7 +1,9 @@
 //! The integration tests of this crate. They are one program, because each program is linked separately.
 
 mod base_cache;
+mod base_clouds;
 mod base_conformance;
+mod base_credentials;
 mod base_faults;
 mod base_refusals;
 mod base_support;

@@ -125,8 +125,16 @@ class Footer:
     def planes(self, prefix: npt.NDArray[np.uint8], format: Format) -> npt.NDArray[np.int16]:
         """Decodes all images to planes (images x channels x rows x columns) from the first bytes of the object."""
 
-def location(text: str, folder: str, home: str | None) -> tuple[str, Path | None, tuple[str, str] | None]:
-    """Parses a path or a URL. Returns the URL, and either the folder or the S3 bucket and prefix."""
+def location(text: str, folder: str, home: str | None) -> tuple[str, Path | None, bool]:
+    """Parses a path or a URL. Returns the URL, the folder if it is one, and whether it is in an object store."""
+
+class Store:
+    """A connection to an object store, for the process that opened it."""
+
+    def __new__(cls, url: str, exporter: str | None) -> Store: ...
+    def get(self, key: str) -> npt.NDArray[np.uint8]: ...
+    def get_range(self, key: str, start: int, end: int) -> npt.NDArray[np.uint8]: ...
+    def list(self, folder: str) -> dict[str, int]: ...
 
 def folder_url(folder: str | Path) -> str:
     """Returns the URL of a folder."""

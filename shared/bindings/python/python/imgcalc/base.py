@@ -135,13 +135,12 @@ class Folder(Base):
 
 
 def open_base(base: str | os.PathLike[str] | Base) -> Base:
-    """Opens a folder, given as a path or as `file:///folder`, or `s3://bucket/prefix`.
+    """Opens a folder, given as a path or as `file:///folder`, or an `s3://`, `gs://` or `az://` URL.
 
     A string is parsed as the programs parse it: `~/` stands for the home folder, and `%20` in a URL for a space. A
     `pathlib.Path` is used as it is.
 
-    Access to an object store is configured with the same `AWS_*` environment variables as for workers, and requires the
-    extra `imgcalc[s3]`.
+    Access to an object store is configured with the same environment variables as for workers.
     """
     if isinstance(base, Base):
         return base
@@ -149,17 +148,17 @@ def open_base(base: str | os.PathLike[str] | Base) -> Base:
         base = folder_url(Path(base).absolute())
     home = os.path.expanduser("~")
     try:
-        url, folder, store = location(base, os.getcwd(), home if os.path.isabs(home) else None)
+        url, folder, is_store = location(base, os.getcwd(), home if os.path.isabs(home) else None)
     except ValueError as error:
         # The text is not echoed, because it may contain a password.
         raise StorageError(f"this is not a valid base location: {error}") from None
     if folder is not None:
         return Folder(url, os.fspath(folder))
-    if store is not None:
-        from .s3 import Store
+    if is_store:
+        from .store import Store
 
-        return Store(url, *store)
-    raise StorageError(f"{url} exists only in the memory of one program; use a folder or s3://bucket/prefix")
+        return Store(url)
+    raise StorageError(f"{url} exists only in the memory of one program; use a folder or an object store")
 
 
 def _checked(key: str) -> str:

@@ -40,7 +40,7 @@ class Dataset:
     >>> planes, labels = ds.arrays()                 # all images: int16 of (len(ds), *ds.shape), int64 of (len(ds),)
     >>> for planes, labels in ds.row_groups(): ...   # the same, about a thousand images at a time
 
-    `base` is a folder or `s3://bucket/prefix`, as described in :func:`open_base`. `name` is the name or digest of a
+    `base` is a folder or the URL of a store, as described in :func:`open_base`. `name` is the name or digest of a
     dataset; it can be omitted if the base contains only one. `format` can also be the result of :meth:`Build.best`.
     `split` is train, validation or test. `images=n` selects n consecutive images that are a representative sample of the
     split. `images="stored"` selects all images that have columns; a build creates columns only for the images that it

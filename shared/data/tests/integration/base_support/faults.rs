@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How often a hanging connection checks whether the proxy was dropped.
 const POLL: Duration = Duration::from_millis(50);
@@ -18,6 +18,9 @@ pub enum Fault {
     Status(u16),
     /// 503 with Retry-After; the store receives nothing.
     Overloaded,
+    /// S3's refusal of expired credentials, under any plan, if the session token is `until-SECONDS` with a time since
+    /// 1970 that has passed.
+    Expired,
     /// The client never gets a response; the store receives nothing.
     Hang,
     /// The connection closes immediately; the store receives nothing.
@@ -191,11 +194,20 @@ fn serve(shared: &Shared, mut client: TcpStream) -> io::Result<()> {
         return Ok(());
     };
     let fault = shared.decide(head.lines().next().unwrap_or_default());
+    let fault = has_expired(&head).then_some(Fault::Expired).or(fault);
     match fault {
+        Some(Fault::Expired) => {
+            let body = if head.starts_with("HEAD") {
+                ""
+            } else {
+                "<Error><Code>ExpiredToken</Code></Error>"
+            };
+            return refuse(&mut client, 400, "", body);
+        }
         Some(Fault::Close) => return client.shutdown(Shutdown::Both),
         Some(Fault::Hang) => return hang(shared, &mut client),
-        Some(Fault::Overloaded) => return refuse(&mut client, 503, "Retry-After: 1\r\n"),
-        Some(Fault::Status(status)) => return refuse(&mut client, status, ""),
+        Some(Fault::Overloaded) => return refuse(&mut client, 503, "Retry-After: 1\r\n", ""),
+        Some(Fault::Status(status)) => return refuse(&mut client, status, "", ""),
         Some(Fault::CutAnswer | Fault::LoseAnswer) | None => {}
     }
     let mut store = TcpStream::connect(&shared.store)?;
@@ -226,9 +238,17 @@ fn serve(shared: &Shared, mut client: TcpStream) -> io::Result<()> {
     client.shutdown(Shutdown::Both)
 }
 
-fn refuse(client: &mut TcpStream, status: u16, headers: &str) -> io::Result<()> {
-    let answer =
-        format!("HTTP/1.1 {status} Fault\r\n{headers}Content-Length: 0\r\nConnection: close\r\n\r\n");
+fn has_expired(head: &str) -> bool {
+    let end =
+        field(head, "x-amz-security-token").and_then(|token| token.strip_prefix("until-")?.parse().ok());
+    end.is_some_and(|end| UNIX_EPOCH + Duration::from_secs(end) <= SystemTime::now())
+}
+
+fn refuse(client: &mut TcpStream, status: u16, headers: &str, body: &str) -> io::Result<()> {
+    let length = body.len();
+    let answer = format!(
+        "HTTP/1.1 {status} Fault\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+    );
     client.write_all(answer.as_bytes())?;
     client.shutdown(Shutdown::Both)
 }

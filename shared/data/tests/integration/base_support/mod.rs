@@ -1,12 +1,13 @@
-//! Helpers for the base tests: bases of all kinds, a real S3 server, and a proxy that injects faults.
+//! Helpers for the base tests: servers for all kinds of store, and a proxy that injects faults.
 #![allow(dead_code)]
 
+pub mod emulator;
 pub mod faults;
 pub mod http;
 pub mod scripted;
 pub mod server;
 
-use imgcalc_data::{Base, Limits};
+use imgcalc_data::Limits;
 use server::S3Server;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -48,15 +49,30 @@ pub fn impatient() -> Limits {
     }
 }
 
-/// Runs a check on an empty base of every kind.
-pub fn everywhere(check: impl Fn(&Base)) {
-    let _server_output = ServerOutput;
-    let folder = tempfile::tempdir().unwrap();
-    let disk = format!("file://{}/a new folder", folder.path().display());
-    for url in ["memory://".to_string(), disk, fresh_url()] {
-        eprintln!("on {url}");
-        check(&Base::open_with(&url, &server().env(), limits()).unwrap());
+/// Settings with which a store of any cloud may use plain HTTP, and asks no proxy and no real metadata service. Google's
+/// metadata service cannot be replaced in this way, so `more` must have credentials for a `gs://` base.
+pub fn offline(more: &[(&str, &str)]) -> Vec<(String, String)> {
+    let nowhere = "http://127.0.0.1:1";
+    let mut settings = Vec::new();
+    for cloud in ["AWS", "GOOGLE", "AZURE"] {
+        let own = [
+            ("ALLOW_HTTP", "true"),
+            ("PROXY_URL", nowhere),
+            ("PROXY_EXCLUDES", "127.0.0.1"),
+        ];
+        settings.extend(own.map(|(name, value)| (format!("{cloud}_{name}"), value.to_string())));
     }
+    let services = [
+        ("AWS_METADATA_ENDPOINT", nowhere),
+        ("AZURE_MSI_ENDPOINT", nowhere),
+    ];
+    settings.extend(
+        services
+            .iter()
+            .chain(more)
+            .map(|(name, value)| (name.to_string(), value.to_string())),
+    );
+    settings
 }
 
 /// Prints the server's most recent output if the test fails.

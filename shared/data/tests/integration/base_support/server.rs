@@ -149,6 +149,8 @@ pub fn env(address: &str) -> Vec<(String, String)> {
         ("AWS_ACCESS_KEY_ID", "test-key".into()),
         ("AWS_SECRET_ACCESS_KEY", "test-secret".into()),
         ("AWS_REGION", "us-east-1".into()),
+        // If a test removes the keys, no real metadata service is asked.
+        ("AWS_METADATA_ENDPOINT", "http://127.0.0.1:1".into()),
         // The environment may name an HTTP proxy, which cannot reach the loopback interface. This setting
         // replaces it, and the next one excludes this address.
         ("AWS_PROXY_URL", "http://127.0.0.1:1".into()),
