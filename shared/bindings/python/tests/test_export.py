@@ -9,6 +9,8 @@ import warnings
 
 import pytest
 
+import imgcalc.export
+
 
 def export(client, build, tracker: str, place, *more: str) -> int:
     """Returns the number of trainings that were exported."""
@@ -88,6 +90,11 @@ def test_mlflow_has_one_run_for_each_training(client, build, trainings, tmp_path
         assert run.data.metrics["accuracy"] == training["accuracy"]
         assert run.data.metrics.get("bytes") == (training["bytes"] if training["input"].startswith("1x1-") else None)
         assert float(run.data.params["hyper.learning_rate"]) == training["hyper"]["learning_rate"]
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        reader.delete_experiment(runs[0].info.experiment_id)
+        with pytest.raises(imgcalc.BuildError, match="was deleted.*mlflow experiments restore"):
+            imgcalc.export.export(build, "mlflow", place)
 
 
 def test_wandb_has_one_run_for_each_training(client, build, trainings, tmp_path):

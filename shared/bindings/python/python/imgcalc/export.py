@@ -84,6 +84,11 @@ class _MLflow:
 
         self._client = mlflow.MlflowClient(place)
         found = self._client.get_experiment_by_name(build)
+        if found and found.lifecycle_stage == "deleted":
+            raise BuildError(
+                f"the MLflow experiment {build} was deleted, but its name is still taken: restore it with "
+                f"`mlflow experiments restore --experiment-id {found.experiment_id}`, or remove it for good with `mlflow gc`"
+            )
         self._experiment = found.experiment_id if found else self._client.create_experiment(build)
         self._known = set()
         token = None
