@@ -15,7 +15,7 @@ use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Base to examine: file:///folder or s3://bucket/prefix [default: the bases of all builds].
+    /// Base to examine: a file://, s3://, gs:// or az:// URL [default: the bases of all builds].
     #[arg(long, value_name = "URL")]
     base: Vec<String>,
     #[command(flatten)]

@@ -56,7 +56,7 @@ pub(super) struct Args {
     /// Name of the dataset and the build [default: that of the folder].
     #[arg(long)]
     name: Option<String>,
-    /// Base for the dataset and the nets: a folder or s3://bucket/prefix [default: `base` in the data directory].
+    /// Base for the dataset and the nets: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
     #[arg(long)]
     base: Option<String>,
     /// Number of local workers [default: one with a GPU; otherwise the square root of the number of cores].

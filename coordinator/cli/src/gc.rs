@@ -17,7 +17,7 @@ use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Base to clean up: file:///folder or s3://bucket/prefix [default: the bases of all builds].
+    /// Base to clean up: a file://, s3://, gs:// or az:// URL [default: the bases of all builds].
     #[arg(long, value_name = "URL")]
     base: Vec<String>,
     /// Keep everything that was written or replaced more recently than this, because other programs may still be using it.

@@ -12,7 +12,7 @@ pub(super) struct Args {
     /// File to inspect: columns, pixels, an .ic image, a dataset manifest or weights; with --base, a key in
     /// that base or the name of a dataset.
     what: String,
-    /// Base that contains the key: a folder or s3://bucket/prefix.
+    /// Base that contains the key: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: Option<String>,
     /// For a dataset manifest in a base, also read and check every object that it names.

@@ -31,7 +31,7 @@ pub(super) struct FileArgs {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct RelocateArgs {
-    /// Where the base was: file:///folder or s3://bucket/prefix.
+    /// Where the base was: a file://, s3://, gs:// or az:// URL.
     #[arg(value_name = "OLD")]
     old: String,
     /// Where it is now.

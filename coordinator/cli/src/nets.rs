@@ -54,7 +54,7 @@ struct ListArgs {
     /// Number of classes, which is the number of outputs of the nets.
     #[arg(long, value_name = "N", default_value_t = 1000)]
     classes: u16,
-    /// Also list the nets that were added to this base: a folder or s3://bucket/prefix.
+    /// Also list the nets that were added to this base: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: Option<String>,
     #[command(flatten)]
@@ -65,7 +65,7 @@ struct ListArgs {
 struct AddArgs {
     /// TorchScript file written by export_net.py.
     file: PathBuf,
-    /// Base to add the net to: a folder or s3://bucket/prefix.
+    /// Base to add the net to: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: String,
     /// Name of the net in specs; an existing name is reassigned to this file.

@@ -46,7 +46,7 @@ struct NamedArgs {
     /// Names of the items to remove, as listed by `imgcalc df`.
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// Base that holds them: file:///folder or s3://bucket/prefix.
+    /// Base that holds them: a file://, s3://, gs:// or az:// URL.
     #[arg(long, value_name = "URL")]
     base: String,
     /// Remove them even if builds use them. Those builds keep their results, but cannot run any more trainings.

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Args {
-    /// List the weights that were added to this base: a folder or s3://bucket/prefix.
+    /// List the weights that were added to this base: a folder or an s3://, gs:// or az:// URL.
     #[arg(long, required = true)]
     base: Option<String>,
     #[command(flatten)]
@@ -35,7 +35,7 @@ struct AddArgs {
     /// OWNER/NAME@REVISION; or the name of
     /// torchvision's weights for the net, such as torchvision:DEFAULT.
     file: PathBuf,
-    /// Base to add the weights to: a folder or s3://bucket/prefix.
+    /// Base to add the weights to: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: String,
     /// Name of the weights in specs; if the name exists, it refers to this file from then on.

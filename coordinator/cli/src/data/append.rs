@@ -12,7 +12,7 @@ use serde_json::json;
 pub(super) struct Args {
     #[command(flatten)]
     source: SourceArgs,
-    /// Base that holds the dataset: a folder or s3://bucket/prefix.
+    /// Base that holds the dataset: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: String,
     /// Name of the dataset. The images get its size, its fit and its columns, and must have its classes. They are training images,

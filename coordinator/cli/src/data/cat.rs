@@ -14,7 +14,7 @@ use std::path::PathBuf;
 pub(super) struct Args {
     /// File to read; with --base, a key in that base.
     what: String,
-    /// Base that contains the key: a folder or s3://bucket/prefix.
+    /// Base that contains the key: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: Option<String>,
     /// Number of anti-diagonals to print [default: all that are stored].

@@ -23,7 +23,7 @@ pub(super) struct Args {
     /// The format, for example 1x1-b16-k8-q50; several are separated by commas.
     #[arg(long, required = true, value_delimiter = ',')]
     format: Vec<Format>,
-    /// Base that holds the dataset: a folder or s3://bucket/prefix [default: that of the latest build on it].
+    /// Base that holds the dataset: a folder or an s3://, gs:// or az:// URL [default: that of the latest build on it].
     #[arg(long)]
     base: Option<String>,
     /// Give the work to the workers, as tasks of this build on the dataset [default: with --to, the latest one; otherwise the work

@@ -21,7 +21,7 @@ pub(super) struct Args {
     /// Show how the source is understood, and write nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Base to write the dataset to: a folder or s3://bucket/prefix.
+    /// Base to write the dataset to: a folder or an s3://, gs:// or az:// URL.
     #[arg(long, required_unless_present = "dry_run")]
     base: Option<String>,
     /// Name of the dataset; an existing name is reassigned to the new dataset.

@@ -12,7 +12,7 @@ use imgcalc_shared::format::{Family, Format};
 pub(super) struct Args {
     /// Name of the dataset.
     name: String,
-    /// Base that contains the dataset: a folder or s3://bucket/prefix.
+    /// Base that contains the dataset: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: String,
     /// Show only columns of this family, SAMPLING-bBLOCK, for example 1x1-b8.

@@ -11,7 +11,7 @@ use imgcalc_data::verify::Verified;
 pub(super) struct Args {
     /// Name of the dataset.
     name: String,
-    /// Base that contains the dataset: a folder or s3://bucket/prefix.
+    /// Base that contains the dataset: a folder or an s3://, gs:// or az:// URL.
     #[arg(long)]
     base: String,
     #[command(flatten)]
