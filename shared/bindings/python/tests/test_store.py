@@ -99,6 +99,9 @@ def test_a_role_is_assumed_without_the_aws_program(url, monkeypatch, tmp_path):
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     monkeypatch.setenv("PATH", str(tmp_path))
     assert imgcalc.open_base(url).list("columns")
+    monkeypatch.setenv("AWS_PROFILE", "missing")
+    with pytest.raises(imgcalc.StorageError, match='AWS_PROFILE is "missing"'):
+        imgcalc.open_base(url)
 
 
 @pytest.mark.parametrize(
@@ -114,14 +117,13 @@ def test_a_role_is_assumed_without_the_aws_program(url, monkeypatch, tmp_path):
         ("AWS_REGION", "us-east-1\n", "line break"),
         ("AWS_SECRET_ACCESS_KEY", "", "set both"),
         ("AWS_SECRET_ACCESS_KEY", "hush ", "remove the space"),
-        ("AWS_PROFILE", "missing", "missing"),
     ],
 )
 def test_invalid_settings_are_refused_with_the_remedy(place, monkeypatch, variable, value, says):
     monkeypatch.setenv(variable, value)
     with pytest.raises(imgcalc.StorageError, match=says) as error:
         imgcalc.open_base(place)
-    assert variable in str(error.value) or variable == "AWS_PROFILE"
+    assert variable in str(error.value)
     assert "hush" not in str(error.value)
 
 

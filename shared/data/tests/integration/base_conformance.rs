@@ -6,9 +6,12 @@ use bytes::Bytes;
 use imgcalc_data::Base;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 const WRITERS: u32 = 8;
 const RACES: u32 = 10;
+/// No further race begins after this time. SeaweedFS makes each writer that loses wait for a second.
+const RACING_MAX: Duration = Duration::from_secs(5);
 
 /// What every base must do. Each check gets an empty one.
 const CHECKS: [fn(&Base); 12] = [
@@ -29,7 +32,7 @@ const CHECKS: [fn(&Base); 12] = [
 /// `url` gives a different base for each name.
 fn check_all(url: impl Fn(&str) -> String, settings: &[(String, String)]) {
     for (number, check) in CHECKS.iter().enumerate() {
-        let start = std::time::Instant::now();
+        let start = Instant::now();
         check(&Base::open_with(&url(&format!("check {number}/base")), settings, limits()).unwrap());
         eprintln!("check {number} took {:.1?}", start.elapsed());
     }
@@ -296,7 +299,8 @@ fn a_reader_sees_the_old_large_object_or_the_new_one(base: &Base) {
 }
 
 fn exactly_one_of_several_concurrent_writers_creates_a_key(base: &Base) {
-    for race in 0..RACES {
+    let start = Instant::now();
+    for race in (0..RACES).take_while(|_| start.elapsed() < RACING_MAX) {
         let key = format!("races/{race}");
         let own = |writer: u32| format!("writer {writer}").into_bytes();
         let won: Vec<bool> = std::thread::scope(|scope| {
@@ -332,7 +336,7 @@ fn only_objects_that_were_not_written_again_are_swept(base: &Base) {
     assert_eq!(listed.len(), 30);
     assert!(listed.iter().all(|object| object.bytes == 7));
     // For a single object, stores report the modification time in whole seconds.
-    std::thread::sleep(std::time::Duration::from_millis(1_000));
+    std::thread::sleep(Duration::from_millis(1_000));
     base.put("old/07", vec![2]).unwrap();
     base.put("new", vec![3]).unwrap();
     base.delete("old/08").unwrap();
