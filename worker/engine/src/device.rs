@@ -165,9 +165,14 @@ pub(crate) struct FreesMemory;
 
 impl Drop for FreesMemory {
     fn drop(&mut self) {
-        if device().is_cuda() {
-            native::free_unused();
-        }
+        free_unused_memory();
+    }
+}
+
+/// Returns the GPU memory that libtorch keeps for later tensors to the driver, so that it counts as free.
+pub fn free_unused_memory() {
+    if device().is_cuda() {
+        native::free_unused();
     }
 }
 

@@ -30,7 +30,8 @@ mod weights;
 pub use augment::augment_times;
 pub use data::{Blocks, Feed, Feeds, Mix, Planes, Stream};
 pub use device::{
-    DeviceMemory, device_memory, device_name, fingerprint, gpu_bus, gpus, load_cuda, set_threads, try_gpu,
+    DeviceMemory, device_memory, device_name, fingerprint, free_unused_memory, gpu_bus, gpus, load_cuda,
+    set_threads, try_gpu,
 };
 pub use driver::{CudaVersion, Driver, Gpu};
 pub use embed::embed;

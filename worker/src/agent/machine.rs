@@ -30,15 +30,15 @@ pub(super) async fn hardware(
         .args(["--devices", &devices.to_string()])
         .envs(gpus.map(|gpus| (gpus::VISIBLE, gpus)))
         .stdin(Stdio::null())
-        .stderr(Stdio::inherit())
         .output()
         .await?;
     let text = String::from_utf8_lossy(&output.stdout).trim().to_string();
     if output.status.success() && !text.is_empty() && text.len() <= 256 {
         return Ok(text);
     }
-    Err(std::io::Error::other(format!(
-        "`hardware` printed no hardware class ({})",
-        output.status
-    )))
+    let said = String::from_utf8_lossy(&output.stderr);
+    Err(std::io::Error::other(match said.lines().last() {
+        Some(reason) => reason.trim_start_matches("error: ").to_string(),
+        None => format!("`hardware` printed no hardware class ({})", output.status),
+    }))
 }

@@ -192,6 +192,7 @@ impl ImageCache {
 
     /// The bytes that images may occupy on the GPU, including those that are held. `None` on a CPU.
     fn room_on_gpu(&self) -> Option<u64> {
+        imgcalc_engine::free_unused_memory();
         let memory = imgcalc_engine::device_memory()?;
         let held: u64 = self.held.iter().map(Held::bytes).sum();
         Some((memory.free_bytes + held).saturating_sub(memory.all_bytes / KEPT_SHARE))
