@@ -2,10 +2,13 @@
 # Podman and buildah also need `--ignorefile cluster/image/Dockerfile.dockerignore`.
 # With `--build-context build=DIR` it takes the programs from DIR/source/target/release instead of compiling them.
 # With `--build-arg INDEX=https://download.pytorch.org/whl/cpu` it leaves out the libraries for GPUs, which take 5 GB.
+# With `--build-arg INDEX=https://download.pytorch.org/whl/cu126` it runs on drivers before 580, and on a V100 or P100.
+# With `--build-arg RUNTIME=onnxruntime-gpu` the host can serve on a GPU too, with the default INDEX.
 
 FROM python:3.11-slim-bookworm AS torch
 ARG INDEX=https://pypi.org/simple
-RUN pip install --no-cache-dir --index-url "$INDEX" --extra-index-url https://pypi.org/simple torch==2.11.0 onnxruntime==1.32.0
+ARG RUNTIME=onnxruntime
+RUN pip install --no-cache-dir --index-url "$INDEX" --extra-index-url https://pypi.org/simple torch==2.11.0 "$RUNTIME==1.32.0"
 
 FROM torch AS build
 COPY --from=rust:1.95-slim-bookworm /usr/local/cargo /usr/local/cargo
@@ -25,6 +28,9 @@ COPY --from=registry.k8s.io/kubectl:v1.34.3 /bin/kubectl /usr/local/bin/
 COPY --from=build /source/target/release/imgcalc /source/target/release/imgcalc-worker /source/target/release/imgcalc-host \
     /usr/local/bin/
 ENV ORT_DYLIB_PATH=/usr/local/lib/python3.11/site-packages/onnxruntime/capi/libonnxruntime.so.1.32.0
+# GKE mounts the driver in the first folder. ONNX Runtime does not find the others on its own.
+ARG NVIDIA=/usr/local/lib/python3.11/site-packages/nvidia
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64:$NVIDIA/cu13/lib:$NVIDIA/cudnn/lib
 # The volumes of compose.yaml take their owner and mode from these folders.
 RUN install -d -o 1000 -g 1000 -m 700 /base /var/lib/imgcalc \
     /etc/imgcalc/ca /etc/imgcalc/peer /etc/imgcalc/worker /etc/imgcalc/client

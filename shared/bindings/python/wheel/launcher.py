@@ -1,6 +1,7 @@
 #!python
 """Starts the program in `imgcalc/bin` with the same name as this command. The wheel has one copy per program."""
 
+import glob
 import importlib.metadata
 import importlib.util
 import os
@@ -32,6 +33,11 @@ if runtime:
     for file in os.listdir(libraries):
         if file.startswith("libonnxruntime.so"):
             os.environ.setdefault("ORT_DYLIB_PATH", os.path.join(libraries, file))
+    # Its library for CUDA has no search path, so it would not find NVIDIA's packages.
+    nvidia = folder("nvidia")
+    if nvidia and os.path.exists(os.path.join(libraries, "libonnxruntime_providers_cuda.so")):
+        folders = [os.environ.get("LD_LIBRARY_PATH"), *sorted(glob.glob(os.path.join(glob.escape(nvidia), "*", "lib")))]
+        os.environ["LD_LIBRARY_PATH"] = ":".join(filter(None, folders))
 if name == "imgcalc":
     # `imgcalc` starts workers through this launcher too, so that the torch version is checked.
     worker = os.path.join(os.path.dirname(os.path.abspath(sys.argv[0])), "imgcalc-worker")
