@@ -1,13 +1,15 @@
 # All of the project's commands. Each one sets up what it needs.
 
 DEMO := target/demo
+# Whether to install the libraries for a GPU. By default, only if this machine has NVIDIA's driver.
+GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
 .PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
 	lint python-release find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
-	@echo "make build           set up and build the three programs, in target/release"
+	@echo "make build           set up and build the three programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
 	@echo "make test            set up and run the tests that need no root, cluster or browser; ONLY='words' runs those whose names"
@@ -26,10 +28,11 @@ help:
 
 setup: set-up-libtorch set-up-onnxruntime
 setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu
-setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm
+setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
+	set-up-azurite set-up-seaweedfs
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
 
-build: setup
+build: setup $(if $(filter 1,$(GPU)),set-up-cuda)
 	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host --bins
 
 wheel:
@@ -52,6 +55,8 @@ build-tests: setup-test
 # The seed is fixed, so that a test that passed once also passes the next time. CI, `make faults` and `make simulate` try others.
 test test-all: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
 test test-all: export PROPTEST_RNG_SEED := $(or $(IMGCALC_TEST_SEED),2)
+# Tests compare results bit for bit, so they hide any real GPU.
+test test-all faults: export CUDA_VISIBLE_DEVICES :=
 # Lets Python cache its bytecode. Otherwise, servers and scripts take twice as long to start.
 test test-all: export PYTHONDONTWRITEBYTECODE :=
 NEXTEST := .deps/nextest/cargo-nextest nextest run --workspace
@@ -122,17 +127,22 @@ bench-accuracy:
 bench-segments:
 	@$(MAKE) bench-search SECTIONS=segments
 
-$(addprefix set-up-,axe chromium etcd fashion-mnist libtorch lint-js onnxruntime photos slurm wasm): set-up-%:
+$(addprefix set-up-,axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
 $(addprefix set-up-,dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
 	@cluster/setup/python.sh $*
 
-$(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu): set-up-%:
+$(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu seaweedfs): set-up-%:
 	@cluster/setup/conda.sh $*
 
+$(addprefix set-up-,azurite lint-js): set-up-%:
+	@cluster/setup/npm.sh $*
+
+set-up-cuda set-up-gpu-stand-in: set-up-libtorch
+
 # conda.sh would install it too, but not safely in parallel.
-$(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu wasm): set-up-zstandard
+$(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu seaweedfs wasm): set-up-zstandard
 
 clean-demo:
 	rm -rf $(DEMO)

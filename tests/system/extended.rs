@@ -1,8 +1,11 @@
 //! Tests that need root or user namespaces, a cluster or a browser.
 
+mod clouds;
 mod faults;
 mod faults_support;
 mod full_disk;
+mod gpu;
+mod gpu_support;
 mod kubernetes;
 mod slurm;
 mod wasm;
