@@ -8,6 +8,7 @@
 pub mod admission;
 #[cfg(test)]
 mod confirmed;
+mod dismissal;
 mod drive;
 mod entry;
 mod input;
@@ -105,7 +106,15 @@ impl Peer {
         let (inputs, receiver) = mpsc::channel(QUEUE_MAX);
         let (stop, stopped) = watch::channel(None);
         let transport = transport::Transport::new(&options, node.greeting(), inputs.clone());
-        tokio::spawn(drive::drive(node, transport, options.clone(), receiver, stop));
+        let dismissal = dismissal::Dismissal::new(&options, &inputs);
+        tokio::spawn(drive::drive(
+            node,
+            transport,
+            dismissal,
+            options.clone(),
+            receiver,
+            stop,
+        ));
         Ok(Peer {
             inputs,
             stopped,

@@ -145,6 +145,11 @@ impl<D: Disk> Replica<D> {
         self.removed
     }
 
+    /// Notes that another leader no longer counts this peer as a member.
+    pub fn note_removal(&mut self) {
+        self.removed = true;
+    }
+
     /// Whether another peer has shown that this one has lost part of its past. It then ignores all messages.
     pub fn rolled_back(&self) -> bool {
         self.rolled_back

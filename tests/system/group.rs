@@ -149,6 +149,18 @@ fn a_fourth_coordinator_takes_the_place_of_one_of_three() {
 }
 
 #[test]
+fn a_coordinator_that_missed_its_removal_finds_out_and_ends() {
+    let sandbox = Sandbox::new();
+    let mut group = Group::running(&sandbox, &[]);
+    group.kill_coordinator(2);
+    group.leader();
+    group.ask(&["peers", "remove", "2"]).ok();
+    group.start_coordinator(2);
+    let printed = group.reap_coordinator(2).refused();
+    assert!(printed.contains("peer 2 was removed from its group"), "{printed}");
+}
+
+#[test]
 fn a_drained_worker_ends_and_another_continues_from_its_checkpoint() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);

@@ -1,6 +1,7 @@
 //! The task that owns a node. It passes requests, messages and time to the node, and sends the node's outgoing messages.
 
 use super::Options;
+use super::dismissal::Dismissal;
 use super::input::Input;
 use super::node::{Node, NodeError};
 use super::pulse::Pulse;
@@ -20,6 +21,7 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 pub(super) async fn drive<D: Disk + Send + 'static>(
     mut node: Node<D>,
     mut transport: Transport,
+    mut dismissal: Dismissal,
     options: Options,
     mut inputs: mpsc::Receiver<Input>,
     stop: watch::Sender<Option<String>>,
@@ -53,11 +55,16 @@ pub(super) async fn drive<D: Disk + Send + 'static>(
                     .into_iter()
                     .chain(std::iter::from_fn(|| inputs.try_recv().ok()));
                 for input in batch.take(BATCH_MAX) {
+                    if matches!(input, Input::Message(..)) {
+                        dismissal.postpone();
+                    }
                     take(&mut node, input, &mut closing);
                 }
                 node.decide(now_ms());
             });
-            transport.update(&node.addresses(), node.greeting());
+            let addresses = node.addresses();
+            dismissal.ask_if_due(&addresses);
+            transport.update(&addresses, node.greeting());
             node.flush(now_ms(), &mut |message| transport.send(message))
         });
         if let Err(error) = turn {
@@ -111,6 +118,7 @@ fn take<D: Disk>(node: &mut Node<D>, input: Input, closing: &mut Vec<oneshot::Se
         Input::Message(message, greeting) => node.hear(message, *greeting),
         Input::Unreachable(peer) => node.replica().unreachable(peer),
         Input::SnapshotSent { peer, arrived } => node.replica().snapshot_sent(peer, arrived),
+        Input::Removed => node.replica().note_removal(),
         Input::Close(done) => closing.push(done),
     }
 }

@@ -20,6 +20,8 @@ pub(super) enum Input {
     Unreachable(PeerId),
     /// A snapshot was sent to a peer, or could not be sent.
     SnapshotSent { peer: PeerId, arrived: bool },
+    /// The leader says that this peer was removed.
+    Removed,
     /// A request to shut down cleanly.
     Close(oneshot::Sender<()>),
 }
