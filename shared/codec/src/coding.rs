@@ -19,6 +19,7 @@ mod choose;
 mod classes;
 #[cfg_attr(target_family = "wasm", path = "coding/no_frame.rs")]
 mod frame;
+mod nonzero;
 mod number;
 mod packed;
 mod plan;
@@ -26,6 +27,8 @@ mod predict;
 mod rans;
 mod stream;
 mod words;
+
+pub(crate) use nonzero::{Lists, NonzeroBuffers};
 
 use crate::sealed::{BadBytes, Fields};
 use classes::{ClassBuffers, ClassDecoder};
@@ -158,6 +161,18 @@ pub fn decode(bytes: &[u8], shape: Shape, expected_values: usize) -> Result<Vec<
     })
 }
 
+/// Checks the number of values in a run that is not empty, and returns what follows it.
+fn contents(run: &[u8], expected: usize) -> Result<Fields<'_>, CodingError> {
+    if expected > RUN_VALUES_MAX {
+        return Err(CodingError::TooLong(expected));
+    }
+    let mut bytes = Fields(&run[1..]);
+    if number::take(&mut bytes)? != expected {
+        return Err(CodingError::Count { expected });
+    }
+    Ok(bytes)
+}
+
 /// Buffers for decoding. Reuse them for the next run: allocating them takes longer than decoding a small run.
 #[derive(Debug, Default)]
 pub struct Workspace {
@@ -194,15 +209,7 @@ impl<'a, 'w> RunDecoder<'a, 'w> {
         if differences && shape == Shape::FLAT {
             return Err(CodingError::Damaged);
         }
-        if expected_values > RUN_VALUES_MAX {
-            return Err(CodingError::TooLong(expected_values));
-        }
-        let mut bytes = Fields(&bytes[1..]);
-        if number::take(&mut bytes)? != expected_values {
-            return Err(CodingError::Count {
-                expected: expected_values,
-            });
-        }
+        let mut bytes = contents(bytes, expected_values)?;
         let body = match coding {
             Coding::Zeros => Body::Zeros,
             Coding::Packed => Body::Packed(PackedDecoder::open(&mut bytes, expected_values)?),

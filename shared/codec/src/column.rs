@@ -21,7 +21,7 @@ use imgcalc_shared::format::{Family, Format, Quantisation, Size, Table};
 use std::ops::Range;
 
 pub use choice::Choice;
-pub use decode::{ChunkFacts, Decoding};
+pub use decode::{ChunkFacts, Decoding, SparseDecoding};
 pub use footer::Footer;
 pub use key::{folder, key, key_of, parse_key};
 pub use write::{write, write_coefficients};

@@ -2,74 +2,89 @@
 //! form in which a loader shuffles images, hands them to a GPU, or turns them into pictures.
 //!
 //! ```text
-//! entry, 32 bits, from the top    value (signed) │ channel │ row of blocks │ column of blocks │ i │ j
+//! entry, 32 bits, from the top    value (signed) │ position: coefficient × number of blocks + block
 //! ```
 //!
-//! Each field of the position is as wide as its range needs, and the value takes the rest. A value that does not fit is the sum of
-//! several entries with the same position. The entries of an image are in no particular order.
+//! The position is the value's place in storage order. It is as wide as its range needs, and the value takes the rest. A value that
+//! does not fit is the sum of several entries with the same position. The entries of an image are in no particular order.
 
 mod axis;
 mod render;
+mod sorter;
+mod spread;
 mod view;
 
 pub use render::{Canvas, Renderer};
+pub(crate) use sorter::{Rest, sort};
 pub use view::{Span, View};
 
 use crate::Layout;
 
-/// The widths of the fields of an entry.
+/// What the entries of a layout and keep mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Packing {
-    /// Bits of j, i, the column of blocks, the row of blocks and the channel, in this order.
-    pub bits: [u32; 5],
+    layout: Layout,
+    keep: u16,
 }
 
 impl Packing {
     /// The packing for images of this layout and keep.
     pub fn new(layout: Layout, keep: u16) -> Packing {
-        let (side, grid) = (u32::from(keep.min(layout.family().block)), layout.grid());
-        let counts = [side, side, grid.width, grid.height, layout.channels().into()];
-        Packing {
-            bits: counts.map(|count| count.next_power_of_two().ilog2()),
-        }
+        Packing { layout, keep }
     }
 
-    /// Number of bits below the value. It is at most 28, because a plane has at most 4,096 values a side.
+    /// Number of positions.
+    pub fn values(self) -> usize {
+        self.layout.values(self.keep)
+    }
+
+    /// Number of bits below the value. It is at most 26, because a plane has at most 4,096 values a side.
     pub fn position_bits(self) -> u32 {
-        self.bits.iter().sum()
-    }
-
-    /// The entry of a zero at this position, whose fields are in the order of [`Packing::bits`].
-    pub(crate) fn position(self, fields: [u32; 5]) -> u32 {
-        self.bits
-            .iter()
-            .zip(fields)
-            .rev()
-            .fold(0, |above, (bits, field)| above << bits | field)
+        self.values().next_power_of_two().ilog2()
     }
 
     /// The position and the value of an entry.
-    #[inline(always)]
-    pub fn unpack(self, entry: u32) -> ([usize; 5], i32) {
-        let (mut fields, mut rest) = ([0; 5], entry.cast_signed());
-        for (field, bits) in fields.iter_mut().zip(self.bits) {
-            *field = (rest & ((1 << bits) - 1)) as usize;
-            rest >>= bits;
-        }
-        (fields, rest)
+    pub fn unpack(self, entry: u32) -> (usize, i32) {
+        let shift = self.position_bits();
+        (
+            (entry & ((1 << shift) - 1)) as usize,
+            entry.cast_signed() >> shift,
+        )
     }
-}
 
-/// Appends the entries of one value. `shift` is [`Packing::position_bits`].
-#[inline(always)]
-pub(crate) fn push(entries: &mut Vec<u32>, position: u32, value: i16, shift: u32) {
-    let (mut rest, most) = (i32::from(value), i32::MAX >> shift);
-    while rest.abs() > most {
-        let part = most * rest.signum();
-        entries.push((part << shift).cast_unsigned() | position);
-        rest -= part;
+    /// For each position, its place in the planes: channels × rows × columns.
+    pub fn places(self) -> Vec<u32> {
+        let (grid, plane) = (self.layout.grid(), self.layout.plane(self.keep));
+        let side = plane.width / grid.width;
+        let places = |[channel, i, j]: [u16; 3]| {
+            let first = (u32::from(channel) * plane.height + u32::from(i)) * plane.width + u32::from(j);
+            (0..grid.height).flat_map(move |row| {
+                (0..grid.width).map(move |column| first + (row * plane.width + column) * side)
+            })
+        };
+        self.coefficients().into_iter().flat_map(places).collect()
     }
-    entries.push((rest << shift).cast_unsigned() | position);
+
+    /// The channel, i and j of each coefficient.
+    fn coefficients(self) -> Vec<[u16; 3]> {
+        let family = self.layout.family();
+        let of_run = |(diagonal, channel)| family.cells(diagonal).map(move |(i, j)| [channel, i, j]);
+        self.layout.runs(self.keep).flat_map(of_run).collect()
+    }
+
+    fn value_max(self) -> i32 {
+        i32::MAX >> self.position_bits()
+    }
+
+    /// Appends the entries of one value.
+    fn push(self, entries: &mut Vec<u32>, position: u32, value: i16) {
+        let (mut rest, most, shift) = (i32::from(value), self.value_max(), self.position_bits());
+        while rest != 0 {
+            let part = rest.clamp(-most, most);
+            entries.push((part << shift).cast_unsigned() | position);
+            rest -= part;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -83,21 +98,12 @@ mod tests {
             width: 4092,
         };
         let packing = Packing::new(Layout::new("1x1-b12".parse().unwrap(), size, 3).unwrap(), 12);
-        let fields = [11, 0, 340, 257, 2];
-        for value in [i16::MIN, -8, -7, -1, 1, 7, 8, i16::MAX] {
+        let position = packing.values() - 1;
+        for value in [i16::MIN, -64, -63, -1, 1, 63, 64, i16::MAX] {
             let mut entries = Vec::new();
-            push(
-                &mut entries,
-                packing.position(fields),
-                value,
-                packing.position_bits(),
-            );
+            packing.push(&mut entries, position as u32, value);
             let unpacked = entries.iter().map(|&entry| packing.unpack(entry));
-            assert!(
-                unpacked
-                    .clone()
-                    .all(|(position, _)| position == fields.map(|field| field as usize))
-            );
+            assert!(unpacked.clone().all(|(found, _)| found == position));
             assert_eq!(unpacked.map(|(_, value)| value).sum::<i32>(), i32::from(value));
         }
     }

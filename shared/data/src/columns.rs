@@ -27,7 +27,7 @@ use std::ops::Range;
 
 pub(crate) use ahead::Gates;
 pub use coefficients::coefficients;
-pub(crate) use load::load_sparse;
+pub(crate) use load::read;
 pub use load::{load_parts, load_planes, load_runs};
 pub use many::make_all;
 pub use stored::{Stored, read_footer, stored};

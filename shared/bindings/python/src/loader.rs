@@ -88,9 +88,9 @@ impl PySource {
         (self.0.images(), self.0.identity().to_string())
     }
 
-    /// The widths of the fields of an entry, lowest first.
-    fn bits(&self) -> [u32; 5] {
-        self.0.packing().bits
+    /// For each position that an entry can have, its place in the planes.
+    fn places(&self) -> Vec<u32> {
+        self.0.packing().places()
     }
 
     /// Bytes read from the base so far, without those that the cache served.

@@ -147,6 +147,15 @@ impl Tally {
     }
 }
 
+/// Reads the number of values per unit and the number of classes.
+pub(super) fn head(bytes: &mut Fields) -> Result<(usize, usize), CodingError> {
+    let (unit, count) = (usize::from(bytes.u16()?), usize::from(bytes.u8()?));
+    if !UNITS.contains(&unit) || !(2..=CLASSES_MAX).contains(&count) {
+        return Err(CodingError::Damaged);
+    }
+    Ok((unit, count))
+}
+
 /// Reusable buffers for decoding.
 #[derive(Debug, Default)]
 pub(super) struct ClassBuffers {
@@ -170,10 +179,7 @@ impl<'a, 'r> ClassDecoder<'a, 'r> {
         values: usize,
         buffers: &'r mut ClassBuffers,
     ) -> Result<Self, CodingError> {
-        let (unit, count) = (usize::from(bytes.u16()?), usize::from(bytes.u8()?));
-        if !UNITS.contains(&unit) || !(2..=CLASSES_MAX).contains(&count) {
-            return Err(CodingError::Damaged);
-        }
+        let (unit, count) = head(bytes)?;
         let ClassBuffers {
             map,
             classes,

@@ -68,11 +68,28 @@ impl<'a> Decoder<'a> {
         from: usize,
         target: usize,
     ) -> usize {
+        let (words, slots) = (&*dictionary.words, &*dictionary.slots);
+        self.words(from, target, |slot, position| {
+            let word = &words[usize::from(slots[slot])];
+            out[position..position + WORD_SYMBOLS].copy_from_slice(&word.symbols);
+            (word.slots.into(), word.first.into(), word.length.into())
+        })
+    }
+
+    /// Like [`Decoder::fill`], but `take` writes each word. It gets a slot of the word and the position of its first symbol, and
+    /// returns the word's number of slots, its first slot and its length.
+    #[inline(always)]
+    pub(super) fn words(
+        &mut self,
+        from: usize,
+        target: usize,
+        take: impl FnMut(usize, usize) -> (u32, u32, usize),
+    ) -> usize {
         match self.lanes {
-            8 => self.turns::<8>(dictionary, out, from, target),
-            4 => self.turns::<4>(dictionary, out, from, target),
-            2 => self.turns::<2>(dictionary, out, from, target),
-            _ => self.turns::<1>(dictionary, out, from, target),
+            8 => self.turns::<8>(from, target, take),
+            4 => self.turns::<4>(from, target, take),
+            2 => self.turns::<2>(from, target, take),
+            _ => self.turns::<1>(from, target, take),
         }
     }
 
@@ -81,17 +98,16 @@ impl<'a> Decoder<'a> {
         self.at == self.input.len() && self.states[..self.lanes].iter().all(|&state| state == STATE_MIN)
     }
 
+    #[inline(always)]
     fn turns<const LANES: usize>(
         &mut self,
-        dictionary: &Dictionary,
-        out: &mut [i8],
         from: usize,
         target: usize,
+        mut take: impl FnMut(usize, usize) -> (u32, u32, usize),
     ) -> usize {
         let Some(&(mut states)) = self.states.first_chunk::<LANES>() else {
             return from;
         };
-        let (words, slots) = (&*dictionary.words, &*dictionary.slots);
         let mut position = from;
         let mut at = self.at;
         while position < target {
@@ -109,11 +125,9 @@ impl<'a> Decoder<'a> {
             let mut taken = 0;
             for state in &mut states {
                 let slot = *state as usize % SLOTS;
-                let word = &words[usize::from(slots[slot])];
-                out[position..position + WORD_SYMBOLS].copy_from_slice(&word.symbols);
-                position += usize::from(word.length);
-                let next =
-                    u32::from(word.slots) * (*state >> SLOT_BITS) + (slot as u32 - u32::from(word.first));
+                let (slots, first, length) = take(slot, position);
+                position += length;
+                let next = slots * (*state >> SLOT_BITS) + (slot as u32 - first);
                 let refilled = next << 16 | u32::from(u16::from_le_bytes(window[taken % LANES]));
                 let short = next < STATE_MIN;
                 *state = if short { refilled } else { next };

@@ -17,6 +17,10 @@
 //! u16 …   the numbers that refill them
 //! ```
 
+mod items;
+
+pub(super) use items::{Item, ItemBuffers, PAGE};
+
 use super::CodingError;
 use super::bits::{self, BLOCK};
 use super::number::{self, unzigzag, zigzag};

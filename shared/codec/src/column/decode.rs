@@ -5,6 +5,8 @@
 mod images;
 mod sparse;
 
+pub use sparse::SparseDecoding;
+
 use super::{ColumnError, Footer, check_head};
 use crate::coding::{Coding, CodingError, RunDecoder, Shape, Workspace};
 use crate::sealed::{BadBytes, checksum};

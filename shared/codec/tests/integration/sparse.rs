@@ -1,6 +1,7 @@
-//! The entries of a column object are the values of its planes that are not zero.
+//! The entries of a column object add up to its planes.
 
 use imgcalc_codec::Layout;
+use imgcalc_codec::coding::Coding;
 use imgcalc_codec::column::{self, Footer, Header};
 use imgcalc_codec::sparse::Packing;
 use imgcalc_shared::format::{Format, Size};
@@ -29,17 +30,87 @@ proptest! {
         let object = column::write(&header, &all).unwrap();
         let footer = Footer::read(object.len() as u64, &object).unwrap();
 
-        let (packing, side, plane) = (Packing::new(layout, wanted), usize::from(format.side()), layout.plane(wanted));
-        let (mut found, mut all) = (Vec::new(), vec![vec![1, 2]; 9]);
-        footer.sparse(&object, wanted, format.quant(), &mut all).unwrap();
-        for entries in all {
-            let mut planes = vec![0; layout.plane_values(wanted)];
-            for ([j, i, column, row, channel], value) in entries.into_iter().map(|entry| packing.unpack(entry)) {
-                prop_assert_ne!(value, 0);
-                planes[(channel * plane.height as usize + row * side + i) * plane.width as usize + column * side + j] += value as i16;
-            }
-            found.extend(planes);
-        }
-        prop_assert!(found == footer.planes(&object, wanted, format.quant()).unwrap());
+        let mut all = vec![vec![1, 2]; 9];
+        footer.sparse(&object, wanted, format.quant(), &mut all, &mut Default::default()).unwrap();
+        prop_assert!(planes(&all, layout, format) == footer.planes(&object, wanted, format.quant()).unwrap());
     }
+}
+
+/// Random values of the magnitudes that photographs have, which vary from block to block. They are stored as words.
+#[test]
+fn the_entries_of_words_and_classes_add_up_to_the_planes() {
+    let format: Format = "1x1-b8-k8-q20".parse().unwrap();
+    let size = Size {
+        height: 104,
+        width: 88,
+    };
+    let (family, quant, layout) = (
+        format.family(),
+        format.quant(),
+        Layout::new(format.family(), size, 3).unwrap(),
+    );
+    let (mut buffers, mut all, mut codings) = (Default::default(), Vec::new(), Vec::new());
+    let mut state = 1_u64;
+    let mut random = move || {
+        state = state
+            .wrapping_mul(6364136223846793005)
+            .wrapping_add(1442695040888963407);
+        (state >> 32) as u32
+    };
+    for (images, scales) in [
+        (1, &[1.0][..]),
+        (41, &[0.4]),
+        (37, &[30.0]),
+        (67, &[0.0, 0.0, 0.3, 2.0, 50.0]),
+    ] {
+        let mut scale = 0.0;
+        let mut value = |at: usize| {
+            if at.is_multiple_of(100) {
+                scale = scales[random() as usize % scales.len()];
+            }
+            let magnitude = -(f64::from(random()) / 2_f64.powi(32)).ln() * scale;
+            let rare = if random().is_multiple_of(3000) { 500.0 } else { 1.0 };
+            (magnitude * rare * if random().is_multiple_of(2) { 1.0 } else { -1.0 }) as i16
+        };
+        let values =
+            Vec::from_iter((0..images).map(|_| Vec::from_iter((0..layout.values(8)).map(&mut value))));
+        let header = Header {
+            family,
+            quant,
+            size,
+            channels: 3,
+            keep: 8,
+            first_image: 0,
+            images,
+        };
+        let object = column::write(&header, &values).unwrap();
+        let footer = Footer::read(object.len() as u64, &object).unwrap();
+        codings.extend(
+            footer
+                .chunk_facts(&object)
+                .unwrap()
+                .iter()
+                .map(|chunk| (chunk.coding, chunk.differences)),
+        );
+        footer.sparse(&object, 8, quant, &mut all, &mut buffers).unwrap();
+        assert!(
+            planes(&all, layout, format) == footer.planes(&object, 8, quant).unwrap(),
+            "{scales:?}"
+        );
+    }
+    assert!(codings.contains(&(Coding::Words, false)) && codings.contains(&(Coding::Classes, false)));
+}
+
+fn planes(images: &[Vec<u32>], layout: Layout, format: Format) -> Vec<i16> {
+    let (packing, values) = (
+        Packing::new(layout, format.keep()),
+        layout.plane_values(format.keep()),
+    );
+    let (places, mut all) = (packing.places(), vec![0; images.len() * values]);
+    for (entries, planes) in images.iter().zip(all.chunks_mut(values)) {
+        for (position, value) in entries.iter().map(|&entry| packing.unpack(entry)) {
+            planes[places[position] as usize] += value as i16;
+        }
+    }
+    all
 }

@@ -122,29 +122,8 @@ fn fill<'a>(
     ahead::each(jobs.into_iter().collect(), decode)
 }
 
-/// Loads the entries of each image in the object that holds these images.
-pub(crate) fn load_sparse(
-    base: &Base,
-    manifest: &Manifest,
-    stored: Format,
-    format: Format,
-    images: &Range<u32>,
-    gates: &Gates,
-    entries: &mut Vec<Vec<u32>>,
-) -> Result<(), Failure> {
-    read(
-        base,
-        manifest,
-        stored,
-        images,
-        format.keep(),
-        gates,
-        |footer, prefix| footer.sparse(prefix, format.keep(), format.quant(), entries),
-    )
-}
-
 /// Calls `decode` with a prefix of the object that holds these images.
-fn read(
+pub(crate) fn read(
     base: &Base,
     manifest: &Manifest,
     stored: Format,

@@ -3,6 +3,7 @@
 use super::{Group, Part, Settings};
 use crate::columns::{self, Gates};
 use crate::{Base, unreadable};
+use imgcalc_codec::column::{Footer, SparseDecoding};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
@@ -22,6 +23,8 @@ pub(super) struct Reader {
     gates: Gates,
     patience: Duration,
     spare: Arc<Spare>,
+    /// One for each decode that has run at the same time.
+    buffers: Mutex<Vec<SparseDecoding>>,
     /// The first row groups of the epoch after the current one.
     pub(super) ahead: Mutex<HashMap<usize, Arc<Slot>>>,
 }
@@ -43,6 +46,7 @@ impl Reader {
             patience: Duration::try_from_secs_f64(settings.patience_seconds.max(0.0))
                 .unwrap_or(Duration::MAX),
             spare: Arc::default(),
+            buffers: Mutex::default(),
             ahead: Mutex::default(),
         }
     }
@@ -66,14 +70,23 @@ impl Reader {
                         .unwrap_or_else(PoisonError::into_inner)
                         .pop()
                         .unwrap_or_default();
-                    columns::load_sparse(
+                    let (format, free) = (reader.format, || {
+                        reader.buffers.lock().unwrap_or_else(PoisonError::into_inner)
+                    });
+                    let decode = |footer: &Footer, prefix: &[u8]| {
+                        let mut buffers = free().pop().unwrap_or_default();
+                        footer.sparse(prefix, format.keep(), format.quant(), &mut entries, &mut buffers)?;
+                        free().push(buffers);
+                        Ok(())
+                    };
+                    columns::read(
                         &reader.base,
                         &manifest,
                         stored,
-                        reader.format,
                         &object,
+                        format.keep(),
                         &reader.gates,
-                        &mut entries,
+                        decode,
                     )
                     .map(|()| entries)
                 };

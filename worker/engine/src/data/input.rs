@@ -267,7 +267,9 @@ mod tests {
             );
             let renderer = Renderer::new(footer.layout(), format, plane, Normalisation::default()).unwrap();
             let (mut entries, mut found) = (Vec::new(), vec![0.0; renderer.values()]);
-            footer.sparse(&object, keep, quant, &mut entries).unwrap();
+            footer
+                .sparse(&object, keep, quant, &mut entries, &mut Default::default())
+                .unwrap();
             renderer.render(
                 &entries[0],
                 &View::whole(plane),

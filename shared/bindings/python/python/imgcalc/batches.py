@@ -82,11 +82,13 @@ class Painter:
         format: Format,
         planes: tuple[int, int, int],
         size: tuple[int, int],
-        bits: Sequence[int],
+        places: Sequence[int],
         normalisation: dict[str, list[float]],
         device: torch.device,
     ) -> None:
-        self._planes, self._size, self._bits, self._side, self._block = planes, size, bits, format.side, format.block
+        self._planes, self._size, self._side, self._block = planes, size, format.side, format.block
+        # The lowest bits of an entry choose one of these places in the planes, and the others are its value.
+        self._places, self._bits = torch.tensor(places, device=device), (len(places) - 1).bit_length()
         channels, side = planes[0], format.side
         mean, std = (np.array(normalisation[name]) for name in ("mean", "std"))
         if channels == 1:
@@ -128,11 +130,9 @@ class Painter:
         (channels, height, width), side = self._planes, self._side
         images = torch.arange(len(counts), device=entries.device)
         places = torch.repeat_interleave(images * math.prod(self._planes), counts.long(), output_size=len(entries))
-        for bits, stride in zip(self._bits, (1, width, side, side * width, height * width), strict=True):
-            places += (entries & ((1 << bits) - 1)) * stride
-            entries = entries >> bits
+        places += self._places.index_select(0, entries & ((1 << self._bits) - 1))
         blocks = torch.zeros(len(counts) * math.prod(self._planes), dtype=torch.float32, device=entries.device)
-        return blocks.index_add_(0, places, entries.float()).view(-1, channels, height // side, side, width // side, side)
+        return blocks.index_add_(0, places, (entries >> self._bits).float()).view(-1, channels, height // side, side, width // side, side)
 
     def _axis(self, axis: int, numbers: Any) -> tuple[Any, Any]:
         """For each image, the map from coefficients to pixels (result x stored), and which pixels are cut out."""

@@ -160,7 +160,7 @@ class Loader:
 
         values = moved(batch.values, self.device)
         if values.device not in self._painters:
-            arguments = self.format, self._planes, self.shape[1:], self._source.bits(), self._normalisation
+            arguments = self.format, self._planes, self.shape[1:], self._source.places(), self._normalisation
             self._painters[values.device] = Painter(*arguments, values.device)
         return self._painters[values.device](values, len(batch.ids), self._augment.get("rotation", 0) > 0)
 

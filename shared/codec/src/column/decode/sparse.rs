@@ -1,17 +1,28 @@
-//! Decodes a prefix to the entries of each image. A few values at a time pass through the cache, so the zeros never reach memory.
+//! Decodes a prefix to the entries of each image. The zeros never reach memory, and most are never written at all.
 
 use super::super::{ColumnError, Footer};
-use crate::coding::{Coding, PIECE_VALUES, RunDecoder, Workspace};
-use crate::sparse::{Packing, push};
+use super::VerifiedChunk;
+use crate::coding::{CodingError, Lists, NonzeroBuffers, PIECE_VALUES, RunDecoder, Workspace};
+use crate::sparse::{Packing, Rest, sort};
+use crate::{Layout, Quantiser};
 use imgcalc_shared::format::Quantisation;
 use multiversion::multiversion;
-use std::ops::Range;
 use wide::{CmpEq, i8x16, i16x16};
 
 /// Minimum number of values that are decoded at a time.
 const PIECE_MIN: usize = 1 << 13;
 /// Number of values that are tested for zero at a time.
 const GROUP: usize = 64;
+
+/// Buffers for [`Footer::sparse`], reusable for the next object. They grow to the size of its entries.
+#[derive(Debug, Default)]
+pub struct SparseDecoding {
+    lists: Lists,
+    nonzero: NonzeroBuffers,
+    workspace: Workspace,
+    piece: Vec<i16>,
+    found: Vec<u32>,
+}
 
 impl Footer {
     /// Replaces `images` with the [entries](crate::sparse) of all images for this keep and factor. Their memory is used again.
@@ -23,123 +34,89 @@ impl Footer {
         keep: u16,
         quant: Quantisation,
         images: &mut Vec<Vec<u32>>,
+        buffers: &mut SparseDecoding,
     ) -> Result<(), ColumnError> {
         let (layout, quantiser) = (self.layout, self.quantiser(keep, quant)?);
-        let chunks = self.verified(prefix, keep)?;
-        let (packing, grid, count) = (
-            Packing::new(layout, keep),
-            layout.grid(),
-            self.header.images as usize,
-        );
-        // An entry takes about five bits in a column.
-        let usual = (2 * prefix.len() / count).min(layout.values(keep));
-        images.iter_mut().for_each(Vec::clear);
-        images.resize_with(count, || Vec::with_capacity(usual));
-        let mut found = Vec::new();
-        let (mut workspace, mut piece, mut positions) = (Workspace::default(), Vec::new(), Vec::new());
-        let is_divided = quant == self.header.quant;
-        for chunk in chunks {
-            let mut decoder = RunDecoder::open(chunk.bytes, layout.shape(), chunk.values, &mut workspace)
+        let (division, mut rests) = ((quant != self.header.quant).then_some(quantiser), Vec::new());
+        buffers.lists.clear();
+        for chunk in self.verified(prefix, keep)? {
+            buffers
+                .decode(&chunk, layout, division)
                 .map_err(|error| chunk.damaged(error))?;
-            if Coding::of(chunk.bytes).is_ok_and(|(coding, _)| coding == Coding::Zeros) {
-                continue;
-            }
-            positions.clear();
-            for (i, j) in layout.family().cells(chunk.diagonal) {
-                for row in 0..grid.height {
-                    let position =
-                        |column| packing.position([j.into(), i.into(), column, row, chunk.channel.into()]);
-                    positions.extend((0..grid.width).map(position));
-                }
-            }
-            // Differences need whole planes, and dividing needs whole runs.
-            let whole = if is_divided {
-                layout.blocks()
-            } else {
-                chunk.run_values
-            };
-            let unit = whole * (PIECE_VALUES >> whole.trailing_zeros()).max(1);
-            let length = PIECE_MIN.next_multiple_of(unit).min(chunk.values);
-            piece.resize((length + GROUP).max(piece.len()), 0);
-            found.resize((chunk.run_values + GROUP).max(found.len()), 0);
-            for start in (0..chunk.values).step_by(length.max(1)) {
-                let values = &mut piece[..length.min(chunk.values - start)];
-                decoder.read(values).map_err(|error| chunk.damaged(error))?;
-                if !is_divided {
-                    quantiser.apply(chunk.diagonal, chunk.channel, values);
-                }
-                let range = start..start + values.len();
-                collect(
-                    &piece,
-                    range,
-                    &positions,
-                    packing.position_bits(),
-                    &mut found,
-                    images,
-                );
-            }
-            decoder.finish().map_err(|error| chunk.damaged(error))?;
+            let (run_start, run_values) = (
+                layout.run_start(chunk.diagonal, chunk.channel) as u32,
+                chunk.run_values as u32,
+            );
+            rests.extend(buffers.lists.starts[rests.len()..].iter().map(|&start| Rest {
+                start,
+                run_start,
+                run_values,
+            }));
         }
+        images.resize_with(self.header.images as usize, Vec::new);
+        sort(&buffers.lists, rests, Packing::new(layout, keep), images);
         Ok(())
     }
 }
 
-/// Appends the values of a piece that are not zero to their images. The piece holds this range of its chunk, and then at least
-/// [`GROUP`] other numbers. `positions` are those of one image's run, and `found` has room for as many and a group more.
-#[multiversion(targets("x86_64+avx2+bmi1+bmi2+popcnt"))]
-fn collect(
-    piece: &[i16],
-    range: Range<usize>,
-    positions: &[u32],
-    shift: u32,
-    found: &mut [u32],
-    images: &mut [Vec<u32>],
-) {
-    let (mut image, mut within, mut done) = (range.start / positions.len(), range.start % positions.len(), 0);
-    let most = i16::try_from(i32::MAX >> shift)
-        .unwrap_or(i16::MAX)
-        .cast_unsigned();
-    while done < range.len() {
-        let length = (range.len() - done).min(positions.len() - within);
-        let (run, positions, entries) = (
-            &piece[done..],
-            &positions[within..within + length],
-            &mut images[image],
-        );
-        let mut count = 0;
-        for (number, group) in run[..length.next_multiple_of(GROUP)]
-            .as_chunks::<GROUP>()
-            .0
-            .iter()
-            .enumerate()
-        {
-            let first = number * GROUP;
-            let mut marks = marks(group) & (u64::MAX >> GROUP.saturating_sub(length - first));
-            // A fixed number at a time, whether or not there are as many, because the processor cannot predict their number.
-            let mut next = count;
-            count += marks.count_ones() as usize;
-            while next < count {
-                for place in &mut found[next..next + 8] {
-                    *place = first as u32 + marks.trailing_zeros();
-                    marks &= marks.wrapping_sub(1);
+impl SparseDecoding {
+    fn decode(
+        &mut self,
+        chunk: &VerifiedChunk,
+        layout: Layout,
+        division: Option<Quantiser>,
+    ) -> Result<(), CodingError> {
+        if division.is_none() && self.nonzero.decode(chunk.bytes, chunk.values, &mut self.lists)? {
+            return Ok(());
+        }
+        let mut decoder = RunDecoder::open(chunk.bytes, layout.shape(), chunk.values, &mut self.workspace)?;
+        // Differences need whole planes, and dividing needs whole runs.
+        let whole = if division.is_some() {
+            chunk.run_values
+        } else {
+            layout.blocks()
+        };
+        let unit = whole * (PIECE_VALUES >> whole.trailing_zeros()).max(1);
+        let length = PIECE_MIN.next_multiple_of(unit).min(chunk.values);
+        self.piece.resize((length + GROUP).max(self.piece.len()), 0);
+        self.found.resize(self.piece.len(), 0);
+        self.lists.add(|lists| {
+            for start in (0..chunk.values).step_by(length.max(1)) {
+                let length = length.min(chunk.values - start);
+                decoder.read(&mut self.piece[..length])?;
+                if let Some(quantiser) = division {
+                    quantiser.apply(chunk.diagonal, chunk.channel, &mut self.piece[..length]);
                 }
-                next += 8;
+                let count = find(&self.piece, length, &mut self.found);
+                let (piece, found) = (&self.piece[..], &self.found[..count]);
+                lists.indices.extend(found.iter().map(|at| start as u32 + at));
+                lists.values.extend(found.iter().map(|&at| piece[at as usize]));
             }
-        }
-        let (run, found, before, mut largest) = (&run[..length], &found[..count], entries.len(), 0);
-        entries.extend(found.iter().map(|&at| {
-            let value = run[at as usize];
-            largest |= value.unsigned_abs();
-            (i32::from(value) << shift).cast_unsigned() | positions[at as usize]
-        }));
-        if largest > most {
-            entries.truncate(before);
-            found
-                .iter()
-                .for_each(|&at| push(entries, positions[at as usize], run[at as usize], shift));
-        }
-        (image, within, done) = (image + 1, 0, done + length);
+            decoder.finish()
+        })
     }
+}
+
+/// Lists the indices of the values that are not zero among the first `length`, and returns their number. Both slices are at least
+/// [`GROUP`] longer than that.
+#[multiversion(targets("x86_64+avx2+bmi1+bmi2+popcnt"))]
+fn find(piece: &[i16], length: usize, found: &mut [u32]) -> usize {
+    let (groups, mut count) = (piece[..length.next_multiple_of(GROUP)].as_chunks::<GROUP>().0, 0);
+    for (number, group) in groups.iter().enumerate() {
+        let first = number * GROUP;
+        let mut marks = marks(group) & (u64::MAX >> GROUP.saturating_sub(length - first));
+        // A fixed number at a time, whether or not there are as many, because the processor cannot predict their number.
+        let mut next = count;
+        count += marks.count_ones() as usize;
+        while next < count {
+            for place in &mut found[next..next + 8] {
+                *place = first as u32 + marks.trailing_zeros();
+                marks &= marks.wrapping_sub(1);
+            }
+            next += 8;
+        }
+    }
+    count
 }
 
 /// One bit for each value that is not zero.
