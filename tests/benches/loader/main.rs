@@ -38,9 +38,11 @@ const PEERS: [&str; 6] = [
 const SIZES: [u32; 2] = [112, 224];
 /// Seconds that the S3 server waits before a response.
 const DELAY: f64 = 0.1;
-/// Seconds of one measurement. With two datasets there are over 250, which take about ten minutes.
+/// Seconds of one measurement. With two datasets there are over 400, which take about a quarter of an hour.
 const FOLDER_SECONDS: f64 = 0.5;
 const STORE_SECONDS: f64 = 0.8;
+/// The figures for a folder on one core are the medians of this many measurements.
+const REPEATS: usize = 3;
 /// Ours decodes thousands of images ahead, which would distort a short measurement.
 const OURS_LONGER: f64 = 4.0;
 
@@ -166,32 +168,47 @@ impl Loaders {
     /// Measures every case. The loaders take turns, so that a slow minute of the machine affects them all.
     fn rows(&mut self, bench: &Bench, store: bool, cores: u32) -> anyhow::Result<Vec<Row>> {
         let seconds = f64::from(self.rounds) * if store { STORE_SECONDS } else { FOLDER_SECONDS };
+        let repeats = if store || cores > 1 || bench.quick {
+            1
+        } else {
+            REPEATS
+        };
         let mut rows: Vec<Row> = Vec::new();
         for dataset in &self.datasets {
             for size in SIZES {
                 bench.progress(&format!("{dataset} {size}, cores: {cores}"));
                 for (pictures, augment) in [(true, false), (true, true), (false, false), (false, true)] {
-                    let mut answers = Vec::new();
-                    for loader in LOADERS {
-                        // DALI waits for each file of a store in turn, whatever the case, so once is enough.
-                        let is_known = loader == "DALI" && !rows.is_empty();
-                        if store && (loader == "ImageFolder" || is_known) {
-                            answers.push(Value::Null);
-                            continue;
+                    let mut answers = LOADERS.map(|_| Vec::new());
+                    for _ in 0..repeats {
+                        for (loader, answers) in LOADERS.into_iter().zip(&mut answers) {
+                            // DALI waits for each file of a store in turn, whatever the case, so once is enough.
+                            let is_known = loader == "DALI" && !rows.is_empty();
+                            if store && (loader == "ImageFolder" || is_known) {
+                                continue;
+                            }
+                            let seconds = seconds * if loader == "ours" { OURS_LONGER } else { 1.0 };
+                            answers.push(self.peers.ask(&json!({
+                                "do": "measure", "loader": loader, "dataset": dataset, "size": size, "augment": augment,
+                                "pictures": pictures, "store": store, "cores": cores, "seconds": seconds,
+                            }))?);
                         }
-                        let seconds = seconds * if loader == "ours" { OURS_LONGER } else { 1.0 };
-                        answers.push(self.peers.ask(&json!({
-                            "do": "measure", "loader": loader, "dataset": dataset, "size": size, "augment": augment,
-                            "pictures": pictures, "store": store, "cores": cores, "seconds": seconds,
-                        }))?);
                     }
                     let changes = if augment { ", crop and flip" } else { "" };
-                    rows.push((format!("{dataset} {size}, {}{changes}", form(pictures)), answers));
+                    rows.push((
+                        format!("{dataset} {size}, {}{changes}", form(pictures)),
+                        answers.map(median).into(),
+                    ));
                 }
             }
         }
         Ok(rows)
     }
+}
+
+/// The answer with the median rate; null if there is none.
+fn median(mut answers: Vec<Value>) -> Value {
+    answers.sort_by(|a, b| figure(a, "wall").total_cmp(&figure(b, "wall")));
+    answers.get(answers.len() / 2).cloned().unwrap_or_default()
 }
 
 fn form(pictures: bool) -> &'static str {

@@ -14,6 +14,7 @@ use super::memory::{
 use imgcalc_codec::column::{self, ColumnError, Decoding, Footer, Header, OBJECT_VALUES_MAX, TAIL_BYTES};
 use imgcalc_codec::place;
 use imgcalc_codec::sealed::BadBytes;
+use imgcalc_codec::sparse::Packing;
 use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
 use twox_hash::XxHash3_64;
@@ -151,6 +152,10 @@ fn decoded(footer: &Footer, prefix: &[u8], quant: Quantisation) -> Option<Vec<i1
     let planes = planes_of(0..images);
     let part = images / 3..images - images / 4;
     let planes_of_part = planes_of(part.clone());
+    assert!(
+        planes_of_entries(footer, prefix, quant).as_ref() == planes.as_ref().ok(),
+        "entries must add up to the planes"
+    );
     match (chunks, by_image, planes) {
         (Ok(chunks), Ok(by_image), Ok(planes)) => {
             assert_same_values(footer, &chunks, &by_image);
@@ -178,6 +183,21 @@ fn decoded(footer: &Footer, prefix: &[u8], quant: Quantisation) -> Option<Vec<i1
             planes.err()
         ),
     }
+}
+
+fn planes_of_entries(footer: &Footer, prefix: &[u8], quant: Quantisation) -> Option<Vec<i16>> {
+    let (layout, keep, mut images) = (footer.layout(), footer.header().keep, Vec::new());
+    footer
+        .sparse(prefix, keep, quant, &mut images, &mut Default::default())
+        .ok()?;
+    let (packing, values) = (Packing::new(layout, keep), layout.plane_values(keep));
+    let (places, mut all) = (packing.places(), vec![0; values * images.len()]);
+    for (entries, planes) in images.iter().zip(all.chunks_mut(values)) {
+        for (position, value) in entries.iter().map(|&entry| packing.unpack(entry)) {
+            planes[places[position] as usize] += value as i16;
+        }
+    }
+    Some(all)
 }
 
 /// Panics unless the planes contain the values of each image at the right positions.

@@ -38,8 +38,8 @@ pub struct Canvas {
     across: Axis<COLUMNS>,
     down: Axis<ROWS>,
     cells: Cells,
-    /// One row of tiles of the result: channels × rows × tiles.
-    strip: Vec<[f32; COLUMNS]>,
+    /// One row of tiles before their colours are converted: tiles × stored channels.
+    strip: Vec<[Row; ROWS]>,
 }
 
 impl Renderer {
@@ -122,60 +122,63 @@ impl Renderer {
             .colours
             .map(|row| [row[0] * gains[0], row[1] * gains[1], row[2] * gains[2]]);
         let tiles = width.div_ceil(COLUMNS);
-        canvas.strip.resize(CHANNELS * ROWS * tiles, [0.0; COLUMNS]);
+        canvas.strip.resize(tiles * CHANNELS, Default::default());
+        let (strip, Cells { rows, heights, .. }) = (&mut canvas.strip[..], &canvas.cells);
+        let (rows, heights, weights) = (&rows[..], &heights[..], &canvas.down.weights[..]);
         for top in (0..height).step_by(ROWS) {
             let pieces = canvas.down.pieces(top / ROWS);
-            for tile in 0..tiles {
-                let mut stored = [[[0.0; COLUMNS]; ROWS]; CHANNELS];
-                for (channel, stored) in stored.iter_mut().enumerate() {
-                    let [mut a, mut b, mut c, mut d] = [[0.0; COLUMNS]; ROWS];
-                    for piece in pieces {
-                        let cell = (piece.block * tiles + tile) * CHANNELS + channel;
-                        let rows = &canvas.cells.rows[cell * side..][..canvas.cells.heights[cell].into()];
-                        for (Row(row), weights) in rows.iter().zip(&canvas.down.weights[piece.weights..]) {
-                            (a, b) = (
-                                plus::<FUSED>(a, weights[0], row),
-                                plus::<FUSED>(b, weights[1], row),
-                            );
-                            (c, d) = (
-                                plus::<FUSED>(c, weights[2], row),
-                                plus::<FUSED>(d, weights[3], row),
-                            );
-                        }
-                    }
-                    *stored = [a, b, c, d];
-                }
-                for (made, colours) in colours.iter().enumerate().take(CHANNELS) {
-                    for row in 0..ROWS {
-                        let mut pixels = [self.offsets[made]; COLUMNS];
-                        for (stored, &weight) in stored.iter().zip(colours) {
-                            pixels = plus::<FUSED>(pixels, weight, &stored[row]);
-                        }
-                        canvas.strip[(made * ROWS + row) * tiles + tile] = pixels;
+            for (place, sums) in strip.iter_mut().enumerate() {
+                let [mut a, mut b, mut c, mut d] = [[0.0; COLUMNS]; ROWS];
+                for piece in pieces {
+                    let cell = piece.block * tiles * CHANNELS + place;
+                    let rows = &rows[cell * side..][..heights[cell].into()];
+                    for (Row(row), weights) in rows.iter().zip(&weights[piece.weights..]) {
+                        (a, b) = (
+                            plus::<FUSED>(a, weights[0], row),
+                            plus::<FUSED>(b, weights[1], row),
+                        );
+                        (c, d) = (
+                            plus::<FUSED>(c, weights[2], row),
+                            plus::<FUSED>(d, weights[3], row),
+                        );
                     }
                 }
+                *sums = [Row(a), Row(b), Row(c), Row(d)];
             }
-            // The result is too large for the cache, and long copies reach memory faster than single vectors do.
-            for (made, strip) in canvas
-                .strip
-                .as_flattened()
-                .chunks_exact(ROWS * tiles * COLUMNS)
-                .enumerate()
-            {
+            // The result is too large for the cache, and consecutive stores reach memory fastest.
+            let tiles = strip.as_chunks::<CHANNELS>().0;
+            for made in 0..CHANNELS {
+                let (offset, colours) = (self.offsets[made], colours[made]);
                 let out = &mut out[(made * height + top) * width..][..ROWS.min(height - top) * width];
-                if width == tiles * COLUMNS {
-                    out.copy_from_slice(&strip[..out.len()]);
-                    continue;
-                }
-                for (out, row) in out
-                    .chunks_exact_mut(width)
-                    .zip(strip.chunks_exact(tiles * COLUMNS))
-                {
-                    out.copy_from_slice(&row[..width]);
+                for (row, out) in (0..ROWS).zip(out.chunks_exact_mut(width)) {
+                    let (whole, rest) = out.as_chunks_mut::<COLUMNS>();
+                    for (out, tile) in whole.iter_mut().zip(tiles) {
+                        *out = mixed::<CHANNELS, FUSED>(tile, row, offset, colours);
+                    }
+                    if let Some(tile) = tiles.get(whole.len()) {
+                        rest.copy_from_slice(
+                            &mixed::<CHANNELS, FUSED>(tile, row, offset, colours)[..rest.len()],
+                        );
+                    }
                 }
             }
         }
     }
+}
+
+/// One row of a tile in one channel of the result.
+#[inline(always)]
+fn mixed<const CHANNELS: usize, const FUSED: bool>(
+    tile: &[[Row; ROWS]; CHANNELS],
+    row: usize,
+    offset: f32,
+    weights: [f32; 3],
+) -> [f32; COLUMNS] {
+    let mut pixels = [offset; COLUMNS];
+    for (stored, weight) in tile.iter().zip(weights) {
+        pixels = plus::<FUSED>(pixels, weight, &stored[row].0);
+    }
+    pixels
 }
 
 #[multiversion(targets("x86_64+avx512f+avx512vl+avx512bw+avx2+bmi2+fma", "x86_64+avx2+bmi2+fma"))]

@@ -19,7 +19,8 @@ pub(crate) struct Rest {
 /// Replaces the entries of each image, and uses their memory again.
 pub(crate) fn sort(lists: &Lists, mut rests: Vec<Rest>, packing: Packing, images: &mut [Vec<u32>]) {
     let mut gathered = vec![0; packing.values() + STEP];
-    let are_small = magnitudes(&lists.values) <= packing.value_max();
+    let are_small =
+        packing.value_max() >= i16::MAX.into() || magnitudes(&lists.values) <= packing.value_max();
     for (image, entries) in (0..).zip(images) {
         entries.clear();
         if are_small {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import math
 import operator
@@ -10,7 +11,7 @@ import threading
 import warnings
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -28,6 +29,8 @@ USUAL_CROP = 0.92
 THREADS = 4
 #: Seconds between two looks at whether a waiting thread is still needed, and seconds before a wait causes a warning.
 LOOK_SECONDS, WARN_SECONDS = 0.1, 60
+#: A thread packs about this many images for a GPU at a time. Handing over each small batch would take longer than packing it.
+PACKED_TOGETHER = 256
 STATE_VERSION = 1
 
 
@@ -144,7 +147,7 @@ class Loader:
         from .batches import moved
 
         if self.device.type == "cpu":
-            yield from self._batches(self._rendered)
+            yield from self._batches(self._rendered, 1)
             return
         for batch in self.compact():
             parts = self.pictures(batch), moved(batch.labels, self.device), batch.ids
@@ -152,7 +155,7 @@ class Loader:
 
     def compact(self) -> Iterator[Any]:
         """Yields an epoch as it would travel to a GPU: tuples of `values`, `labels` and `ids`, in pinned memory for a CUDA device."""
-        return self._batches(self._packed)
+        return self._batches(self._packed, math.ceil(PACKED_TOGETHER / self.batch_size))
 
     def pictures(self, batch: Any) -> Any:
         """Copies a batch from :meth:`compact` to the device, and makes its pictures there."""
@@ -217,8 +220,8 @@ class Loader:
         share = {"rank": rank, "ranks": ranks, "batch_size": self.batch_size, "drop_last": self._drop_last}
         return json.dumps({**share, "left": [(0, self.images)] if left is None else left})
 
-    def _batches(self, make: Callable[[_imgcalc.Batch], Any]) -> Iterator[Any]:
-        """Yields the batches of the next pass. Threads make them in advance, while the native code reads further ahead."""
+    def _batches(self, make: Callable[[_imgcalc.Batch], Any], together: int) -> Iterator[Any]:
+        """Yields the batches of the next pass. Threads make them in advance, `together` at a time, while the native code reads ahead."""
         if os.getpid() != self._process:
             raise RuntimeError("a Loader does not survive a fork; make one in each process, and do not put it into a DataLoader")
         start, share = self._next, self._share(self._next.left)
@@ -232,25 +235,28 @@ class Loader:
                 return _Position(start.epoch + 1)
             return _Position(start.epoch, epoch.left_after(taken)) if taken else start
 
-        def when_read(batch: _imgcalc.Batch) -> Any:
-            while not batch.wait(LOOK_SECONDS):
-                if has_ended.is_set() or not threading.main_thread().is_alive():
-                    return None
-            return make(batch)
+        def when_read(batches: list[_imgcalc.Batch]) -> deque[Any]:
+            for batch in batches:
+                while not batch.wait(LOOK_SECONDS):
+                    if has_ended.is_set() or not threading.main_thread().is_alive():
+                        raise CancelledError
+            return deque(map(make, batches))
 
         self._next, self._now = _Position(start.epoch + 1), position
         pool = ThreadPoolExecutor(self._threads, thread_name_prefix="imgcalc")
-        waiting: deque[Future[Any]] = deque()
+        waiting: deque[Future[deque[Any]]] = deque()
+        coming = iter(epoch.next, None)
         try:
             while taken < steps:
-                while len(waiting) <= self._threads and (batch := epoch.next()) is not None:
-                    waiting.append(pool.submit(when_read, batch))
-                if not wait([waiting[0]], WARN_SECONDS).done:
+                while len(waiting) <= self._threads and (batches := list(itertools.islice(coming, together))):
+                    waiting.append(pool.submit(when_read, batches))
+                if not waiting[0].done() and not wait([waiting[0]], WARN_SECONDS).done:
                     warnings.warn("the base is slow or does not respond; the loader is still waiting", RuntimeWarning, stacklevel=2)
-                made = [waiting.popleft().result()]
-                taken += 1
-                # No name here refers to the batch while the caller has it, so its buffer is free as soon as the caller is done.
-                yield made.pop()
+                made = waiting.popleft().result()
+                while made:
+                    taken += 1
+                    # No name here refers to the batch while the caller has it, so its buffer is free as soon as the caller is done.
+                    yield made.popleft()
         except Exception:
             # Another pass continues where this one failed.
             self._go_to(position())
