@@ -9,13 +9,13 @@
 //! does not fit is the sum of several entries with the same position. The entries of an image are in no particular order.
 
 mod axis;
+mod entries;
 mod render;
-mod sorter;
 mod spread;
 mod view;
 
+pub use entries::Entries;
 pub use render::{Canvas, Renderer};
-pub(crate) use sorter::{Rest, sort};
 pub use view::{Span, View};
 
 use crate::Layout;

@@ -174,7 +174,7 @@ impl PyBatch {
     }
 
     /// Writes the counts, the views and the entries of the images.
-    fn pack(&self, py: Python<'_>, mut out: PyReadwriteArray1<'_, i32>) -> PyResult<()> {
+    fn pack(&self, py: Python<'_>, mut out: PyReadwriteArray1<'_, u32>) -> PyResult<()> {
         let out = out.as_slice_mut()?;
         py.detach(|| self.0.pack(out)).map_err(raised)
     }

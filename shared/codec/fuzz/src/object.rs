@@ -186,14 +186,17 @@ fn decoded(footer: &Footer, prefix: &[u8], quant: Quantisation) -> Option<Vec<i1
 }
 
 fn planes_of_entries(footer: &Footer, prefix: &[u8], quant: Quantisation) -> Option<Vec<i16>> {
-    let (layout, keep, mut images) = (footer.layout(), footer.header().keep, Vec::new());
+    let (layout, keep, mut entries) = (footer.layout(), footer.header().keep, Default::default());
     footer
-        .sparse(prefix, keep, quant, &mut images, &mut Default::default())
+        .sparse(prefix, keep, quant, &mut entries, &mut Default::default())
         .ok()?;
     let (packing, values) = (Packing::new(layout, keep), layout.plane_values(keep));
-    let (places, mut all) = (packing.places(), vec![0; values * images.len()]);
-    for (entries, planes) in images.iter().zip(all.chunks_mut(values)) {
-        for (position, value) in entries.iter().map(|&entry| packing.unpack(entry)) {
+    let (places, mut all) = (
+        packing.places(),
+        vec![0; values * footer.header().images as usize],
+    );
+    for (image, planes) in all.chunks_mut(values).enumerate() {
+        for (position, value) in entries.image(image).flatten().map(|&entry| packing.unpack(entry)) {
             planes[places[position] as usize] += value as i16;
         }
     }

@@ -6,10 +6,10 @@ use super::{Coding, CodingError, contents};
 use crate::sealed::Fields;
 use multiversion::multiversion;
 
-/// The values of runs that are not zero. A run becomes a few lists, each in the order of the run.
+/// The values of a run that are not zero, as a few lists, each in the order of the run.
 #[derive(Debug, Default)]
 pub(crate) struct Lists {
-    /// The index of each value in its run. In a damaged run, the last ones may lie beyond its end.
+    /// The index of each value in the run. In a damaged run, the last ones may lie beyond its end.
     pub(crate) indices: Vec<u32>,
     pub(crate) values: Vec<i16>,
     /// Where each list starts.

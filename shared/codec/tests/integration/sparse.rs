@@ -3,7 +3,7 @@
 use imgcalc_codec::Layout;
 use imgcalc_codec::coding::Coding;
 use imgcalc_codec::column::{self, Footer, Header};
-use imgcalc_codec::sparse::Packing;
+use imgcalc_codec::sparse::{Entries, Packing};
 use imgcalc_shared::format::{Format, Size};
 use proptest::prelude::*;
 
@@ -30,9 +30,9 @@ proptest! {
         let object = column::write(&header, &all).unwrap();
         let footer = Footer::read(object.len() as u64, &object).unwrap();
 
-        let mut all = vec![vec![1, 2]; 9];
+        let mut all = Entries::default();
         footer.sparse(&object, wanted, format.quant(), &mut all, &mut Default::default()).unwrap();
-        prop_assert!(planes(&all, layout, format) == footer.planes(&object, wanted, format.quant()).unwrap());
+        prop_assert!(planes(&all, images, layout, format) == footer.planes(&object, wanted, format.quant()).unwrap());
     }
 }
 
@@ -49,7 +49,7 @@ fn the_entries_of_words_and_classes_add_up_to_the_planes() {
         format.quant(),
         Layout::new(format.family(), size, 3).unwrap(),
     );
-    let (mut buffers, mut all, mut codings) = (Default::default(), Vec::new(), Vec::new());
+    let (mut buffers, mut all, mut codings) = (Default::default(), Entries::default(), Vec::new());
     let mut state = 1_u64;
     let mut random = move || {
         state = state
@@ -94,21 +94,21 @@ fn the_entries_of_words_and_classes_add_up_to_the_planes() {
         );
         footer.sparse(&object, 8, quant, &mut all, &mut buffers).unwrap();
         assert!(
-            planes(&all, layout, format) == footer.planes(&object, 8, quant).unwrap(),
+            planes(&all, images, layout, format) == footer.planes(&object, 8, quant).unwrap(),
             "{scales:?}"
         );
     }
     assert!(codings.contains(&(Coding::Words, false)) && codings.contains(&(Coding::Classes, false)));
 }
 
-fn planes(images: &[Vec<u32>], layout: Layout, format: Format) -> Vec<i16> {
+fn planes(entries: &Entries, images: u32, layout: Layout, format: Format) -> Vec<i16> {
     let (packing, values) = (
         Packing::new(layout, format.keep()),
         layout.plane_values(format.keep()),
     );
-    let (places, mut all) = (packing.places(), vec![0; images.len() * values]);
-    for (entries, planes) in images.iter().zip(all.chunks_mut(values)) {
-        for (position, value) in entries.iter().map(|&entry| packing.unpack(entry)) {
+    let (places, mut all) = (packing.places(), vec![0; images as usize * values]);
+    for (image, planes) in all.chunks_mut(values).enumerate() {
+        for (position, value) in entries.image(image).flatten().map(|&entry| packing.unpack(entry)) {
             planes[places[position] as usize] += value as i16;
         }
     }

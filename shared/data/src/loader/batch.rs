@@ -77,9 +77,13 @@ impl Batch {
         } = &*self.loader;
         check_length(out.len(), renderer.values() * self.items.len())?;
         let free = || canvases.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut canvas = free().pop().unwrap_or_default();
+        let (mut canvas, mut entries) = (free().pop().unwrap_or_default(), Vec::new());
         for (item, out) in self.items.iter().zip(out.chunks_exact_mut(renderer.values())) {
-            renderer.render(item.slot.entries(item.row)?, &item.view, &mut canvas, out);
+            entries.clear();
+            item.slot
+                .entries(item.row)?
+                .for_each(|part| entries.extend_from_slice(part));
+            renderer.render(&entries, &item.view, &mut canvas, out);
         }
         free().push(canvas);
         Ok(())
@@ -89,13 +93,13 @@ impl Batch {
     pub fn packed_length(&self) -> Result<usize, Failure> {
         self.items
             .iter()
-            .map(|item| Ok(1 + VIEW_NUMBERS + item.slot.entries(item.row)?.len()))
+            .map(|item| Ok(1 + VIEW_NUMBERS + item.slot.entries(item.row)?.map(<[u32]>::len).sum::<usize>()))
             .sum()
     }
 
     /// Writes all that a GPU needs to make the pictures, so that one copy takes it there: the number of entries of each image, the
     /// [`VIEW_NUMBERS`] of each as the bits of floats, and the entries of each.
-    pub fn pack(&self, out: &mut [i32]) -> Result<(), Failure> {
+    pub fn pack(&self, out: &mut [u32]) -> Result<(), Failure> {
         check_length(out.len(), self.packed_length()?)?;
         let (counts, rest) = out.split_at_mut(self.items.len());
         let (views, mut rest) = rest.split_at_mut(self.items.len() * VIEW_NUMBERS);
@@ -105,12 +109,13 @@ impl Batch {
             .zip(counts)
             .zip(views.chunks_exact_mut(VIEW_NUMBERS))
         {
-            let (entries, view) = (item.slot.entries(item.row)?, &item.view);
-            let (own, after) = rest.split_at_mut(entries.len());
-            own.iter_mut()
-                .zip(entries)
-                .for_each(|(out, entry)| *out = entry.cast_signed());
-            (*count, rest) = (entries.len() as i32, after);
+            let (before, view) = (rest.len(), &item.view);
+            for part in item.slot.entries(item.row)? {
+                let (own, after) = rest.split_at_mut(part.len());
+                own.copy_from_slice(part);
+                rest = after;
+            }
+            *count = (before - rest.len()) as u32;
             let axes = view.spans.iter().zip(&view.cutout).flat_map(|(span, cutout)| {
                 [
                     span.start as f32,
@@ -131,7 +136,7 @@ impl Batch {
             numbers
                 .iter_mut()
                 .zip(all)
-                .for_each(|(out, number)| *out = number.to_bits().cast_signed());
+                .for_each(|(out, number)| *out = number.to_bits());
         }
         Ok(())
     }

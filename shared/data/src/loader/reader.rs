@@ -4,6 +4,7 @@ use super::{Group, Part, Settings};
 use crate::columns::{self, Gates};
 use crate::{Base, unreadable};
 use imgcalc_codec::column::{Footer, SparseDecoding};
+use imgcalc_codec::sparse::Entries;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(15)];
 
 /// The memory of slots that are no longer needed. New pages would cost a tenth of the time.
-type Spare = Mutex<Vec<Vec<Vec<u32>>>>;
+type Spare = Mutex<Vec<Entries>>;
 
 pub(super) struct Reader {
     pub(super) base: Base,
@@ -32,7 +33,7 @@ pub(super) struct Reader {
 /// The entries of the images in a column object, once they are there. Dropping it ends the retries.
 pub(super) struct Slot {
     spare: Arc<Spare>,
-    images: OnceLock<Result<Vec<Vec<u32>>, Failure>>,
+    images: OnceLock<Result<Entries, Failure>>,
     lock: Mutex<()>,
     filled: Condvar,
 }
@@ -123,7 +124,7 @@ fn is_outage(failure: &Failure) -> bool {
 }
 
 impl Slot {
-    fn fill(&self, result: Result<Vec<Vec<u32>>, Failure>) {
+    fn fill(&self, result: Result<Entries, Failure>) {
         let _guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.images.get_or_init(|| result);
         self.filled.notify_all();
@@ -148,11 +149,11 @@ impl Slot {
     }
 
     /// Waits for the images.
-    pub(super) fn entries(&self, image: u32) -> Result<&[u32], Failure> {
+    pub(super) fn entries(&self, image: u32) -> Result<impl Iterator<Item = &[u32]>, Failure> {
         self.images
             .wait()
             .as_ref()
-            .map(|images| &images[image as usize][..])
+            .map(|images| images.image(image as usize))
             .map_err(Failure::clone)
     }
 }

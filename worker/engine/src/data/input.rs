@@ -266,12 +266,12 @@ mod tests {
                 format.plane(size),
             );
             let renderer = Renderer::new(footer.layout(), format, plane, Normalisation::default()).unwrap();
-            let (mut entries, mut found) = (Vec::new(), vec![0.0; renderer.values()]);
+            let (mut entries, mut found) = (Default::default(), vec![0.0; renderer.values()]);
             footer
                 .sparse(&object, keep, quant, &mut entries, &mut Default::default())
                 .unwrap();
             renderer.render(
-                &entries[0],
+                &Vec::from_iter(entries.image(0).flatten().copied()),
                 &View::whole(plane),
                 &mut Default::default(),
                 &mut found,

@@ -291,7 +291,7 @@ class Loader:
                 values = torch.empty(batch.packed_length(), dtype=torch.int32, device="cpu", pin_memory=True)
         else:
             values = torch.from_numpy(self._buffers.take(batch.packed_length(), np.int32))
-        batch.pack(values.numpy())
+        batch.pack(values.numpy().view(np.uint32))
         return CompactBatch(values, labels_of(batch, self.shape[1:]), torch.from_numpy(batch.ids()))
 
 

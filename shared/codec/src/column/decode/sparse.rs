@@ -3,7 +3,7 @@
 use super::super::{ColumnError, Footer};
 use super::VerifiedChunk;
 use crate::coding::{CodingError, Lists, NonzeroBuffers, PIECE_VALUES, RunDecoder, Workspace};
-use crate::sparse::{Packing, Rest, sort};
+use crate::sparse::{Entries, Packing};
 use crate::{Layout, Quantiser};
 use imgcalc_shared::format::Quantisation;
 use multiversion::multiversion;
@@ -14,7 +14,7 @@ const PIECE_MIN: usize = 1 << 13;
 /// Number of values that are tested for zero at a time.
 const GROUP: usize = 64;
 
-/// Buffers for [`Footer::sparse`], reusable for the next object. They grow to the size of its entries.
+/// Buffers for [`Footer::sparse`], reusable for the next object.
 #[derive(Debug, Default)]
 pub struct SparseDecoding {
     lists: Lists,
@@ -25,7 +25,7 @@ pub struct SparseDecoding {
 }
 
 impl Footer {
-    /// Replaces `images` with the [entries](crate::sparse) of all images for this keep and factor. Their memory is used again.
+    /// Replaces the [entries](crate::sparse) with those of all images for this keep and factor.
     ///
     /// `prefix` is the range returned by [`Footer::prefix`], or a longer prefix of the same object.
     pub fn sparse(
@@ -33,28 +33,24 @@ impl Footer {
         prefix: &[u8],
         keep: u16,
         quant: Quantisation,
-        images: &mut Vec<Vec<u32>>,
+        entries: &mut Entries,
         buffers: &mut SparseDecoding,
     ) -> Result<(), ColumnError> {
         let (layout, quantiser) = (self.layout, self.quantiser(keep, quant)?);
-        let (division, mut rests) = ((quant != self.header.quant).then_some(quantiser), Vec::new());
-        buffers.lists.clear();
-        for chunk in self.verified(prefix, keep)? {
+        let (division, chunks) = (
+            (quant != self.header.quant).then_some(quantiser),
+            self.verified(prefix, keep)?,
+        );
+        entries.reset(self.header.images as usize, chunks.len());
+        for (run, chunk) in chunks.iter().enumerate() {
+            buffers.lists.clear();
             buffers
-                .decode(&chunk, layout, division)
+                .decode(chunk, layout, division)
                 .map_err(|error| chunk.damaged(error))?;
-            let (run_start, run_values) = (
-                layout.run_start(chunk.diagonal, chunk.channel) as u32,
-                chunk.run_values as u32,
-            );
-            rests.extend(buffers.lists.starts[rests.len()..].iter().map(|&start| Rest {
-                start,
-                run_start,
-                run_values,
-            }));
+            let start = layout.run_start(chunk.diagonal, chunk.channel);
+            let positions = start as u32..(start + chunk.run_values) as u32;
+            entries.add(run, positions, &mut buffers.lists, Packing::new(layout, keep));
         }
-        images.resize_with(self.header.images as usize, Vec::new);
-        sort(&buffers.lists, rests, Packing::new(layout, keep), images);
         Ok(())
     }
 }
