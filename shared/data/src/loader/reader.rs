@@ -3,6 +3,8 @@
 use super::{Group, Part, Settings};
 use crate::columns::{self, Gates};
 use crate::{Base, unreadable};
+use imgcalc_codec::column::{Footer, SparseDecoding};
+use imgcalc_codec::sparse::Entries;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
@@ -14,7 +16,7 @@ use std::time::{Duration, Instant};
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(15)];
 
 /// The memory of slots that are no longer needed. New pages would cost a tenth of the time.
-type Spare = Mutex<Vec<Vec<Vec<u32>>>>;
+type Spare = Mutex<Vec<Entries>>;
 
 pub(super) struct Reader {
     pub(super) base: Base,
@@ -22,6 +24,8 @@ pub(super) struct Reader {
     gates: Gates,
     patience: Duration,
     spare: Arc<Spare>,
+    /// One for each decode that has run at the same time.
+    buffers: Mutex<Vec<SparseDecoding>>,
     /// The first row groups of the epoch after the current one.
     pub(super) ahead: Mutex<HashMap<usize, Arc<Slot>>>,
 }
@@ -29,7 +33,7 @@ pub(super) struct Reader {
 /// The entries of the images in a column object, once they are there. Dropping it ends the retries.
 pub(super) struct Slot {
     spare: Arc<Spare>,
-    images: OnceLock<Result<Vec<Vec<u32>>, Failure>>,
+    images: OnceLock<Result<Entries, Failure>>,
     lock: Mutex<()>,
     filled: Condvar,
 }
@@ -43,6 +47,7 @@ impl Reader {
             patience: Duration::try_from_secs_f64(settings.patience_seconds.max(0.0))
                 .unwrap_or(Duration::MAX),
             spare: Arc::default(),
+            buffers: Mutex::default(),
             ahead: Mutex::default(),
         }
     }
@@ -66,14 +71,23 @@ impl Reader {
                         .unwrap_or_else(PoisonError::into_inner)
                         .pop()
                         .unwrap_or_default();
-                    columns::load_sparse(
+                    let (format, free) = (reader.format, || {
+                        reader.buffers.lock().unwrap_or_else(PoisonError::into_inner)
+                    });
+                    let decode = |footer: &Footer, prefix: &[u8]| {
+                        let mut buffers = free().pop().unwrap_or_default();
+                        footer.sparse(prefix, format.keep(), format.quant(), &mut entries, &mut buffers)?;
+                        free().push(buffers);
+                        Ok(())
+                    };
+                    columns::read(
                         &reader.base,
                         &manifest,
                         stored,
-                        reader.format,
                         &object,
+                        format.keep(),
                         &reader.gates,
-                        &mut entries,
+                        decode,
                     )
                     .map(|()| entries)
                 };
@@ -110,7 +124,7 @@ fn is_outage(failure: &Failure) -> bool {
 }
 
 impl Slot {
-    fn fill(&self, result: Result<Vec<Vec<u32>>, Failure>) {
+    fn fill(&self, result: Result<Entries, Failure>) {
         let _guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.images.get_or_init(|| result);
         self.filled.notify_all();
@@ -135,11 +149,11 @@ impl Slot {
     }
 
     /// Waits for the images.
-    pub(super) fn entries(&self, image: u32) -> Result<&[u32], Failure> {
+    pub(super) fn entries(&self, image: u32) -> Result<impl Iterator<Item = &[u32]>, Failure> {
         self.images
             .wait()
             .as_ref()
-            .map(|images| &images[image as usize][..])
+            .map(|images| images.image(image as usize))
             .map_err(Failure::clone)
     }
 }
