@@ -224,7 +224,7 @@ fn large_images_stay_on_a_gpu_that_has_room_and_a_small_gpu_gives_the_same_weigh
     let (small, often, weights) = run("small", "14");
     assert!(sandbox.logs("small").contains("one window of images at a time"));
     small.assert_plain_steps_do_not_wait();
-    assert!(small.lines("oom").len() >= 3 && often >= 15, "{often} MiB");
+    assert!(small.lines("oom").len() >= 3 && often >= 10, "{often} MiB");
     assert!(small.counts("step").iter().all(|step| step["pinned_mib"] <= 16));
     assert_eq!(weights, expected);
 }

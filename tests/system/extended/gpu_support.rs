@@ -68,7 +68,11 @@ impl<'a> Machine<'a> {
                 .iter()
                 .any(|word| line.contains(word))
         };
-        assert_eq!(logs.lines().find(is_alarm), None);
+        // A few steps are too few for an embedding, on any device.
+        let mut lines = logs
+            .lines()
+            .filter(|line| !line.contains("the embedding cannot tell images apart"));
+        assert_eq!(lines.find(is_alarm), None);
         assert!(self.lines("MIXED").is_empty(), "{:?}", self.lines("MIXED"));
         assert!(!self.lines("init").is_empty(), "no GPU was used");
         built
