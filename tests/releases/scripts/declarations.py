@@ -27,7 +27,11 @@ def rust(source: Path) -> str:
 
 def variables(source: Path) -> Iterator[str]:
     """The environment variables that the programs name."""
-    yield from re.findall(r'"((?:IMGCALC|AWS|HF|ORT|XDG|CUDA)_[A-Z_]*[A-Z])"', rust(source))
+    text = rust(source)
+    yield from re.findall(r'"((?:IMGCALC|AWS|AZURE|GOOGLE|HF|ORT|XDG|CUDA)_[A-Z_]*[A-Z])"', text)
+    # `Settings::own` puts the prefix of the store's cloud before a name.
+    for name in re.findall(r'\.own\("([A-Z_]+)"\)', text):
+        yield from (f"{cloud}_{name}" for cloud in ("AWS", "AZURE", "GOOGLE"))
 
 
 def metrics(source: Path) -> Iterator[str]:
