@@ -52,7 +52,7 @@ pub enum Unusable {
     )]
     NoLibraries(String),
     #[error(
-        "the driver supports CUDA {driver}, but libtorch was built for CUDA {built}. Upgrade the driver, or use a build of \
+        "the driver supports only CUDA {driver}, and libtorch was built for CUDA {built}. Upgrade the driver, or use a build of \
          torch for CUDA {}, as docs/guide/gpu.md describes", driver.major
     )]
     OldDriver { driver: CudaVersion, built: CudaVersion },

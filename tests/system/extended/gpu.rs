@@ -63,7 +63,7 @@ fn a_worker_that_cannot_use_its_gpu_refuses_to_start_and_says_why() {
         ),
         (
             ("STANDIN_DRIVER", "12080"),
-            "supports CUDA 12.8, but libtorch was built for CUDA 13.0",
+            "supports only CUDA 12.8, and libtorch was built for CUDA 13.0",
         ),
         (
             ("STANDIN_FAIL", NO_KERNELS),

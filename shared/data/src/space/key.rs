@@ -41,7 +41,10 @@ impl Key<'_> {
             digest.filter(|digest| make(digest) == key)
         };
         let parent = folder.rsplit('/').next().unwrap_or_default();
-        if is_unfinished(key) {
+        // What an attempt is writing right now is needed as much as what it has written.
+        if let Some((task, token, name)) = attempts::parse(key) {
+            Key::Attempt(task, token, name)
+        } else if is_unfinished(key) {
             Key::Scratch
         } else if key == name_key(name) {
             Key::DatasetName
@@ -63,8 +66,6 @@ impl Key<'_> {
             Key::Script(digest)
         } else if let Some(digest) = digest(name, weights_file_key) {
             Key::Weights(digest)
-        } else if let Some((task, token, name)) = attempts::parse(key) {
-            Key::Attempt(task, token, name)
         } else if let Some((dataset, format)) = columns(key) {
             Key::Columns(dataset, format)
         } else {
@@ -104,6 +105,10 @@ mod tests {
             (
                 attempts::key(task, 7, "checkpoint-1.safetensors"),
                 Key::Attempt(task, 7, "checkpoint-1.safetensors"),
+            ),
+            (
+                attempts::key(task, 7, "weights#1"),
+                Key::Attempt(task, 7, "weights#1"),
             ),
             (format!("{SCRATCH}/1-2-columns"), Key::Scratch),
             ("builds/pets-12345678/1f".into(), Key::Note),
