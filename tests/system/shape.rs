@@ -33,7 +33,7 @@ const ARROWS: [(&str, &str); 19] = [
         "shared codec program data proto cluster planning coordinator client web",
     ),
     ("worker/engine", "shared codec"),
-    ("worker", "shared codec program data proto engine"),
+    ("worker", "shared codec program data proto engine host"),
     ("worker/host", "shared codec program proto"),
     ("tests", "shared codec proto planning cluster"),
     ("tests/bench", ""),

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The position is the value's place in storage order. It is as wide as its range needs, and the value takes the rest. A value that
-//! does not fit is the sum of several entries with the same position. The entries of an image are in no particular order.
+//! does not fit is the sum of several entries with the same position. The entries of an image are in no particular order, and a few may be zero.
 
 mod axis;
 mod entries;

@@ -1,10 +1,11 @@
 //! Decodes only the values of a run that are not zero, for the codings that make this faster than decoding all.
 
-use super::classes::{self, CLASSES_MAX, UNITS};
-use super::stream::{Item, ItemBuffers, PAGE, Stream, StreamBuffers};
+use super::classes::{self, CLASSES_MAX};
+use super::stream::{Item, ItemBuffers, Stream, StreamBuffers};
 use super::{Coding, CodingError, contents};
 use crate::sealed::Fields;
 use multiversion::multiversion;
+use multiversion::target::match_target;
 
 /// The values of a run that are not zero, as a few lists, each in the order of the run.
 #[derive(Debug, Default)]
@@ -121,14 +122,44 @@ fn append(lists: &mut Lists, items: &[u32], start: u32) {
 /// Appends the items of a page that consists of units of `1 << bits` values, which start at these indices.
 #[multiversion(targets("x86_64+avx2+bmi2"))]
 fn append_in_units(lists: &mut Lists, items: &[u32], units: &[u32], bits: u32) {
-    const UNITS_MAX: usize = PAGE / UNITS[0];
-    let mut offsets = [0; UNITS_MAX];
-    for ((offset, start), unit) in offsets[..PAGE >> bits].iter_mut().zip(units).zip(0..) {
-        *offset = start - (unit << bits);
-    }
     let first = lists.indices.len();
     append(lists, items, 0);
-    for index in &mut lists.indices[first..] {
-        *index += offsets[(*index >> bits) as usize % UNITS_MAX];
+    let moved = |index: &mut u32| *index = units[(*index >> bits) as usize] + *index % (1 << bits);
+    let (groups, rest) = lists.indices[first..].as_chunks_mut::<8>();
+    for group in groups {
+        let is_done = match_target! {
+            "x86_64+avx2+bmi2" => move_together(group, units, bits),
+            _ => false,
+        };
+        if !is_done {
+            group.iter_mut().for_each(moved);
+        }
     }
+    rest.iter_mut().for_each(moved);
+}
+
+/// Moves eight ascending positions into their units, if those are among eight in a row. They usually are, because our encoder
+/// leaves out units of zeros.
+#[cfg(target_arch = "x86_64")]
+#[target_feature(enable = "avx2,bmi2")]
+fn move_together(group: &mut [u32; 8], units: &[u32], bits: u32) -> bool {
+    use bytemuck::cast;
+    use std::arch::x86_64::*;
+    let (first, last) = (group[0] >> bits, group[7] >> bits);
+    let Some(&starts) = units[first as usize..]
+        .first_chunk::<8>()
+        .filter(|_| last - first < 8)
+    else {
+        return false;
+    };
+    let numbers = _mm256_srlv_epi32(cast(*group), _mm256_set1_epi32(bits.cast_signed()));
+    let starts = _mm256_permutevar8x32_epi32(
+        cast(starts),
+        _mm256_sub_epi32(numbers, _mm256_set1_epi32(first.cast_signed())),
+    );
+    *group = cast(_mm256_add_epi32(
+        starts,
+        _mm256_and_si256(cast(*group), _mm256_set1_epi32((1 << bits) - 1)),
+    ));
+    true
 }

@@ -30,11 +30,11 @@ pub(super) fn encode(words: &[u8], dictionary: &Dictionary, lanes: usize) -> (Ve
 
 #[derive(Clone, Debug)]
 pub(super) struct Decoder<'a> {
-    states: [u32; LANES_MAX],
-    lanes: usize,
+    pub(super) states: [u32; LANES_MAX],
+    pub(super) lanes: usize,
     /// The numbers that refill the states. `at` is the index of the next one.
-    input: &'a [[u8; 2]],
-    at: usize,
+    pub(super) input: &'a [[u8; 2]],
+    pub(super) at: usize,
 }
 
 impl<'a> Decoder<'a> {

@@ -19,7 +19,7 @@
 
 mod items;
 
-pub(super) use items::{Item, ItemBuffers, PAGE};
+pub(super) use items::{Item, ItemBuffers};
 
 use super::CodingError;
 use super::bits::{self, BLOCK};
@@ -29,13 +29,13 @@ use super::rans::{self, Decoder, LANES_MAX};
 use super::words::{Alphabet, Dictionary, OTHER};
 use crate::sealed::Fields;
 use multiversion::multiversion;
-use wide::{CmpEq, i8x32};
+use wide::{CmpEq, i8x16};
 
 /// Likelihood code of a symbol that is not in the alphabet.
 const ABSENT: u8 = 255;
 const SHIFT_MAX: u32 = 12;
 /// Number of symbols scanned for [`OTHER`] at a time.
-const OTHERS_AT_ONCE: usize = 32;
+const GROUP: usize = 64;
 
 pub(super) fn encode(values: &[i16], out: &mut Vec<u8>) {
     let shift = shift_for(values);
@@ -206,15 +206,13 @@ impl<'a, 'r> Stream<'a, 'r> {
             place_with_low_bits(unit, units, page, symbols, &low[..values], self.shift);
         }
         if self.has_others {
-            // The buffer is longer than the symbols, so the last part can be compared whole too.
-            let (parts, _) =
-                self.buffers.symbols[..values.next_multiple_of(OTHERS_AT_ONCE)].as_chunks::<OTHERS_AT_ONCE>();
-            for ((part, whole), symbols) in parts.iter().enumerate().zip(symbols.chunks(OTHERS_AT_ONCE)) {
-                if !i8x32::from(*whole).cmp_eq(i8x32::splat(OTHER)).any() {
-                    continue;
-                }
-                for (at, _) in symbols.iter().enumerate().filter(|(_, symbol)| **symbol == OTHER) {
-                    let at = part * OTHERS_AT_ONCE + at;
+            // The buffer is longer than the symbols, so the last group can be compared whole too.
+            let (groups, _) = self.buffers.symbols[..values.next_multiple_of(GROUP)].as_chunks::<GROUP>();
+            for (number, group) in groups.iter().enumerate() {
+                let mut marks = other_marks(group, values - number * GROUP);
+                while marks != 0 {
+                    let at = number * GROUP + marks.trailing_zeros() as usize;
+                    marks &= marks - 1;
                     let low = if self.shift == 0 { 0 } else { low[at] as i16 };
                     let position = usize::from(units[at / unit]) * unit + at % unit;
                     page[position] = other(&mut self.others)? << self.shift | low;
@@ -243,7 +241,7 @@ impl<'a, 'r> Stream<'a, 'r> {
 
     fn fill(&mut self, values: usize) {
         let buffers = &mut *self.buffers;
-        let reach = values.max(self.symbols_ready) + self.decoder.slack().max(OTHERS_AT_ONCE);
+        let reach = values.max(self.symbols_ready) + self.decoder.slack().max(GROUP);
         if buffers.symbols.len() < reach {
             buffers.symbols.resize(reach, 0);
         }
@@ -304,6 +302,17 @@ fn place_with_low_bits(
     }
 }
 
+/// One bit for each [`OTHER`] among the first `length` symbols. `length` is not 0.
+#[inline(always)]
+fn other_marks(group: &[i8; GROUP], length: usize) -> u64 {
+    let mut marks = 0;
+    for (number, &part) in group.as_chunks::<16>().0.iter().enumerate() {
+        marks |= u64::from(i8x16::from(part).cmp_eq(i8x16::splat(OTHER)).move_mask() as u16) << (16 * number);
+    }
+    marks & (u64::MAX >> GROUP.saturating_sub(length))
+}
+
+#[inline(always)]
 fn other(others: &mut Fields) -> Result<i16, CodingError> {
     u16::try_from(number::take(others)?)
         .map(unzigzag)

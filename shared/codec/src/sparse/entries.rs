@@ -30,6 +30,28 @@ impl Entries {
             .map(|part| &self.entries[part.clone()])
     }
 
+    /// The number of entries of one image.
+    pub fn length(&self, image: usize) -> usize {
+        self.parts[image * self.runs..][..self.runs]
+            .iter()
+            .map(Range::len)
+            .sum()
+    }
+
+    /// Writes the entries of one image. `out` has their [length](Entries::length).
+    pub fn copy(&self, image: usize, mut out: &mut [u32]) {
+        // The parts lie far apart. Touching them all first lets the waits for memory overlap.
+        let parts = self.image(image).filter(|part| !part.is_empty());
+        std::hint::black_box(parts.fold(0, |all, part| {
+            all ^ part[0] ^ part[part.len() / 2] ^ part[part.len() - 1]
+        }));
+        for part in self.image(image) {
+            let (own, rest) = out.split_at_mut(part.len());
+            own.copy_from_slice(part);
+            out = rest;
+        }
+    }
+
     pub(crate) fn reset(&mut self, images: usize, runs: usize) {
         (self.length, self.runs) = (0, runs);
         self.parts.clear();

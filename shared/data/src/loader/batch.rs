@@ -79,10 +79,9 @@ impl Batch {
         let free = || canvases.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut canvas, mut entries) = (free().pop().unwrap_or_default(), Vec::new());
         for (item, out) in self.items.iter().zip(out.chunks_exact_mut(renderer.values())) {
-            entries.clear();
-            item.slot
-                .entries(item.row)?
-                .for_each(|part| entries.extend_from_slice(part));
+            let (all, row) = (item.slot.entries()?, item.row as usize);
+            entries.resize(all.length(row), 0);
+            all.copy(row, &mut entries);
             renderer.render(&entries, &item.view, &mut canvas, out);
         }
         free().push(canvas);
@@ -93,7 +92,7 @@ impl Batch {
     pub fn packed_length(&self) -> Result<usize, Failure> {
         self.items
             .iter()
-            .map(|item| Ok(1 + VIEW_NUMBERS + item.slot.entries(item.row)?.map(<[u32]>::len).sum::<usize>()))
+            .map(|item| Ok(1 + VIEW_NUMBERS + item.slot.entries()?.length(item.row as usize)))
             .sum()
     }
 
@@ -109,13 +108,10 @@ impl Batch {
             .zip(counts)
             .zip(views.chunks_exact_mut(VIEW_NUMBERS))
         {
-            let (before, view) = (rest.len(), &item.view);
-            for part in item.slot.entries(item.row)? {
-                let (own, after) = rest.split_at_mut(part.len());
-                own.copy_from_slice(part);
-                rest = after;
-            }
-            *count = (before - rest.len()) as u32;
+            let (all, row, view) = (item.slot.entries()?, item.row as usize, &item.view);
+            let (own, after) = rest.split_at_mut(all.length(row));
+            all.copy(row, own);
+            (*count, rest) = (own.len() as u32, after);
             let axes = view.spans.iter().zip(&view.cutout).flat_map(|(span, cutout)| {
                 [
                     span.start as f32,

@@ -149,12 +149,8 @@ impl Slot {
     }
 
     /// Waits for the images.
-    pub(super) fn entries(&self, image: u32) -> Result<impl Iterator<Item = &[u32]>, Failure> {
-        self.images
-            .wait()
-            .as_ref()
-            .map(|images| images.image(image as usize))
-            .map_err(Failure::clone)
+    pub(super) fn entries(&self) -> Result<&Entries, Failure> {
+        self.images.wait().as_ref().map_err(Failure::clone)
     }
 }
 

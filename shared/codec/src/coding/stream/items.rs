@@ -1,14 +1,19 @@
 //! Decodes only the values of a stream that are not zero. Each word lists its own, so the zeros cost nothing but their words.
 
-use super::{Stream, other};
+#[cfg(target_arch = "x86_64")]
+mod avx2;
+
+use super::{GROUP, Stream, other, other_marks};
 use crate::coding::CodingError;
 use crate::coding::rans::Decoder;
-use crate::coding::words::{Dictionary, OTHER, SLOTS, WORD_SYMBOLS, WORDS_MAX};
+use crate::coding::words::{Dictionary, SLOT_BITS, SLOTS, WORD_SYMBOLS, WORDS_MAX};
+use crate::sealed::Fields;
 use multiversion::multiversion;
+use multiversion::target::match_target;
 
 /// Number of values that are decoded at a time. It is a multiple of every unit.
-pub(in crate::coding) const PAGE: usize = 4096;
-/// A power of two above the number of items in a page and in the turn that completes it.
+const PAGE: usize = 4096;
+/// A power of two above the number of items in a page and in the two turns that may follow it.
 const ROOM: usize = 2 * PAGE;
 
 /// A value in the upper half, and its position in the page in the lower.
@@ -36,7 +41,7 @@ struct Word {
     /// With positions from the start of the word. `count` of them are in use.
     items: [u32; WORD_SYMBOLS],
     count: usize,
-    length: usize,
+    length: u32,
     slots: u32,
     first: u32,
 }
@@ -45,7 +50,8 @@ struct Word {
 #[derive(Debug)]
 pub(in crate::coding) struct ItemBuffers {
     words: [Word; WORDS_MAX],
-    slots: [u8; SLOTS],
+    /// For each slot, from the top: its word's number of slots less one, its place among those, and in the lowest byte the word.
+    slots: [u32; SLOTS],
     items: [u32; ROOM + WORD_SYMBOLS],
     values: [i16; PAGE],
 }
@@ -88,7 +94,7 @@ impl Stream<'_, '_> {
                 continue;
             }
             ready = fill(&mut self.decoder, buffers, ready, length);
-            let items = &mut buffers.items[..ready.0];
+            let items = &buffers.items[..ready.0];
             let ahead = items
                 .iter()
                 .rev()
@@ -96,8 +102,9 @@ impl Stream<'_, '_> {
                 .count();
             let count = items.len() - ahead;
             if self.has_others {
-                self.put_others(&mut items[..count])?;
+                put_others(&mut buffers.items, count, &mut self.others)?;
             }
+            let items = &mut buffers.items[..ready.0];
             take(start, &items[..count])?;
             items.copy_within(count.., 0);
             items[..ahead].iter_mut().for_each(|item| *item -= length as u32);
@@ -105,25 +112,42 @@ impl Stream<'_, '_> {
         }
         self.finish()
     }
+}
 
-    fn put_others(&mut self, items: &mut [u32]) -> Result<(), CodingError> {
-        let is_other = |item: u32| Item(item).value() == i16::from(OTHER);
-        for part in items.chunks_mut(32) {
-            // Without an early exit, this compiles to vector instructions.
-            if part.iter().fold(false, |any, &item| any | is_other(item)) {
-                for item in part.iter_mut().filter(|item| is_other(**item)) {
-                    *item = Item::new(other(&mut self.others)?, Item(*item).position()).0;
-                }
-            }
+/// Replaces each symbol that is not in the alphabet with its value.
+#[multiversion(targets("x86_64+avx2+bmi1+bmi2"))]
+fn put_others(items: &mut [u32], count: usize, others: &mut Fields<'_>) -> Result<(), CodingError> {
+    let (groups, _) = items[..count.next_multiple_of(GROUP)].as_chunks_mut::<GROUP>();
+    for (number, group) in groups.iter_mut().enumerate() {
+        // Until now, all values are symbols, which fit into a byte.
+        let mut marks = other_marks(
+            &group.map(|item| Item(item).value() as i8),
+            count - number * GROUP,
+        );
+        while marks != 0 {
+            let item = &mut group[marks.trailing_zeros() as usize];
+            *item = Item::new(other(others)?, Item(*item).position()).0;
+            marks &= marks - 1;
         }
-        Ok(())
     }
+    Ok(())
 }
 
 impl ItemBuffers {
     fn list(&mut self, dictionary: &Dictionary) {
-        self.slots = *dictionary.slots;
-        for (own, word) in self.words.iter_mut().zip(&dictionary.words[..dictionary.count]) {
+        for ((own, word), index) in self
+            .words
+            .iter_mut()
+            .zip(&dictionary.words[..dictionary.count])
+            .zip(0..)
+        {
+            let first = u32::from(word.slots - 1) << (8 + SLOT_BITS) | index;
+            for (slot, place) in self.slots[word.first.into()..][..word.slots.into()]
+                .iter_mut()
+                .zip(0..)
+            {
+                *slot = first | place << 8;
+            }
             let (mut items, mut count) = ([0; WORD_SYMBOLS], 0);
             for (position, &symbol) in word.symbols.iter().enumerate() {
                 items[count % WORD_SYMBOLS] = Item::new(symbol.into(), position).0;
@@ -141,24 +165,28 @@ impl ItemBuffers {
 }
 
 /// Decodes until there are `target` symbols. Takes and returns the numbers of items and of symbols.
-#[multiversion(targets("x86_64+avx2+bmi2"))]
+#[multiversion(targets("x86_64+avx2+bmi2+popcnt"))]
 fn fill(
     decoder: &mut Decoder<'_>,
     buffers: &mut ItemBuffers,
     ready: (usize, usize),
     target: usize,
 ) -> (usize, usize) {
+    let ready = match_target! {
+        "x86_64+avx2+bmi2+popcnt" => avx2::fill(decoder, buffers, ready, target),
+        _ => ready,
+    };
     let mut count = ready.0;
     let symbols = decoder.words(
         ready.1,
         target,
         #[inline(always)]
         |slot, position| {
-            let word = &buffers.words[usize::from(buffers.slots[slot])];
+            let word = &buffers.words[usize::from(buffers.slots[slot] as u8)];
             let items = word.items.map(|item| item + position as u32);
             buffers.items[count % ROOM..][..WORD_SYMBOLS].copy_from_slice(&items);
             count += word.count;
-            (word.slots, word.first, word.length)
+            (word.slots, word.first, word.length as usize)
         },
     );
     (count, symbols)

@@ -1,4 +1,4 @@
-//! Decodes a prefix to the entries of each image. The zeros never reach memory, and most are never written at all.
+//! Decodes a prefix to the entries of each image. Few zeros reach memory, and most are never written at all.
 
 use super::super::{ColumnError, Footer};
 use super::VerifiedChunk;
@@ -83,6 +83,11 @@ impl SparseDecoding {
                 if let Some(quantiser) = division {
                     quantiser.apply(chunk.diagonal, chunk.channel, &mut self.piece[..length]);
                 }
+                if is_dense(&self.piece[..length]) {
+                    lists.indices.extend(start as u32..(start + length) as u32);
+                    lists.values.extend(&self.piece[..length]);
+                    continue;
+                }
                 let count = find(&self.piece, length, &mut self.found);
                 let (piece, found) = (&self.piece[..], &self.found[..count]);
                 lists.indices.extend(found.iter().map(|at| start as u32 + at));
@@ -91,6 +96,13 @@ impl SparseDecoding {
             decoder.finish()
         })
     }
+}
+
+/// Whether so few values are zero, as among the means of blocks, that leaving them out would take longer than passing them on.
+#[multiversion(targets("x86_64+avx2"))]
+fn is_dense(values: &[i16]) -> bool {
+    let zeros: u32 = values.iter().map(|&value| u32::from(value == 0)).sum();
+    zeros as usize <= values.len() / 4
 }
 
 /// Lists the indices of the values that are not zero among the first `length`, and returns their number. Both slices are at least
