@@ -27,7 +27,7 @@ help:
 	@echo "                     lists further settings"
 
 setup: set-up-libtorch set-up-onnxruntime
-setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu
+setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
 setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
 	set-up-azurite set-up-seaweedfs
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
@@ -102,7 +102,7 @@ bench-papers: set-up-fashion-mnist
 bench-ledger: set-up-etcd
 # The section `hyper` trains nothing, unless it records its grid.
 bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
-bench-serve: set-up-servers
+bench-serve: set-up-servers set-up-pretrained set-up-pytorch-cpu
 bench-jpeg: set-up-turbo
 bench-design: find-for-bench
 bench-storage: set-up-python set-up-peers

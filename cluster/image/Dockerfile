@@ -8,7 +8,8 @@
 FROM python:3.11-slim-bookworm AS torch
 ARG INDEX=https://pypi.org/simple
 ARG RUNTIME=onnxruntime
-RUN pip install --no-cache-dir --index-url "$INDEX" --extra-index-url https://pypi.org/simple torch==2.11.0 "$RUNTIME==1.32.0"
+RUN pip install --no-cache-dir --index-url "$INDEX" --extra-index-url https://pypi.org/simple torch==2.11.0 "$RUNTIME==1.32.0" \
+    onnx==1.24.0 safetensors==0.8.0
 
 FROM torch AS build
 COPY --from=rust:1.95-slim-bookworm /usr/local/cargo /usr/local/cargo

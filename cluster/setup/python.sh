@@ -6,7 +6,7 @@
 #   python.sh lint        for `make lint` (about 130 MB)
 #   python.sh peers       for `make bench-storage` (about 750 MB)
 #   python.sh pytorch     for `make bench-engine` and `make bench-loader` (4.7 GB)
-#   python.sh pretrained  for the tests in worker/export that use timm
+#   python.sh pretrained  for the tests of nets from the Hub and of int8 packages (about 200 MB)
 #   python.sh dashboards  for `make bench-web` (about 370 MB)
 #   python.sh servers     for `make bench-serve` (about 330 MB)
 #   python.sh turbo       for `make bench-jpeg` (about 80 MB)

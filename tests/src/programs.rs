@@ -224,3 +224,16 @@ fn whole(file: &File) -> String {
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }
+
+/// The variables that give the programs a Python with PyTorch, timm, transformers and ONNX, from `make setup-test`.
+pub fn python_with_nets() -> [(&'static str, String); 3] {
+    let path = |name: &str| crate::root().join(name).display().to_string();
+    [
+        ("IMGCALC_PYTHON", path(".deps/pytorch-cpu/bin/python3")),
+        (
+            "PYTHONPATH",
+            [".deps/pretrained", ".deps/onnxruntime"].map(path).join(":"),
+        ),
+        ("PYTHONPYCACHEPREFIX", path("target/python-cache")),
+    ]
+}

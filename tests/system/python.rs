@@ -120,13 +120,17 @@ fn packages(names: &[&str]) -> String {
 }
 
 #[test]
-fn the_export_script_passes_its_tests() {
+fn the_export_scripts_pass_their_tests() {
     let sandbox = Sandbox::new();
     let python = Command::new(root().join(".deps/pytorch-cpu/bin/python3"));
-    let mut unittest = sandbox.marked(python, &["-m", "unittest", "test_export_net.Export"]);
+    let mut unittest = sandbox.marked(
+        python,
+        &["-m", "unittest", "test_export_net.Export", "test_hub_nets"],
+    );
     unittest
         .current_dir(root().join("worker/export"))
-        .env("PYTHONPYCACHEPREFIX", root().join("target/python-cache"));
+        .envs(programs::python_with_nets())
+        .env("HF_HUB_OFFLINE", "1");
     programs::start(&mut unittest).finish(PATIENCE).ok();
 }
 

@@ -74,8 +74,8 @@ def export(module, path, normalisation=None):
     os.replace(unfinished, path)
 
 
-def scripted(module):
-    """Prepares a Python module for training, in place, and returns it as a script."""
+def prepare(module):
+    """Prepares a Python module for training, in place."""
     check(module)
     for part in module.modules():
         if isinstance(part, torch.nn.modules.batchnorm._NormBase) and part.momentum:
@@ -85,6 +85,11 @@ def scripted(module):
                 del part._buffers[name]
                 value = buffer.detach().clone().contiguous()
                 part.register_parameter(name, torch.nn.Parameter(value, requires_grad=False))
+
+
+def scripted(module):
+    """Prepares a Python module for training, in place, and returns it as a script."""
+    prepare(module)
     try:
         script = torch.jit.script(module)
     except Exception as error:

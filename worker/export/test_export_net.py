@@ -1,7 +1,6 @@
-"""Tests for export_net.py: `python3 -m unittest test_export_net`. They need torch.
+"""Tests for export_net.py: `python3 -m unittest test_export_net`. They need torch, torchvision and timm.
 
-`make test` runs only `Export`. `Libraries` also needs torchvision and timm, which `make set-up-pytorch set-up-pretrained`
-installs in .deps (4.7 GB).
+`make test` runs only `Export`.
 """
 
 import argparse

@@ -42,5 +42,7 @@ if name == "imgcalc":
     # `imgcalc` starts workers through this launcher too, so that the torch version is checked.
     worker = os.path.join(os.path.dirname(os.path.abspath(sys.argv[0])), "imgcalc-worker")
     os.environ.setdefault("IMGCALC_WORKER", worker)
+# Converting and quantising nets needs the packages of this environment.
+os.environ.setdefault("IMGCALC_PYTHON", sys.executable)
 program = os.path.join(own, "bin", name)
 os.execv(program, [program, *sys.argv[1:]])

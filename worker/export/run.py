@@ -1,0 +1,78 @@
+"""The work that imgcalc-worker leaves to Python: `run.py VERB ARGUMENT…`. That program contains the files of this folder.
+
+It writes them to a temporary folder together with the inputs, and expects the file `result` there, or else `error`. Each verb
+imports only the packages that it needs.
+"""
+
+import importlib.util
+import logging
+import os
+import sys
+import threading
+import warnings
+from collections.abc import Callable
+from pathlib import Path
+
+FOLDER = Path(__file__).parent
+
+
+def convert(model: str, side_max: str) -> bytes:
+    import hub_nets
+    import torch
+    import traced_net
+
+    # A backbone's head is random, and equal nets must give equal files.
+    torch.manual_seed(0)
+    return traced_net.converted(hub_nets.load(model), int(side_max))
+
+
+def export(*shape: str) -> bytes:
+    import safetensors.torch
+    import to_onnx
+
+    weights = safetensors.torch.load_file(FOLDER / "weights") if (FOLDER / "weights").exists() else {}
+    return to_onnx.exported((FOLDER / "script").read_bytes(), weights, list(map(int, shape)))
+
+
+def quantise(*shape: str) -> bytes:
+    import numpy as np
+    from quantise import quantised
+
+    pictures = np.fromfile(FOLDER / "pictures", "<f4").reshape(-1, *map(int, shape))
+    return quantised((FOLDER / "body").read_bytes(), pictures)
+
+
+def need(*packages: str) -> bytes:
+    for package in packages:
+        if not importlib.util.find_spec(package):
+            raise ModuleNotFoundError(name=package)
+    return b""
+
+
+def end_with_parent() -> None:
+    """The parent holds the other end of stdin, and writes nothing to it."""
+    os.read(0, 1)
+    os._exit(1)
+
+
+def main(verb: str, *arguments: str) -> None:
+    threading.Thread(target=end_with_parent, daemon=True).start()
+    # The libraries warn of what the results are then checked for.
+    warnings.simplefilter("ignore")
+    logging.disable(logging.WARNING)
+    verbs: dict[str, Callable[..., bytes]] = {"convert": convert, "export": export, "need": need, "quantise": quantise}
+    try:
+        (FOLDER / "result").write_bytes(verbs[verb](*arguments))
+    except ModuleNotFoundError as missing:
+        advice = "install imgcalc with the extra `nets`, or set IMGCALC_PYTHON to a Python that has it"
+        (FOLDER / "error").write_text(f"{sys.executable} lacks the package {missing.name}; {advice}", "utf-8")
+    except Exception as error:  # noqa: BLE001
+        # TorchScript puts the reason below a listing of the code.
+        lines = str(error).strip().splitlines() or [type(error).__name__]
+        (FOLDER / "error").write_text(lines[-1 if "TorchScript interpreter" in lines[0] else 0], "utf-8")
+    except KeyboardInterrupt:
+        sys.exit(130)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,114 @@
+"""Tests for converting and exporting nets: `python3 -m unittest test_hub_nets`. `make test` runs them.
+
+`python3 test_hub_nets.py FOLDER NAME…` writes tiny models for other tests.
+"""
+
+import io
+import json
+import sys
+import tempfile
+import unittest
+import warnings
+from pathlib import Path
+
+import hub_nets
+import numpy as np
+import onnxruntime
+import quantise
+import timm
+import to_onnx
+import torch
+import traced_net
+import transformers
+from net_sources import Refused
+
+TRANSFORMER = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2, "image_size": 32, "patch_size": 8}
+TRANSFORMER |= {"intermediate_size": 32, "initializer_range": 0.3}
+FROM_TRANSFORMERS = {
+    "vit": ("ViTForImageClassification", TRANSFORMER | {"num_labels": 5, "hidden_dropout_prob": 0.1}),
+    "dinov2": ("Dinov2Model", TRANSFORMER | {"drop_path_rate": 0.3}),
+    "resnet": ("ResNetForImageClassification", {"embedding_size": 8, "hidden_sizes": [16], "depths": [1], "num_labels": 5}),
+    "bert": ("BertModel", {"hidden_size": 4, "num_hidden_layers": 1, "num_attention_heads": 1, "vocab_size": 4}),
+}
+FROM_TIMM = {
+    "timm-conv": ("test_efficientnet", {}),
+    "timm-vit": ("test_vit", {"depth": 1, "patch_size": 8, "num_classes": 0, "proj_drop_rate": 0.1}),
+}
+
+
+def write(folder, name):
+    """Saves a model with random weights as its library does for the Hub."""
+    torch.manual_seed(0)
+    path = Path(folder, name)
+    if name in FROM_TIMM:
+        architecture, settings = FROM_TIMM[name]
+        module = timm.create_model(architecture, **settings)
+        timm.models._hub.save_for_hf(module, path, model_args=settings, safe_serialization=True)
+    else:
+        kind, settings = FROM_TRANSFORMERS[name]
+        kind = getattr(transformers, kind)
+        kind(kind.config_class(**settings)).save_pretrained(path)
+        (path / "preprocessor_config.json").write_text(json.dumps({"image_mean": [0.5] * 3, "image_std": 0.25}))
+    return str(path)
+
+
+def run(net, pictures):
+    return onnxruntime.InferenceSession(net).run(None, {"pictures": pictures.numpy()})[0]
+
+
+class Conversion(unittest.TestCase):
+    def setUp(self):
+        warnings.simplefilter("ignore")
+        self.folder = self.enterContext(tempfile.TemporaryDirectory())
+
+    def test_script_and_onnx_give_the_logits_of_the_library_at_other_sizes(self):
+        for name in ["vit", "dinov2", "resnet", *FROM_TIMM]:
+            with self.subTest(name), torch.no_grad():
+                net = hub_nets.load(write(self.folder, name))
+                net.module.eval()
+                batches = [torch.randn(7, 3, 32, 32), torch.randn(5, 3, 24, 40)]
+                expected = [net.logits(pictures) for pictures in batches]
+                file = traced_net.converted(net, 40)
+                script = torch.jit.load(io.BytesIO(file)).eval()
+                for pictures, logits in zip(batches, expected, strict=True):
+                    torch.testing.assert_close(script(pictures), logits, atol=1e-4, rtol=0)
+                exported = to_onnx.exported(file, {}, [3, 24, 40])
+                np.testing.assert_allclose(run(exported, pictures), logits, atol=1e-4)
+                error = abs(run(quantise.quantised(exported, pictures.numpy()), pictures) - logits.numpy()).mean()
+                self.assertTrue(0 < error < 0.2 * logits.abs().mean(), error)
+
+                self.assertEqual(script.sides, list(range(1, 41) if name in ("resnet", "timm-conv") else range(8, 41, 8)))
+                self.assertFalse(torch.allclose(script.train()(pictures), logits, atol=1e-4))
+                # Neither a fixed device nor a number as a tensor would suit a GPU.
+                graph = script.inlined_graph
+                constants = {str(node.output().type()) for node in graph.findAllNodes("prim::Constant")}
+                self.assertTrue("int" in constants and constants.isdisjoint({"Device", "Tensor"}), constants)
+                if name in FROM_TRANSFORMERS:
+                    self.assertEqual(script.imgcalc_normalisation(), [0.5] * 3 + [0.25] * 3)
+
+    def test_a_trace_refuses_the_sizes_at_which_the_net_takes_another_path(self):
+        layer = torch.nn.Linear(3, 2)
+
+        def logits(pictures):
+            return layer(pictures.mean((2, 3))) * (2 if pictures.shape[2] % 3 else 1)
+
+        net = hub_nets.HubNet(layer, logits, [layer], hub_nets.IMAGENET, channels=3, side=6, patch=2)
+        script = torch.jit.load(io.BytesIO(traced_net.converted(net, 20)))
+        self.assertEqual(script.sides, [6, 12, 18])
+        self.assertRaises(torch.jit.Error, script, torch.zeros(1, 3, 8, 8))
+
+    def test_a_script_with_branches_and_loops_is_exported(self):
+        file = Path(__file__).parents[1] / "engine/tests/golden/scripts/swin.pt"
+        script = torch.jit.load(file).eval()
+        pictures = torch.randn(5, next(script.parameters()).shape[1], 20, 12)
+        exported = to_onnx.exported(file.read_bytes(), {}, list(pictures.shape[1:]))
+        np.testing.assert_allclose(run(exported, pictures), script(pictures).detach(), atol=1e-5)
+
+    def test_other_models_and_folders_are_refused(self):
+        self.assertRaisesRegex(Refused, "'bert' is neither", hub_nets.load, write(self.folder, "bert"))
+        self.assertRaisesRegex(Refused, "no config.json", hub_nets.load, self.folder)
+
+
+if __name__ == "__main__":
+    for name in sys.argv[2:]:
+        write(sys.argv[1], name)
