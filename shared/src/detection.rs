@@ -5,6 +5,7 @@
 
 mod mask;
 mod precision;
+pub mod rules;
 
 pub use mask::{MASK_SIDE, Mask};
 pub use precision::{Bootstrap, DETECTIONS_MAX, MeanPrecision, RESAMPLES, bootstrap, mean_precision};

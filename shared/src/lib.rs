@@ -33,7 +33,6 @@ pub mod task;
 
 pub mod attempt;
 
-pub mod cascade;
 pub mod package;
 
 #[doc(hidden)]

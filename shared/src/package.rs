@@ -4,20 +4,27 @@
 //! as by the codec's `place` function; all later steps are part of its graph.
 //!
 //! ```text
-//!     ModelProto   graph           planes → (standardised coefficients or a picture) → layers → logits, probabilities
+//!     ModelProto   graph           planes → pictures → body → logits, probabilities
+//!                                                        └─▶ features → a detector's heads → boxes, scores, labels, masks
 //!                  metadata_props  `imgcalc`: {"magic": …, "version": 1, "checksum": …, "package": …}
 //! ```
+//!
+//! The body is an ONNX file of its own until the package is put together, so that PyTorch can export it and ONNX Runtime can
+//! quantise it. Its `pictures` are whatever the net reads, which may be standardised coefficients.
 
+mod detector;
 mod graph;
 mod hex;
 mod net;
 mod onnx;
+pub mod order;
 mod seal;
 
+pub use detector::DetectorHeads;
 pub use hex::Hex;
 pub use seal::BadPackage;
 
-use crate::dataset::SIDE_MAX;
+use crate::dataset::{SIDE_MAX, Truth};
 use crate::digest::Digest;
 use crate::fit::Fit;
 use crate::format::{Format, Size};
@@ -25,7 +32,6 @@ use crate::net::Layer;
 use crate::space::feasibility;
 use crate::task::TaskId;
 use crate::training::InputShape;
-use prost::Message;
 use serde::{Deserialize, Serialize};
 
 /// A package's description of its net.
@@ -59,6 +65,57 @@ pub struct Package {
     /// The codebook for small files. The codec reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub codebook: Option<Hex>,
+    /// What its graph reads, computes with and returns.
+    #[serde(default, skip_serializing_if = "Variant::is_default")]
+    pub variant: Variant,
+}
+
+/// The ways in which the graphs of packages differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Variant {
+    /// Whether the net is a classifier or a detector.
+    pub finds: Truth,
+    /// That of the body.
+    pub precision: Precision,
+    /// The type of `planes`.
+    pub input: InputType,
+}
+
+/// The numbers that a net computes with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Precision {
+    /// As in training.
+    Float32,
+    /// Quantised after training.
+    Int8,
+}
+
+/// The type in which a graph takes the stored integers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InputType {
+    /// The smallest, but TensorRT has no such type.
+    Int16,
+    /// Every runtime has it.
+    Float32,
+}
+
+impl Default for Variant {
+    fn default() -> Variant {
+        Variant {
+            finds: Truth::Classes,
+            precision: Precision::Float32,
+            input: InputType::Int16,
+        }
+    }
+}
+
+impl Variant {
+    fn is_default(&self) -> bool {
+        *self == Variant::default()
+    }
 }
 
 /// A net that reads only the first anti-diagonals. Clients send these first, and the rest only if its answer is uncertain.
@@ -143,6 +200,9 @@ impl Package {
         }
         feasibility(self.format.family(), self.size).map_err(|error| error.to_string())?;
         match &self.first {
+            Some(_) if self.variant.finds != Truth::Classes => {
+                Err("a detector cannot have a first net".into())
+            }
             Some(first) if !(1..self.format.keep()).contains(&first.keep) => Err(format!(
                 "the keep of its first net is {}, but must be at least 1 and below {}",
                 first.keep,
@@ -152,10 +212,29 @@ impl Package {
         }
     }
 
-    /// Writes the file. Fails with the reason if a variable that the layers need is missing.
+    /// Writes the file of a classifier with these layers.
     pub fn write(&self, input: &InputMap, layers: &[Layer], values: Values<'_>) -> Result<Vec<u8>, String> {
-        let graph = net::graph(self.shape(), input, layers, values)?.encode_to_vec();
-        Ok(seal::file(self, graph))
+        self.assemble(input, &self.body(layers, values)?, None)
+    }
+
+    /// The body of a built-in net. Fails with the reason if a variable that the layers need is missing.
+    pub fn body(&self, layers: &[Layer], values: Values<'_>) -> Result<Vec<u8>, String> {
+        net::body(self, layers, values)
+    }
+
+    /// Writes the file around a body.
+    pub fn assemble(
+        &self,
+        input: &InputMap,
+        body: &[u8],
+        heads: Option<&DetectorHeads>,
+    ) -> Result<Vec<u8>, String> {
+        Ok(seal::file(self, net::graph(self, input, body, heads)?))
+    }
+
+    /// A file with this description and the graph of another package.
+    pub fn describing(&self, file: &[u8]) -> Result<Vec<u8>, String> {
+        Ok(seal::file(self, onnx::Model::graph_of(file)?))
     }
 
     /// Reads and checks a file.
@@ -170,6 +249,7 @@ impl Package {
 mod tests {
     use super::*;
     use crate::training::Net;
+    use prost::Message;
 
     fn package() -> Package {
         Package {
@@ -192,6 +272,7 @@ mod tests {
             }),
             codebook: Some(Hex(vec![0, 15, 255])),
             fit: Default::default(),
+            variant: Default::default(),
         }
     }
 

@@ -36,6 +36,28 @@ pub struct Space {
     /// The dead zones to consider: see [`Quantisation::dead_zone`].
     #[serde(default = "zero", skip_serializing_if = "is_zero")]
     pub dead_zones: Vec<u16>,
+    /// The sides of the planes that the net takes. Empty if that rules out no format.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sides: Vec<Sides>,
+}
+
+/// A range of image sides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Sides {
+    /// Smallest side of the range.
+    pub first: u16,
+    /// Largest side of the range.
+    pub last: u16,
+}
+
+impl Sides {
+    /// Whether a side is in one of these ranges.
+    pub fn contain(ranges: &[Sides], side: u32) -> bool {
+        ranges
+            .iter()
+            .any(|range| (range.first.into()..=range.last.into()).contains(&side))
+    }
 }
 
 fn triangle() -> Vec<BlockShape> {
@@ -107,6 +129,9 @@ pub enum Infeasible {
         /// Columns of the image.
         width: u32,
     },
+    /// The net does not take planes of this size, for example because its patches do not tile them.
+    #[error("the net does not take an input of {}x{}", .0.height, .0.width)]
+    Plane(Size),
 }
 
 /// Name and description of each preset.
@@ -156,6 +181,7 @@ impl Space {
             channel_quants: alike(),
             growths: zero(),
             dead_zones: zero(),
+            sides: Vec::new(),
         })
     }
 
@@ -231,13 +257,22 @@ impl Space {
         quants
     }
 
+    /// Whether [`Space::sides`] allows planes of this size.
+    pub fn takes(&self, plane: Size) -> bool {
+        self.sides.is_empty()
+            || [plane.height, plane.width]
+                .into_iter()
+                .all(|side| Sides::contain(&self.sides, side))
+    }
+
     /// Splits the space for images of this size: the feasible formats, densest first, and the infeasible ones
     /// with the reason.
     pub fn split(&self, size: Size) -> (Vec<Format>, Vec<(Format, Infeasible)>) {
         let (mut feasible, mut infeasible) = (Vec::new(), Vec::new());
         for format in self.formats() {
             match feasibility(format.family(), size) {
-                Ok(()) => feasible.push(format),
+                Ok(()) if self.takes(format.plane(size)) => feasible.push(format),
+                Ok(()) => infeasible.push((format, Infeasible::Plane(format.plane(size)))),
                 Err(why) => infeasible.push((format, why)),
             }
         }
@@ -374,6 +409,7 @@ mod tests {
             channel_quants: vec![ALIKE, [100, 150, 150]],
             growths: vec![0, 200],
             dead_zones: vec![0, 30],
+            sides: Vec::new(),
         };
         let formats = space.formats();
         // The three rectangles have no keep of 20.

@@ -85,7 +85,11 @@ impl Builds {
     /// Runs `imgcalc` and returns its stdout. Its progress appears on stderr.
     fn imgcalc(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut command = programs::imgcalc();
-        command.arg("--data-dir").arg(&self.root).args(arguments);
+        command
+            .arg("--data-dir")
+            .arg(&self.root)
+            .args(arguments)
+            .envs(programs::python_with_nets());
         let output = command.stderr(Stdio::inherit()).output()?;
         ensure!(output.status.success(), "imgcalc {} failed", arguments.join(" "));
         Ok(String::from_utf8(output.stdout)?)

@@ -147,6 +147,19 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
         (&deployed["package"]["task"], &deployed["package"]["accuracy"]),
         (&found["format"]["task"], &found["format"]["accuracy"])
     );
+    let (levers, named) = (&deployed["levers"], deploy(&["--format=1x1-b8-k8-q20"]).json());
+    assert_eq!(
+        (
+            &levers[0]["accuracy"],
+            &levers[1]["difference_low"],
+            &named["package"]
+        ),
+        (
+            &found["reference"]["accuracy"],
+            &found["difference_low"],
+            &deployed["package"]
+        )
+    );
     assert_eq!(attempts(&sandbox, "data"), tried);
 
     let blind = confirm(&[

@@ -11,6 +11,7 @@ mod engine;
 mod examples;
 mod extended;
 mod group;
+mod hub_nets;
 mod kills;
 mod main_job;
 mod migrate;

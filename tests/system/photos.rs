@@ -4,10 +4,10 @@ use image::ImageFormat;
 use imgcalc_tests::answers::{assert_candidate, list, number, text};
 use imgcalc_tests::dice::Dice;
 use imgcalc_tests::processes::{self, Role, within};
-use imgcalc_tests::programs::PATIENCE;
-use imgcalc_tests::sandbox::Sandbox;
+use imgcalc_tests::programs::{self, PATIENCE};
+use imgcalc_tests::sandbox::{Sandbox, files};
 use imgcalc_tests::spec::Spec;
-use imgcalc_tests::{images, scenes, trainings, twice};
+use imgcalc_tests::{images, root, scenes, serving, trainings, twice};
 use serde_json::json;
 
 const FORMATS: usize = 16;
@@ -170,7 +170,7 @@ fn png_photos_are_compared_with_jpeg_files_made_from_them() {
 }
 
 #[test]
-fn a_build_of_a_detector_survives_a_kill_and_draws_its_boxes() {
+fn a_build_of_a_detector_survives_a_kill_draws_its_boxes_and_is_served() {
     let sandbox = Sandbox::new();
     scenes::write(&sandbox.path("scenes"), 48, [24, 8]).unwrap();
     let base = format!("--base={}", sandbox.url("base"));
@@ -232,6 +232,43 @@ fn a_build_of_a_detector_survives_a_kill_and_draws_its_boxes() {
     let report = std::fs::read_to_string(sandbox.path("report.html")).unwrap();
     assert_eq!(report.matches("<image ").count(), 8);
     assert!(report.contains("<rect class=\"truth\"") && report.contains("mask mAP@75"));
-    let refusal = sandbox.ask("data", &["deploy", "tiny"]).refused();
-    assert!(refusal.contains("only classifiers can be deployed"), "{refusal}");
+
+    let refusal = sandbox
+        .ask("data", &["deploy", "tiny", "--incremental"])
+        .refused();
+    assert!(refusal.contains("needs a classifier"), "{refusal}");
+    let deployed = sandbox.ask("data", &["deploy", "tiny", "--json"]).json();
+    assert_eq!(deployed["measure"], "mask mAP@50");
+    let (_host, address) = serving::host(&sandbox, &["tiny.onnx"]);
+    let mut scenes = files(&sandbox.path("scenes"));
+    scenes.retain(|file| file.extension().is_some_and(|end| end != "json"));
+    let printed = programs::run(
+        sandbox
+            .command(&["classify", "--json", "--host", &address])
+            .args(&scenes[..8]),
+    )
+    .ok();
+    std::fs::write(sandbox.path("objects.json"), printed.stdout).unwrap();
+    let mut python = sandbox.marked(
+        std::process::Command::new("python3"),
+        &["-c", DETECTING_CLIENTS, &address],
+    );
+    let packages = ["python-package", "python", "onnxruntime"].map(|name| root().join(".deps").join(name));
+    programs::run(python.env("PYTHONPATH", std::env::join_paths(packages).unwrap())).ok();
 }
+
+/// Checks that `imgcalc classify` and the Python client find what the package itself does.
+const DETECTING_CLIENTS: &str = "
+import json, sys
+import imgcalc, numpy, onnxruntime
+printed, host = json.load(open('objects.json')), imgcalc.Host(sys.argv[1])
+files = [one['file'] for one in printed]
+planes = numpy.stack([imgcalc.decode(imgcalc.encode(file, host.package['format'], size=(32, 32), channels=3)).planes for file in files])
+outputs = onnxruntime.InferenceSession('tiny.onnx').run(['boxes', 'scores', 'labels', 'masks'], {'planes': planes})
+assert outputs[1].any()
+for shown, found, boxes, scores, labels, masks in zip(printed, host.detect(files), *outputs, strict=True):
+    for at, one, other in zip(numpy.flatnonzero(scores), shown['objects'], found, strict=True):
+        assert one['class'] == other.name == host.package['classes'][labels[at]]
+        assert numpy.allclose([[*one['box'], one['confidence']], [*other.box, other.confidence]], [*boxes[at], scores[at]], atol=1e-5)
+        assert (other.mask != (masks[at] > 0)).sum() <= 2
+";

@@ -248,8 +248,13 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     let format = text(package, "format");
     let best = explored(LARGE, "accuracy").max(explored(SMALL, "accuracy"));
     assert_eq!(explored(format, "accuracy"), best, "{formats:?}");
-    let again = sandbox.ask("data", &deploy).json();
-    assert_eq!(deployed, again, "the same command gives the same package");
+    let written = || std::fs::read(sandbox.path("tiny.onnx")).expect("a package");
+    let before = written();
+    // Without ONNX Runtime, only the times are missing.
+    let mut again = sandbox.command(&["--data-dir", "data"]);
+    let again = programs::run(again.args(deploy).env("ORT_DYLIB_PATH", "/nowhere")).ok();
+    assert!(again.stderr.contains("neither checked nor timed"), "{again:?}");
+    assert!(before == written(), "the same command gives the same package");
 
     let (running, address) = host(&sandbox, &["tiny.onnx"]);
     let ask = |files: &[PathBuf]| -> Value {
@@ -336,23 +341,18 @@ fn a_deployed_net_is_as_accurate_as_measured() {
     let own = python(&[OWN_CLIENT, &private, &ca, token.trim()], &paths);
     assert_eq!(own["class"], answer["class"]);
 
-    // Only the smallest format fits this limit, so no other can answer before it.
+    // Only the smallest format fits this limit.
     let bytes = format!("{}B", explored(SMALL, "bytes") + 1.0);
     let limited = [
         "deploy",
         "tiny",
         "--bytes",
         &bytes,
-        "--incremental",
-        "--lose",
-        "50%",
         "--out",
         "small.onnx",
         "--json",
     ];
-    let printed = sandbox.ask("data", &limited);
-    assert!(printed.stderr.contains("writing only one package"), "{printed:?}");
-    let alone = printed.json();
+    let alone = sandbox.ask("data", &limited).json();
     assert!(
         alone["package"]["format"] == SMALL && alone["incremental"].is_null(),
         "{alone}"

@@ -5,7 +5,7 @@
 //! - [`agent`]: leases, heartbeats, supervision of the runner. Never uses libtorch.
 //! - [`hardware`], [`gpus`], [`doctor`]: which device a process uses, and whether it works.
 //! - [`add`]: adds nets and weights to a base, after a check that needs libtorch.
-//! - [`package`]: writes a trained net to a package.
+//! - [`package`]: writes trained nets to packages, and measures those.
 
 pub mod stages;
 
@@ -19,3 +19,4 @@ pub mod gpus;
 pub mod hardware;
 pub mod pace;
 pub mod package;
+mod python;

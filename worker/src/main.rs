@@ -210,6 +210,9 @@ enum Verb {
     /// Write a trained net to a package; started by `imgcalc deploy`.
     #[command(hide = true)]
     Package(package::Args),
+    /// Check that the tools for a package are installed; started by `imgcalc deploy`.
+    #[command(hide = true)]
+    CanPackage(package::Needs),
     /// Measure how fast a net is trained; started by `imgcalc find`.
     #[command(hide = true)]
     Pace(imgcalc_worker::pace::Args),
@@ -305,6 +308,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             }
         }
         Some(Verb::AddNet(args)) => answer(&add::net::add(&args)?),
+        Some(Verb::CanPackage(needs)) => answer(&package::check(&needs)?),
         Some(Verb::Package(args)) => answer(&package::write(&args)?),
         Some(Verb::Pace(args)) => answer(&imgcalc_worker::pace::measure(&args)?),
         Some(Verb::AddWeights(args)) => answer(&add::weights::add(&args)?),

@@ -1,95 +1,178 @@
-//! Writes a trained net to a package. `imgcalc deploy` starts this program to do so, because reading weights requires
-//! the engine.
+//! Writes trained nets to packages, and measures those in the host's own code. `imgcalc deploy` starts this program to do so,
+//! because reading weights requires the engine.
 
+mod net;
+mod timing;
+
+use crate::python;
+use crate::stages::files;
 use anyhow::Context;
-use imgcalc_codec::Layout;
 use imgcalc_codec::codebook::Codebook;
-use imgcalc_data::{Base, columns, dataset, local_files};
-use imgcalc_engine::{Blocks, Planes};
-use imgcalc_shared::dataset::{ObjectRef, Subset};
-use imgcalc_shared::package::{Hex, Package};
-use imgcalc_shared::training::Net;
-use serde::Serialize;
+use imgcalc_codec::{Layout, Picture};
+use imgcalc_data::{Base, dataset};
+use imgcalc_host::runtime::{Device, Runtime};
+use imgcalc_program::note;
+use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order};
+use imgcalc_shared::package::{Hex, Package, Precision};
+use net::LoadedNet;
 use std::path::PathBuf;
+use timing::{Sent, Timed};
 
-/// Maximum number of training images that a codebook is fitted to, and of their pixel values.
-const CODEBOOK_IMAGES: u32 = 512;
-const CODEBOOK_VALUES: u64 = 1 << 27;
+/// Maximum number of training images that a codebook is fitted to and a quantisation is calibrated on, and of their pixel values.
+const SAMPLE_IMAGES: u32 = 512;
+const SAMPLE_VALUES: u64 = 1 << 27;
 
 /// Arguments that `imgcalc deploy` passes on.
 #[derive(Debug, clap::Args)]
 pub struct Args {
+    /// The order, as JSON. The packages are written next to it.
     file: PathBuf,
-    #[arg(long)]
-    base: String,
-    /// The object that holds the weights, as JSON.
-    #[arg(long)]
-    weights: String,
-    /// The net, as JSON.
-    #[arg(long)]
-    net: String,
-    /// The package's description of its net, as JSON.
-    #[arg(long)]
-    package: String,
-    /// Number of test images for which the net's answers are returned.
-    #[arg(long, default_value_t = 0)]
-    test: u32,
 }
 
-#[derive(Debug, Serialize)]
-pub struct Written {
-    bytes: usize,
-    codebook: Hex,
-    /// For each test image, whether the net is right, and its largest probability.
-    answers: Vec<(bool, f32)>,
+/// What `imgcalc deploy` is about to need. It asks before it spends hours on a training.
+#[derive(Debug, clap::Args)]
+pub struct Needs {
+    /// `export` or `quantise`.
+    work: String,
 }
 
-pub fn write(args: &Args) -> anyhow::Result<Written> {
-    let weights: ObjectRef = serde_json::from_str(&args.weights).context("--weights")?;
-    let net: Net = serde_json::from_str(&args.net).context("--net")?;
-    let mut package: Package = serde_json::from_str(&args.package).context("--package")?;
-    let base = Base::open_existing(&args.base)?;
-    let weights = base.get_verified(&weights)?;
-    let codebook = Hex(codebook(&base, &package)?.to_bytes());
-    package.codebook = Some(codebook.clone());
-    let bytes = imgcalc_engine::package(&package, &net, &weights)?;
-    local_files::write(&args.file, &bytes)?;
-    Ok(Written {
-        bytes: bytes.len(),
-        codebook,
-        answers: answers(&base, &package, &net, &weights, args.test)?,
-    })
+/// The dataset that the nets were trained on.
+struct Images {
+    base: Base,
+    manifest: Manifest,
+    /// The first training images.
+    sample: Vec<Picture>,
 }
 
-fn codebook(base: &Base, package: &Package) -> anyhow::Result<Codebook> {
-    let (manifest, size) = (dataset::load_manifest(base, &package.dataset)?, package.size);
-    let fitting = CODEBOOK_VALUES / (u64::from(size.height * size.width) * u64::from(package.channels));
-    let images = CODEBOOK_IMAGES.min(fitting as u32).min(manifest.splits.train);
-    let pictures = dataset::load_pictures(base, &manifest, 0..images)?;
-    let layout = Layout::new(package.format.family(), size, package.channels)?;
-    Ok(Codebook::of_pictures(layout, package.format, &pictures)?.with_image_fit(package.fit))
-}
-
-fn answers(
-    base: &Base,
-    package: &Package,
-    net: &Net,
-    weights: &[u8],
-    test: u32,
-) -> anyhow::Result<Vec<(bool, f32)>> {
-    let images = Subset::first(0, 0, test);
-    let manifest = dataset::load_manifest(base, &package.dataset)?;
-    let [_, _, range] = manifest.subset(images);
-    if range.is_empty() {
-        return Ok(Vec::new());
+pub fn check(needs: &Needs) -> anyhow::Result<()> {
+    if needs.work == "export" {
+        return python::need(&["torch", "onnx", "safetensors"]).context("this net needs PyTorch's exporter");
     }
-    let labels = dataset::load_labels(base, &manifest)?;
-    let stored = columns::stored_or_made(base, &manifest, package.format, images)?;
-    let values = columns::load_parts(base, &manifest, &stored, package.format, [range.clone()])?;
-    let planes = Planes::new(&values[0], package.shape(), Blocks::from(package.format))?;
-    let classes = package.classes.len() as u16;
-    let found = imgcalc_engine::classify(net, weights, &planes, classes)?;
-    let labels = &labels[range.start as usize..range.end as usize];
-    let answer = |((class, confidence), label): ((u16, f32), &u16)| (class == *label, confidence);
-    Ok(found.into_iter().zip(labels).map(answer).collect())
+    let tools = python::need(&["onnx", "onnxruntime"]).and_then(|()| runtime());
+    tools
+        .map(drop)
+        .context("--precision int8 needs ONNX Runtime's quantiser")
+}
+
+fn runtime() -> anyhow::Result<Runtime> {
+    let library = std::env::var_os("ORT_DYLIB_PATH").map(PathBuf::from);
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let runtime = Runtime::load(library.as_deref(), Device::Cpu, cores).ok();
+    runtime.context("ONNX Runtime cannot be loaded; install imgcalc with the extra `host`, or set ORT_DYLIB_PATH to its library")
+}
+
+pub fn write(args: &Args) -> anyhow::Result<Delivery> {
+    let order: Order = serde_json::from_slice(&std::fs::read(&args.file)?)?;
+    let last = order.nets.first().context("the order has no net")?;
+    let images = Images::open(&order.base, &last.package)?;
+    let runtime = runtime()
+        .inspect_err(|why| note!("the package is neither checked nor timed: {why}"))
+        .ok();
+    let (mut packages, mut timed) = (Vec::new(), Vec::new());
+    for ordered in &order.nets {
+        let mut net = LoadedNet::new(&images, ordered)?;
+        net.package.codebook = Some(images.codebook(&net.package)?);
+        let sent = Sent::encoded(&images.sample, &net.package)?;
+        let mut each = Vec::new();
+        for (&precision, bytes) in order
+            .precisions
+            .iter()
+            .zip(net.files(&order.precisions, &images.sample)?)
+        {
+            let file = args
+                .file
+                .with_file_name(format!("{}-{precision:?}.onnx", packages.len()));
+            std::fs::write(&file, &bytes).with_context(|| format!("cannot write {}", file.display()))?;
+            let mut served = runtime.as_ref().map(|runtime| runtime.open(&bytes)).transpose()?;
+            let is_float = precision == Precision::Float32;
+            anyhow::ensure!(
+                is_float || served.is_some(),
+                "only ONNX Runtime can run a quantised net"
+            );
+            let compared = served
+                .as_mut()
+                .filter(|_| is_float && ordered.net.detector().is_none());
+            let logit_difference = compared
+                .map(|served| net.compare(served, &images.sample))
+                .transpose()?;
+            let judged = match &ordered.answers {
+                Some(answers) if is_float => Some((answers.clone(), Vec::new())),
+                _ if order.images.total() == 0 => None,
+                _ => {
+                    let numbers = if is_float { "" } else { " in int8" };
+                    note!(
+                        "running the net for {}{numbers} on {} images",
+                        net.package.format,
+                        order.images.total()
+                    );
+                    Some(net.answers(served.as_mut(), &images, order.images)?)
+                }
+            };
+            let (answers, confidences) = judged.unzip();
+            each.push(Measured {
+                file,
+                answers,
+                confidences: confidences.unwrap_or_default(),
+                logit_difference,
+                cost: sent.cost()?,
+            });
+            timed.push((bytes, sent.clone()));
+        }
+        packages.push(each);
+    }
+    let mut reference: Vec<Cost> = Vec::new();
+    if let Some(runtime) = runtime {
+        match on_reference(&order, &images) {
+            Ok((files, sent)) => {
+                reference = vec![sent.cost()?; files.len()];
+                timed.extend(files.into_iter().map(|bytes| (bytes, sent.clone())));
+            }
+            Err(why) => note!("the net cannot be timed on JPEG files: {why:#}"),
+        }
+        let runtime = runtime.with_threads(1);
+        let timed = timed
+            .into_iter()
+            .map(|(bytes, sent)| Timed::new(runtime.open(&bytes)?, sent));
+        let costs = packages
+            .iter_mut()
+            .flatten()
+            .map(|one| &mut one.cost)
+            .chain(&mut reference);
+        timing::in_turns(timed.collect::<anyhow::Result<_>>()?, costs.collect())?;
+    }
+    Ok(Delivery { packages, reference })
+}
+
+/// The last net for whole images, in each precision, and files to time it on.
+fn on_reference(order: &Order, images: &Images) -> anyhow::Result<(Vec<Vec<u8>>, Sent)> {
+    let net = LoadedNet::new(images, &order.nets[0])?.on_pixels()?;
+    let count = images.sample.len().min(timing::SENT_IMAGES) as u32;
+    let (files, _) = files::made(&images.base, &images.manifest, order.reference, count)?;
+    // The time does not depend on the calibration.
+    Ok((
+        net.files(&order.precisions, &images.sample[..1])?,
+        Sent::Files(order.reference, files),
+    ))
+}
+
+impl Images {
+    fn open(url: &str, package: &Package) -> anyhow::Result<Images> {
+        let (base, size) = (Base::open_existing(url)?, package.size);
+        let manifest = dataset::load_manifest(&base, &package.dataset)?;
+        let fitting = SAMPLE_VALUES / (u64::from(size.height * size.width) * u64::from(package.channels));
+        let count = SAMPLE_IMAGES.min(fitting as u32).min(manifest.splits.train);
+        let sample = dataset::load_pictures(&base, &manifest, 0..count)?;
+        Ok(Images {
+            base,
+            manifest,
+            sample,
+        })
+    }
+
+    fn codebook(&self, package: &Package) -> anyhow::Result<Hex> {
+        let layout = Layout::new(package.format.family(), package.size, package.channels)?;
+        let codebook = Codebook::of_pictures(layout, package.format, &self.sample)?;
+        Ok(Hex(codebook.with_image_fit(package.fit).to_bytes()))
+    }
 }

@@ -6,17 +6,17 @@
 mod access;
 mod alternating;
 mod columns;
-mod definition;
+pub(crate) mod definition;
 mod design;
 mod embed;
-mod evaluate;
+pub(crate) mod evaluate;
 mod execute;
-mod files;
+pub(crate) mod files;
 mod proxies;
 mod sizes;
 mod steady;
 mod steps;
-mod stored;
+pub(crate) mod stored;
 mod supernet;
 mod train;
 

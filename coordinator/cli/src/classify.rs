@@ -11,9 +11,10 @@ use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServic
 use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{
     InferParameter, InputTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
-    RepositoryIndexRequest, TensorContents,
+    RepositoryIndexRequest, RequestedOutput, TensorContents,
 };
 use imgcalc_proto::security::{Bearer, Line, Token};
+use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::envelope;
 use imgcalc_shared::package::Package;
 use serde::Serialize;
@@ -66,12 +67,25 @@ struct Classified {
 
 #[derive(Clone, Default, Serialize)]
 struct Found {
-    class: String,
-    /// Probability of the class, 0 to 1.
-    confidence: f32,
+    /// A classifier's answer.
+    #[serde(flatten)]
+    best: Option<Label>,
+    /// A detector's answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    objects: Option<Vec<Label>>,
     /// False if this is the answer of a first net that was unsure.
     #[serde(rename = "final")]
     is_final: bool,
+}
+
+#[derive(Clone, Serialize)]
+struct Label {
+    class: String,
+    /// Probability of the class, 0 to 1.
+    confidence: f32,
+    /// The left, top, right and bottom edge of an object, as shares of the image.
+    #[serde(rename = "box", skip_serializing_if = "Option::is_none")]
+    edges: Option<[f32; 4]>,
 }
 
 type Client = GrpcInferenceServiceClient<Line>;
@@ -107,15 +121,15 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
         );
     }
     arguments.output.print(&all, |all| {
-        let row = |Classified { file, found }: &Classified| {
-            let class = format!("{}{}", found.class, if found.is_final { "" } else { " (unsure)" });
-            [
-                printable_path(file),
-                class,
-                percent(Some(found.confidence.into())),
-            ]
+        let boxes = if net.package.variant.finds == Truth::Classes {
+            ""
+        } else {
+            " | >left | >top | >right | >bottom"
         };
-        output::table("file | class | >confidence", all.iter().map(row))
+        output::table(
+            &format!("file | class | >confidence{boxes}"),
+            all.iter().flat_map(Classified::rows),
+        )
     })?;
     let unsure = all.iter().filter(|one| !one.found.is_final).count();
     if unsure > 0 {
@@ -127,6 +141,24 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
     let (failed, given) = (arguments.files.len() - all.len(), arguments.files.len());
     ensure!(failed == 0, "{failed} of {given} files could not be used");
     Ok(())
+}
+
+impl Classified {
+    fn rows(&self) -> Vec<Vec<String>> {
+        let (file, found) = (printable_path(&self.file), &self.found);
+        let row = |label: &Label| {
+            let class = format!("{}{}", label.class, if found.is_final { "" } else { " (unsure)" });
+            let mut row = vec![file.clone(), class, percent(Some(label.confidence.into()))];
+            row.extend(label.edges.iter().flatten().map(|edge| format!("{edge:.3}")));
+            row
+        };
+        let rows = Vec::from_iter(found.best.iter().chain(found.objects.iter().flatten()).map(row));
+        if rows.is_empty() {
+            vec![vec![file, "(nothing found)".into()]]
+        } else {
+            rows
+        }
+    }
 }
 
 impl Args {
@@ -272,10 +304,19 @@ impl Net {
                 contents: Some(TensorContents {
                     bytes_contents: vec![prepare::batch(&selected, &self.package, diagonals)?],
                 }),
+                ..InputTensor::default()
             }],
             parameters: doubts.into_iter().map(|id| ("doubts".into(), id)).collect(),
             ..ModelInferRequest::default()
         };
+        if self.package.variant.finds != Truth::Classes {
+            // Masks are large, and are not shown.
+            let output = |name: &str| RequestedOutput {
+                name: name.into(),
+                ..RequestedOutput::default()
+            };
+            request.outputs = ["class", "confidence", "boxes"].map(output).into();
+        }
         let time_left = due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()));
         // Without a budget, the time is too long to be sent.
         if let Ok(us) = time_left.as_micros().try_into() {
@@ -297,23 +338,57 @@ impl Net {
 
 /// Reads an answer for this number of images.
 fn read_answer(mut answer: ModelInferResponse, count: usize) -> Option<Reply> {
-    let mut outputs = answer.raw_output_contents.into_iter();
-    let (texts, confidences) = (outputs.next()?, outputs.next()?);
+    let output = |name: &str| {
+        let at = answer.outputs.iter().position(|output| output.name == name)?;
+        answer.raw_output_contents.get(at).map(Vec::as_slice)
+    };
+    let floats = |name| {
+        Some(Vec::from_iter(
+            output(name)?
+                .as_chunks()
+                .0
+                .iter()
+                .copied()
+                .map(f32::from_le_bytes),
+        ))
+    };
     // Only a first net says whether it is sure.
-    let sure = outputs.nth(1).unwrap_or_default();
-    // Each string starts with a four-byte length.
-    let mut texts = texts.as_slice();
-    let mut images = Vec::new();
-    for (at, confidence) in confidences.as_chunks().0.iter().enumerate() {
+    let (mut texts, sure, boxes) = (
+        output("class")?,
+        output("sure").unwrap_or_default(),
+        floats("boxes"),
+    );
+    let mut labels = Vec::new();
+    for (at, confidence) in floats("confidence")?.into_iter().enumerate() {
+        // Each string starts with a four-byte length.
         let (length, rest) = texts.split_first_chunk()?;
         let (class, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
         texts = rest;
-        images.push(Found {
+        labels.push(Label {
             class: String::from_utf8(class.to_vec()).ok()?,
-            confidence: f32::from_le_bytes(*confidence),
-            is_final: sure.get(at) != Some(&0),
+            confidence,
+            edges: boxes
+                .as_ref()
+                .and_then(|boxes| boxes.as_chunks().0.get(at).copied()),
         });
     }
+    let image = |(at, labels): (usize, &[Label])| Found {
+        best: boxes.is_none().then(|| labels[0].clone()),
+        objects: boxes.is_some().then(|| {
+            labels
+                .iter()
+                .filter(|label| label.confidence > 0.0)
+                .cloned()
+                .collect()
+        }),
+        is_final: sure.get(at) != Some(&0),
+    };
+    let images = Vec::from_iter(
+        labels
+            .chunks((labels.len() / count).max(1))
+            .enumerate()
+            .map(image),
+    );
     let doubts = answer.parameters.remove("doubts");
     (images.len() == count).then_some(Reply::Answer { images, doubts })
 }

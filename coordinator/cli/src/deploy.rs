@@ -1,23 +1,27 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
+mod first;
+mod levers;
 mod net;
+mod shown;
 
-use super::output::{self, Output};
+use super::output::Output;
 use super::worker_program;
-use anyhow::{Context, ensure};
+use anyhow::{bail, ensure};
 use imgcalc_client::limits::LimitArgs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset, local_files};
-use imgcalc_planning::explore::{Answer, Candidate};
 use imgcalc_program::note;
-use imgcalc_shared::cascade::{self, Effect, Judged};
-use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::package::{First, Hex, Package};
+use imgcalc_shared::package::order::{Delivery, Measured, Order, OrderedNet};
+use imgcalc_shared::package::{First, InputType, Package, Precision, Variant};
+use imgcalc_shared::training::Net;
+use levers::{Levers, Standard};
 use net::TrainedNet;
-use serde::{Deserialize, Serialize};
+use shown::{File, Incremental, Shown};
 use std::path::{Path, PathBuf};
 use tokio::task::block_in_place;
 
@@ -41,9 +45,19 @@ pub(super) struct Args {
     /// format only for images that the first net is unsure about.
     #[arg(long)]
     incremental: bool,
-    /// Maximum loss of accuracy due to --incremental. The limit holds with at least 95 % certainty.
-    #[arg(long, default_value = "1%", value_parser = units::parse_share, value_name = "SHARE", requires = "incremental")]
-    lose: f64,
+    /// The keep of that smaller format [default: the one that is expected to save the most time].
+    #[arg(long, value_name = "N", requires = "incremental")]
+    first_keep: Option<u16>,
+    /// The numbers that the net computes with. int8 is faster on a CPU, and is calibrated on training images.
+    #[arg(long, default_value = "float32")]
+    precision: PrecisionArg,
+    /// Maximum loss of accuracy due to --incremental, --precision and a confirmed format together. The limit holds with 95 %
+    /// certainty [default: that of the confirmation, or else 1%].
+    #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
+    lose: Option<f64>,
+    /// The type of the package's input. TensorRT needs float32.
+    #[arg(long, default_value = "int16", value_name = "TYPE")]
+    input_type: InputTypeArg,
     /// Number of local workers to start if no coordinator is running.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: u16,
@@ -51,57 +65,16 @@ pub(super) struct Args {
     output: Output,
 }
 
-/// For each image that only the last net gets right, about this many are sent in full. This rough estimate is used only
-/// to choose the first format; the actual saving is measured.
-const SENT_PER_MISTAKE: f64 = 4.0;
-/// Maximum number of bytes that both steps together may send, as a share of the bytes for the larger format alone.
-const SENT_SHARE_MAX: f64 = 0.9;
-
-/// The worker program's reply.
-#[derive(Deserialize)]
-struct Written {
-    bytes: u64,
-    codebook: Hex,
-    answers: Vec<(bool, f32)>,
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum PrecisionArg {
+    Float32,
+    Int8,
 }
 
-/// A package that was written.
-#[derive(Serialize)]
-struct File {
-    file: PathBuf,
-    bytes: u64,
-    package: Package,
-    /// The file with the package's codebook; `None` if the package was written to a pipe or a device.
-    codebook: Option<PathBuf>,
-    #[serde(skip)]
-    answers: Vec<(bool, f32)>,
-}
-
-/// Two packages that answer one after the other, compared with the last one alone.
-#[derive(Serialize)]
-struct Incremental {
-    first: File,
-    /// Share of images that the first one answers, 0 to 1.
-    sure: f64,
-    /// Accuracy of both together and of the last one alone, 0 to 1, on images that played no part in the choice.
-    accuracy: f64,
-    accuracy_alone: f64,
-    /// Bytes sent per image with both formats, and with the last one alone.
-    bytes: f64,
-    bytes_alone: f64,
-}
-
-#[derive(Serialize)]
-struct Shown {
-    #[serde(flatten)]
-    last: File,
-    /// What the package's accuracy measures, and what guessing would score.
-    measure: String,
-    guessing: f64,
-    beats_guessing: bool,
-    train_images: u32,
-    train_images_available: u32,
-    incremental: Option<Incremental>,
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum InputTypeArg {
+    Int16,
+    Float32,
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
@@ -109,190 +82,216 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let id = source.find(Some(&arguments.build)).await?;
     let before = source.view(&id).await?;
     let (format, confirmation) = arguments.choose(&before)?;
-    let base = &before.build.base;
+    let build = &before.build;
     let manifest =
-        block_in_place(|| dataset::load_manifest(&Base::open_existing(base)?, &before.build.dataset))?;
-    let test = manifest.splits.test;
-    if let Some(why) = before
-        .build
-        .unfit(&arguments.amendment(&before, format, &manifest))
-    {
-        anyhow::bail!("{why}");
-    }
-    ensure!(
-        arguments.lose > 0.0,
-        "--lose 0%: no test can prove that nothing is lost; allow a small loss, such as 1%"
-    );
-    // Only half of the test images are used to prove this limit.
-    let least = 2.0 * cascade::images_min(arguments.lose);
-    ensure!(
-        !arguments.incremental || f64::from(test) >= least,
-        "--lose {}: unless the smaller format is the more accurate one, at least {least} test images are needed to prove \
-         this, but dataset {} has {test}; allow a larger loss",
-        percent(Some(arguments.lose)),
-        manifest.name
-    );
-    let is_prefix = |small: &Format| *small != format && format.prefix(small.keep()) == Some(*small);
-    if arguments.incremental && !before.plan().feasible.iter().any(is_prefix) {
-        note!("--incremental has no effect: no smaller format in the design space is a prefix of {format}");
-    }
-    let confirmed = confirmation.and_then(|found| arguments.confirmed(&before, &found, &manifest));
-    if test == 0 && confirmed.is_none() {
+        block_in_place(|| dataset::load_manifest(&Base::open_existing(&build.base)?, &build.dataset))?;
+    let confirmed = confirmation
+        .as_ref()
+        .and_then(|found| arguments.confirmed(&before, found, format, &manifest));
+    let confirmation = confirmation.filter(|_| confirmed.is_some());
+    let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose);
+    arguments.check(&before, format, &manifest, &standard)?;
+    let small = arguments.first_format(&before, format)?;
+    if manifest.splits.test == 0 && confirmed.is_none() {
         note!(
             "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
             manifest.name
         );
     }
-    let (after, deployed) = match confirmed {
+    let (after, last) = match confirmed {
         Some(net) => (before.clone(), net),
         None => arguments.train(&before, format, &manifest, target).await?,
     };
-    let out = arguments.out.clone();
-    let out = out.unwrap_or_else(|| format!("{}.onnx", before.build.name).into());
-    let packing = Packing {
-        view: &after,
-        manifest: &manifest,
-        deployed: &deployed,
-        name: before.build.name.clone(),
-        test: 0,
+    let mut nets = vec![arguments.ordered(&after, &manifest, &last, "")?];
+    if let Some(small) = small {
+        note!("trying {small} as the first format");
+        let (after, first) = arguments.train(&after, small, &manifest, target).await?;
+        nets.push(arguments.ordered(&after, &manifest, &first, "-first")?);
+    }
+    let order = Order {
+        base: build.base.clone(),
+        nets,
+        precisions: match arguments.precision {
+            PrecisionArg::Float32 => vec![Precision::Float32],
+            PrecisionArg::Int8 => vec![Precision::Float32, Precision::Int8],
+        },
+        images: if arguments.has_levers() {
+            standard.images
+        } else {
+            Subset::first(0, 0, 0)
+        },
+        reference: build.reference(),
     };
-    let answer = after.plan().answer(&after.build);
-    let small = arguments.incremental.then(|| smaller(&answer, format)).flatten();
-    let found = match small {
-        Some(small) => {
-            arguments
-                .add_first(&packing, &out, &answer, small, target)
-                .await?
-        }
-        None => None,
-    };
-    if arguments.incremental && found.is_none() {
+    // Hosts may be serving the packages from an earlier deployment, so those are replaced only at the end.
+    let scratch = tempfile::tempdir()?;
+    let file = scratch.path().join("order.json");
+    local_files::write(&file, &serde_json::to_vec(&order)?)?;
+    let delivery: Delivery = block_in_place(|| worker_program::ask("package", [], &file))?;
+    let levers = Levers::judge(&order, &delivery, &standard)?;
+    if arguments.incremental && levers.cascade.is_none() {
         note!(
             "writing only one package: a smaller format would save too little, or lose more than --lose allows"
         );
     }
-    let (link, incremental) = found.unzip();
-    let last = packing.write(link, &out)?;
-    let files = [Some(&last), incremental.as_ref().map(|both| &both.first)];
-    let files: Vec<String> = files
-        .into_iter()
-        .flatten()
-        .map(|one| one.file.display().to_string())
-        .collect();
+
+    let out = arguments
+        .out
+        .clone()
+        .unwrap_or_else(|| format!("{}.onnx", build.name).into());
+    let chosen = |net: usize| &delivery.packages[net][order.precisions.len() - 1];
+    let mut incremental = None;
+    if let Some(effect) = levers.cascade {
+        let first = publish(chosen(1), None, &standard, &out.with_extension("first.onnx"))?;
+        incremental = Some(Incremental { first, effect });
+    }
+    let link = incremental.as_ref().map(|Incremental { first, effect }| First {
+        model: first.package.name.clone(),
+        keep: first.package.format.keep(),
+        threshold: effect.threshold,
+    });
     let shown = Shown {
-        last,
-        measure: deployed.measure.clone(),
-        guessing: deployed.guessing,
-        beats_guessing: deployed.beats_guessing,
-        train_images: deployed.train_images,
+        last: publish(chosen(0), link, &standard, &out)?,
+        measure: last.measure,
+        guessing: last.guessing,
+        beats_guessing: last.beats_guessing,
+        train_images: last.train_images,
         train_images_available: manifest.splits.train,
+        logit_difference: delivery.packages[0][0].logit_difference,
         incremental,
+        levers,
     };
-    arguments.output.print(&shown, Shown::facts)?;
-    if !deployed.beats_guessing {
+    arguments.output.print(&shown, Shown::text)?;
+    if !last.beats_guessing {
         note!(
             "warning: this net is no better than guessing, which scores {}; train for longer, or choose a denser format",
-            percent(Some(deployed.guessing))
+            percent(Some(last.guessing))
         );
     }
-    note!("serve it: imgcalc host {}", files.join(" "));
+    if arguments.has_levers() && confirmation.is_none() {
+        note!(
+            "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {format}`"
+        );
+    }
+    let first = shown
+        .incremental
+        .map(|both| format!(" {}", both.first.file.display()));
+    note!(
+        "serve it: imgcalc host {}{}",
+        out.display(),
+        first.unwrap_or_default()
+    );
     Ok(())
 }
 
-/// The format that is likely to save the most if its net answers first. Its values are a prefix of those of the larger
-/// format.
-fn smaller(answer: &Answer, format: Format) -> Option<&Candidate> {
-    let large = candidate(answer, format)?;
-    let accuracy = |candidate: &Candidate| candidate.accuracy.unwrap_or(0.0);
-    let expected = |small: &Candidate| {
-        let lost = (accuracy(large) - accuracy(small)).max(0.0);
-        sent(small, large, 1.0 - (SENT_PER_MISTAKE * lost).min(1.0))
-    };
-    let begins = |small: &&Candidate| {
-        format.prefix(small.format.keep()) == Some(small.format)
-            && small.bytes <= SENT_SHARE_MAX * large.bytes
-    };
-    let small = answer.candidates.iter().filter(begins);
-    small.min_by(|a, b| expected(a).total_cmp(&expected(b)))
-}
-
-/// Bytes sent per image if the first net is sure about this share of the images. Clients send many images together, so
-/// an image takes about as many bytes as it does in columns.
-fn sent(small: &Candidate, large: &Candidate, sure: f64) -> f64 {
-    small.bytes + (1.0 - sure) * (large.bytes - small.bytes)
-}
-
-fn candidate(answer: &Answer, format: Format) -> Option<&Candidate> {
-    answer
-        .candidates
-        .iter()
-        .find(|candidate| candidate.format == format)
-}
-
 impl Args {
-    /// Deploys a net on a smaller format, which answers before the other one, if that pays off.
-    async fn add_first(
-        &self,
-        last: &Packing<'_>,
-        out: &Path,
-        answer: &Answer,
-        small: &Candidate,
-        target: &Target,
-    ) -> anyhow::Result<Option<(First, Incremental)>> {
-        note!("trying {} as the first format", small.format);
-        let manifest = last.manifest;
-        let (after, deployed) = self.train(last.view, small.format, manifest, target).await?;
-        let first = Packing {
-            view: &after,
-            deployed: &deployed,
-            name: format!("{}-first", last.name),
-            ..*last
-        };
-        // Hosts may be serving the packages from an earlier deployment, so those are replaced only at the end.
-        let scratch = tempfile::tempdir()?;
-        let answers = |net: &Packing<'_>| {
-            let tested = Packing {
-                name: net.name.clone(),
-                test: manifest.splits.test,
-                ..*net
-            };
-            anyhow::Ok(tested.write(None, &scratch.path().join("net.onnx"))?.answers)
-        };
-        let judged = answers(&first)?.into_iter().zip(answers(last)?);
-        // Half of the images are used to set the threshold, and the other half to measure its effect.
-        let (mut set, mut rest) = (Vec::new(), Vec::new());
-        for (at, ((first, confidence), (last, _))) in judged.enumerate() {
-            let half = if at % 2 == 0 { &mut set } else { &mut rest };
-            half.push(Judged {
-                confidence,
-                first,
-                last,
-            });
-        }
-        let large = candidate(answer, last.deployed.format)
-            .context("the deployed format is missing from the answer")?;
-        let threshold = cascade::threshold(&set, self.lose);
-        let found = threshold.map(|threshold| (threshold, cascade::effect(&rest, threshold)));
-        let pays = |effect: &Effect| sent(small, large, effect.sure) <= SENT_SHARE_MAX * large.bytes;
-        let Some((threshold, effect)) = found.filter(|(_, effect)| pays(effect)) else {
-            return Ok(None);
-        };
-        let first = first.write(None, &out.with_extension("first.onnx"))?;
-        let link = First {
-            model: first.package.name.clone(),
-            keep: small.format.keep(),
-            threshold,
-        };
-        let both = Incremental {
-            first,
-            sure: effect.sure,
-            accuracy: effect.accuracy,
-            accuracy_alone: cascade::effect(&rest, f32::INFINITY).accuracy,
-            bytes: sent(small, large, effect.sure),
-            bytes_alone: large.bytes,
-        };
-        Ok(Some((link, both)))
+    /// Whether accuracy may be traded for time.
+    fn has_levers(&self) -> bool {
+        self.incremental || self.precision == PrecisionArg::Int8
     }
+
+    /// Refuses what would otherwise fail only after the training.
+    fn check(
+        &self,
+        view: &BuildView,
+        format: Format,
+        manifest: &Manifest,
+        standard: &Standard,
+    ) -> anyhow::Result<()> {
+        if let Some(why) = view.build.unfit(&self.amendment(view, format, manifest)) {
+            bail!("{why}");
+        }
+        ensure!(
+            !self.incremental || view.build.net.detector().is_none(),
+            "--incremental needs a classifier: a detector cannot be sure that it has missed nothing"
+        );
+        if self.has_levers() {
+            standard.check_provable(&manifest.name)?;
+        } else {
+            ensure!(
+                self.lose.is_none(),
+                "--lose needs --incremental or --precision int8; `imgcalc confirm --lose` limits the loss of the format alone"
+            );
+        }
+        let is_script = matches!(view.build.net, Net::Torchscript { .. });
+        for (is_needed, work) in [
+            (is_script, "export"),
+            (self.precision == PrecisionArg::Int8, "quantise"),
+        ] {
+            if is_needed {
+                block_in_place(|| worker_program::ask::<()>("can-package", [], Path::new(work)))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// `suffix` is added to the name of the build.
+    fn ordered(
+        &self,
+        view: &BuildView,
+        manifest: &Manifest,
+        trained: &TrainedNet,
+        suffix: &str,
+    ) -> anyhow::Result<OrderedNet> {
+        trained.check_weights(view)?;
+        let build = &view.build;
+        let package = Package {
+            name: format!("{}{suffix}", build.name),
+            format: trained.format,
+            size: build.size,
+            channels: build.channels,
+            classes: manifest.classes.clone(),
+            accuracy: trained.accuracy,
+            images: trained.images,
+            dataset: build.dataset,
+            task: trained.task,
+            first: None,
+            codebook: None,
+            fit: manifest.fit,
+            variant: Variant {
+                finds: trained.net.truth(),
+                precision: Precision::Float32,
+                input: match self.input_type {
+                    InputTypeArg::Int16 => InputType::Int16,
+                    InputTypeArg::Float32 => InputType::Float32,
+                },
+            },
+        };
+        Ok(OrderedNet {
+            package,
+            net: trained.net.clone(),
+            weights: trained.weights.clone(),
+            answers: trained.answers.clone(),
+        })
+    }
+}
+
+/// Completes the description of a package, and writes it and its codebook to their places.
+fn publish(
+    measured: &Measured,
+    first: Option<First>,
+    standard: &Standard,
+    out: &Path,
+) -> anyhow::Result<File> {
+    let draft = std::fs::read(&measured.file)?;
+    let mut package = Package {
+        first,
+        ..Package::open(&draft)?
+    };
+    if let Some(answers) = &measured.answers {
+        (package.accuracy, package.images) = (standard.accuracy(answers), standard.images.total());
+    }
+    let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
+    local_files::write(out, &bytes)?;
+    let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
+    if let Some((beside, codebook)) = beside.as_ref().zip(package.codebook.take()) {
+        local_files::write(beside, &codebook.0)?;
+    }
+    Ok(File {
+        file: out.into(),
+        bytes: bytes.len() as u64,
+        package,
+        codebook: beside,
+    })
 }
 
 /// The file for the codebook of a package: `net.codebook` for `net.onnx`.
@@ -301,110 +300,5 @@ fn codebook_of(package: &Path) -> PathBuf {
         package.with_extension("codebook")
     } else {
         package.with_added_extension("codebook")
-    }
-}
-
-/// What goes into a package.
-struct Packing<'a> {
-    view: &'a BuildView,
-    manifest: &'a Manifest,
-    deployed: &'a TrainedNet,
-    name: String,
-    /// Number of test images for which the net's answers are wanted.
-    test: u32,
-}
-
-impl Packing<'_> {
-    fn write(&self, first: Option<First>, out: &Path) -> anyhow::Result<File> {
-        let (build, trained) = (&self.view.build, self.deployed);
-        trained.check_weights(self.view)?;
-        let package = Package {
-            name: self.name.clone(),
-            format: self.deployed.format,
-            size: build.size,
-            channels: build.channels,
-            classes: self.manifest.classes.clone(),
-            accuracy: trained.accuracy,
-            images: trained.images,
-            dataset: build.dataset,
-            task: self.deployed.task,
-            first,
-            codebook: None,
-            fit: self.manifest.fit,
-        };
-        let options = [
-            ("base", build.base.clone()),
-            ("weights", serde_json::to_string(&trained.weights)?),
-            ("net", serde_json::to_string(&self.deployed.net)?),
-            ("package", serde_json::to_string(&package)?),
-            ("test", self.test.to_string()),
-        ];
-        let Written {
-            bytes,
-            codebook,
-            answers,
-        } = block_in_place(|| worker_program::ask("package", options, out))?;
-        let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
-        if let Some(beside) = &beside {
-            local_files::write(beside, &codebook.0)?;
-        }
-        Ok(File {
-            file: out.to_path_buf(),
-            bytes,
-            package,
-            codebook: beside,
-            answers,
-        })
-    }
-}
-
-impl Shown {
-    fn facts(&self) -> String {
-        let File {
-            file, bytes, package, ..
-        } = &self.last;
-        let images = format!("{} of {} images", percent(Some(package.accuracy)), package.images);
-        let (used, all) = (self.train_images, self.train_images_available);
-        let trained = if used < all {
-            format!("{used} of {all} training images; --all-images uses them all")
-        } else {
-            format!("all {all} training images")
-        };
-        let mut facts = vec![
-            ("package", file.display().to_string()),
-            ("format", package.format.to_string()),
-            (&self.measure, images),
-            ("guessing", percent(Some(self.guessing))),
-            ("trained on", trained),
-            ("size", units::bytes(*bytes as f64)),
-        ];
-        let for_cameras = |file: &PathBuf| ("codebook", format!("{}, for small files", file.display()));
-        facts.extend(self.last.codebook.as_ref().map(for_cameras));
-        if let Some(both) = &self.incremental {
-            let first = &both.first;
-            let sure = format!(
-                "{}, sure about {}",
-                first.package.format,
-                percent(Some(both.sure))
-            );
-            let sent = format!(
-                "{} per image instead of {}, {:.1}× less",
-                units::bytes(both.bytes),
-                units::bytes(both.bytes_alone),
-                both.bytes_alone / both.bytes
-            );
-            let accuracy = format!(
-                "{} instead of {}, on images not used for this choice",
-                percent(Some(both.accuracy)),
-                percent(Some(both.accuracy_alone))
-            );
-            facts.extend([
-                ("first package", first.file.display().to_string()),
-                ("first format", sure),
-                ("sent", sent),
-                ("together", accuracy),
-            ]);
-        }
-        output::facts(facts)
     }
 }

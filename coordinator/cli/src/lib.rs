@@ -102,7 +102,7 @@ enum Verb {
     Deploy(deploy::Args),
     /// Serve packages over HTTP and gRPC.
     Host(host::Args),
-    /// Classify images with a running `imgcalc host`.
+    /// Classify images, or detect objects in them, with a running `imgcalc host`.
     Classify(classify::Args),
     /// Write the report of a build: one HTML file with plots.
     Report(report::Args),
@@ -240,7 +240,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Profile(arguments) => profile::run(arguments, &target()?).await,
             Verb::Certs(arguments) => certs::run(arguments),
             Verb::Data(arguments) => data::run(arguments, target).await,
-            Verb::Nets(arguments) => block_in_place(|| nets::run(arguments)),
+            Verb::Nets(arguments) => block_in_place(|| nets::run(arguments, target)),
             Verb::Weights(arguments) => block_in_place(|| weights::run(arguments)),
             Verb::Encode(arguments) => block_in_place(|| encode::run(&arguments)),
             Verb::Decode(arguments) => block_in_place(|| decode::run(&arguments)),

@@ -5,8 +5,10 @@ use super::output::{self, Output};
 use super::worker_program;
 use anyhow::Context;
 use comfy_table::Table;
+use imgcalc_client::target::Target;
 use imgcalc_client::units::parse_size;
 use imgcalc_data::Base;
+use imgcalc_program::note;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::net::{self, SCRIPT_SIDE_MAX, ScriptFacts};
 use imgcalc_shared::training::{InputShape, Net};
@@ -39,7 +41,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Add a net to a base, from a TorchScript file written by export_net.py.
+    /// Add a net to a base: from timm or transformers, or from a TorchScript file.
     Add(AddArgs),
 }
 
@@ -63,14 +65,16 @@ struct ListArgs {
 
 #[derive(Debug, clap::Args)]
 struct AddArgs {
-    /// TorchScript file written by export_net.py.
+    /// A model on the Hugging Face Hub, such as timm/convnext_tiny.fb_in1k or facebook/dinov2-small; a folder with the files of
+    /// such a model; or a TorchScript file written by export_net.py.
+    #[arg(value_name = "NET")]
     file: PathBuf,
-    /// Base to add the net to: a folder or an s3://, gs:// or az:// URL.
+    /// Base to add the net to: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
     #[arg(long)]
-    base: String,
-    /// Name of the net in specs; an existing name is reassigned to this file.
+    base: Option<String>,
+    /// Name of the net in specs; an existing name is reassigned to this net [default: that of the model or file, up to its first dot].
     #[arg(long)]
-    name: String,
+    name: Option<String>,
     /// Number of channels that the net takes [default: found by trying 3 and 1].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     channels: Option<u16>,
@@ -106,17 +110,30 @@ struct BuiltIn {
     side_min: u16,
 }
 
-pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
+pub(super) fn run(arguments: Args, target: impl FnOnce() -> anyhow::Result<Target>) -> anyhow::Result<()> {
     match arguments.verb {
-        Some(Verb::Add(arguments)) => add(arguments),
+        Some(Verb::Add(arguments)) => add(arguments, target),
         None => list(arguments.list),
     }
 }
 
-fn add(arguments: AddArgs) -> anyhow::Result<()> {
-    let name = arguments.name;
+fn add(arguments: AddArgs, target: impl FnOnce() -> anyhow::Result<Target>) -> anyhow::Result<()> {
+    let name = arguments.name.unwrap_or_else(|| {
+        let own = arguments.file.file_name().unwrap_or_default().to_string_lossy();
+        own.split(['.', '@']).next().unwrap_or_default().into()
+    });
+    imgcalc_data::nets::check_name(&name).context("choose a name with --name")?;
+    let base = match arguments.base {
+        Some(base) => base,
+        None => std::path::absolute(target()?.data_dir.0.join("base"))?
+            .display()
+            .to_string(),
+    };
+    let usage = format!(
+        "use it in a spec whose base is {base:?}: net = {{ name = \"torchscript\", script = {name:?} }}"
+    );
     let options = [
-        ("base", arguments.base),
+        ("base", base),
         ("name", name.clone()),
         ("side-max", arguments.side_max.to_string()),
         ("seconds-max", arguments.seconds_max.to_string()),
@@ -128,7 +145,9 @@ fn add(arguments: AddArgs) -> anyhow::Result<()> {
     let facts = worker_program::ask("add-net", options, &arguments.file)?;
     arguments
         .output
-        .print(&Named { name, facts }, |added| scripts([added]))
+        .print(&Named { name, facts }, |added| scripts([added]))?;
+    note!("{usage}");
+    Ok(())
 }
 
 fn list(arguments: ListArgs) -> anyhow::Result<()> {
@@ -216,8 +235,16 @@ fn scripts<'a>(scripts: impl IntoIterator<Item = &'a Named<ScriptFacts>>) -> Tab
         [
             name.clone(),
             facts.parameters.to_string(),
-            facts.channels.to_string(),
-            facts.classes.to_string(),
+            if facts.adapts {
+                "1, 3".into()
+            } else {
+                facts.channels.to_string()
+            },
+            if facts.adapts {
+                "any".into()
+            } else {
+                facts.classes.to_string()
+            },
             facts.sides_text(),
             facts.pretrained.map_or("no", |_| "yes").into(),
             facts.digest.short(),

@@ -16,6 +16,7 @@ use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::net::check_shape;
 use imgcalc_shared::space::Space;
 use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start};
 use imgcalc_shared::training::{Hyper, InputShape, Measure, Net, Representation};
@@ -126,6 +127,7 @@ impl Build {
     pub fn has_later_inputs(&self) -> bool {
         self.confirm.is_some()
             || self.design.is_some()
+            || !self.space.sides.is_empty()
             || self.images != self.images.at_start()
             || !self.scratch.measure.is_plain()
             || self.baselines.iter().any(|files| files.input().is_multiplied())
@@ -145,6 +147,29 @@ impl Build {
             return fits && self.design.as_ref().is_some_and(is_like);
         }
         self.space.split(self.size).0.contains(&format)
+    }
+
+    /// Whether a net can be deployed on a format. A net that answers first needs only a prefix of one of the build's.
+    pub fn can_deploy(&self, format: Format) -> bool {
+        let is_prefix = if format.has_table() {
+            let mut larger = (format.keep()..=format.family().rings())
+                .filter_map(|keep| format.family().format(keep, format.quant()).ok());
+            larger.any(|larger| self.can_have(larger))
+        } else {
+            let (feasible, _) = self.space.split(self.size);
+            feasible
+                .iter()
+                .any(|larger| larger.prefix(format.keep()) == Some(format))
+        };
+        is_prefix
+            && self.space.takes(format.plane(self.size))
+            && (matches!(self.net, Net::Torchscript { .. })
+                || check_shape(&self.net, self.shape(format)).is_ok())
+            && self
+                .scratch
+                .augment
+                .check(format, self.size, self.channels)
+                .is_ok()
     }
 
     /// The files that a confirmation compares with: the first baseline, if that is JPEG of full size.

@@ -11,8 +11,10 @@
 //! - [`search`]: which of those are trained, and which become finalists.
 //! - [`paired`]: the difference between two nets, with its bounds.
 //! - [`result`]: the decisions, and what to use.
+//! - [`levers`]: the same check for quantisation and incremental inference.
 
 pub mod field;
+pub mod levers;
 pub mod paired;
 pub mod result;
 pub mod search;

@@ -195,7 +195,10 @@ fn tiles(answer: &Answer, facts: &ReportFacts) -> String {
         tile(
             count(facts.feasible),
             "formats considered",
-            format!("{} more do not fit the images", count(facts.infeasible)),
+            format!(
+                "{} more do not fit the images or the net",
+                count(facts.infeasible)
+            ),
         ),
         tile(
             count(facts.trainings),

@@ -24,7 +24,8 @@ pub struct Annotations {
 }
 
 /// What a dataset records about its images, and what a net learns to predict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Truth {
     /// One class per image.
     Classes,

@@ -9,6 +9,7 @@
 use super::NetError;
 use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
+pub use crate::space::Sides;
 use crate::training::{InputShape, Net, Normalisation};
 use serde::{Deserialize, Serialize};
 
@@ -42,16 +43,12 @@ pub struct ScriptFacts {
     /// The normalisation of the pictures on which its weights were trained; `None` if the weights are random.
     #[serde(default)]
     pub pretrained: Option<Normalisation>,
-}
-
-/// A range of image sides.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Sides {
-    /// Smallest side of the range.
-    pub first: u16,
-    /// Largest side of the range.
-    pub last: u16,
+    /// Whether it also takes grey images, and gets a new head for any other number of classes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adapts: bool,
+    /// The learning rate for fine-tuning, if the usual one is too high for this net.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub learning_rate: Option<f64>,
 }
 
 impl ScriptFacts {
@@ -69,17 +66,13 @@ impl ScriptFacts {
 
     /// Returns an error if the net does not accept images of this shape.
     pub fn takes(&self, shape: InputShape) -> Result<(), NetError> {
-        if shape.channels != self.channels {
+        if shape.channels != self.channels && !self.adapts {
             return Err(NetError(format!(
                 "the script takes images with {} channels, but these have {}: export it again with --channels {1}",
                 self.channels, shape.channels
             )));
         }
-        let taken = |side: u16| {
-            self.sides
-                .iter()
-                .any(|run| (run.first..=run.last).contains(&side))
-        };
+        let taken = |side: u16| Sides::contain(&self.sides, side.into());
         if taken(shape.height) && taken(shape.width) {
             return Ok(());
         }
@@ -171,6 +164,8 @@ mod tests {
             classes: 10,
             sides: sides.iter().map(|&(first, last)| Sides { first, last }).collect(),
             pretrained: None,
+            adapts: false,
+            learning_rate: None,
         }
     }
 

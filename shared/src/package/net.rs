@@ -1,53 +1,92 @@
 //! The layers of a net as ONNX operations.
 
 use super::graph::Builder;
-use super::onnx::{Attribute, FLOAT, Graph, INT16, ValueInfo};
-use super::{InputMap, Values, strip_inverse};
+use super::onnx::{Attribute, Contents, FLOAT, INT16, Model, ValueInfo};
+use super::{DetectorHeads, InputMap, InputType, Package, Values, strip_inverse};
+use crate::dataset::Truth;
 use crate::net::{Activation, Layer, Window};
-use crate::training::InputShape;
+use prost::Message;
 
-/// The graph from stored integers to logits and probabilities.
-pub(super) fn graph(
-    shape: InputShape,
-    input: &InputMap,
-    layers: &[Layer],
-    values: Values<'_>,
-) -> Result<Graph, String> {
-    let mut writer = Writer {
-        graph: Builder::default(),
-        values,
+fn sides(package: &Package) -> [i64; 3] {
+    let shape = package.shape();
+    [shape.channels, shape.height, shape.width].map(i64::from)
+}
+
+/// An ONNX file that goes from `pictures` to `logits`, or to a detector's `features`.
+pub(super) fn body(package: &Package, layers: &[Layer], values: Values<'_>) -> Result<Vec<u8>, String> {
+    let (mut writer, sides) = (Writer::new("body", values), sides(package));
+    let result = writer.layers(layers, "pictures".into(), sides[0])?;
+    let output = if package.variant.finds == Truth::Classes {
+        "logits"
+    } else {
+        "features"
     };
-    let sides = [shape.channels, shape.height, shape.width].map(i64::from);
-    let planes = writer.input("planes", sides, input);
-    let result = writer.layers(layers, planes, sides[0])?;
-    let graph = &mut writer.graph;
-    graph.add_as("logits", "Identity", &[&result.name], &[]);
-    graph.add_as(
-        "probabilities",
-        "Softmax",
-        &["logits"],
-        &[Attribute::int("axis", 1)],
-    );
-    let output = |name| ValueInfo::of_images(name, FLOAT, &[result.channels]);
-    Ok(writer.graph.finish(
-        ValueInfo::of_images("planes", INT16, &sides),
-        vec![output("logits"), output("probabilities")],
-    ))
+    writer.graph.add_as(output, "Identity", &[&result.name], &[]);
+    let input = ValueInfo::of_images("pictures", FLOAT, &sides);
+    let graph = writer
+        .graph
+        .finish(vec![input], vec![ValueInfo::of_floats(output)]);
+    Ok(Model::new(graph, []).encode_to_vec())
+}
+
+/// The encoded graph from stored integers to the answers.
+pub(super) fn graph(
+    package: &Package,
+    input: &InputMap,
+    body: &[u8],
+    heads: Option<&DetectorHeads>,
+) -> Result<Vec<u8>, String> {
+    let (mut writer, sides) = (Writer::new("input", &|_| None), sides(package));
+    let pictures = writer.input("planes", sides, input);
+    writer.graph.add_as("pictures", "Identity", &[&pictures], &[]);
+    let kind = match package.variant.input {
+        InputType::Int16 => INT16,
+        InputType::Float32 => FLOAT,
+    };
+    let before = writer
+        .graph
+        .finish(vec![ValueInfo::of_images("planes", kind, &sides)], Vec::new());
+    let body = Contents::decode(&Model::graph_of(body)?[..]).map_err(|error| error.to_string())?;
+    let classes = package.classes.len() as i64;
+    let after = match heads {
+        Some(heads) => heads.graph(classes)?,
+        None => {
+            let mut graph = Builder::new("output");
+            graph.add_as(
+                "probabilities",
+                "Softmax",
+                &["logits"],
+                &[Attribute::int("axis", 1)],
+            );
+            let outputs =
+                ["logits", "probabilities"].map(|name| ValueInfo::of_images(name, FLOAT, &[classes]));
+            graph.finish(Vec::new(), outputs.into())
+        }
+    };
+    // Encoded messages that follow each other are read as one, with their lists joined.
+    Ok([before, body.encode_to_vec(), after].concat())
 }
 
 /// The result of an operation.
 #[derive(Clone)]
-struct Output {
-    name: String,
+pub(super) struct Output {
+    pub(super) name: String,
     channels: i64,
 }
 
-struct Writer<'a> {
-    graph: Builder,
+pub(super) struct Writer<'a> {
+    pub(super) graph: Builder,
     values: Values<'a>,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub(super) fn new(prefix: &'static str, values: Values<'a>) -> Writer<'a> {
+        Writer {
+            graph: Builder::new(prefix),
+            values,
+        }
+    }
+
     fn input(&mut self, planes: &str, [channels, height, width]: [i64; 3], input: &InputMap) -> String {
         let graph = &mut self.graph;
         let mut x = graph.add("Cast", &[planes], &[Attribute::int("to", FLOAT.into())]);
@@ -94,7 +133,12 @@ impl Writer<'_> {
         }
     }
 
-    fn layers(&mut self, layers: &[Layer], input: String, channels: i64) -> Result<Output, String> {
+    pub(super) fn layers(
+        &mut self,
+        layers: &[Layer],
+        input: String,
+        channels: i64,
+    ) -> Result<Output, String> {
         let mut result = Output {
             name: input,
             channels,

@@ -56,6 +56,15 @@ pub(super) struct Graph {
     pub(super) output: Vec<ValueInfo>,
 }
 
+/// The nodes and arrays of a [`Graph`]. They stay encoded, so that they keep the fields that other programs have set.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Contents {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    node: Vec<Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    initializer: Vec<Vec<u8>>,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Node {
     #[prost(string, repeated, tag = "1")]
@@ -76,6 +85,8 @@ pub(super) struct Attribute {
     f: f32,
     #[prost(int64, tag = "3")]
     i: i64,
+    #[prost(string, tag = "4")]
+    s: String,
     #[prost(int64, repeated, tag = "8")]
     ints: Vec<i64>,
     #[prost(int32, tag = "20")]
@@ -148,6 +159,22 @@ impl Model {
         }
     }
 
+    /// The encoded graph in a file.
+    pub(super) fn graph_of(file: &[u8]) -> Result<Vec<u8>, String> {
+        let model = Model::decode(file).map_err(|error| format!("the net is not an ONNX file: {error}"))?;
+        let other = model
+            .opset_import
+            .iter()
+            .find(|set| set.domain.is_empty() && set.version != OPSET);
+        match other {
+            Some(set) => Err(format!(
+                "the net has version {} of ONNX's operators, but packages have {OPSET}",
+                set.version
+            )),
+            None => Ok(model.graph),
+        }
+    }
+
     pub(super) fn metadata(&self, key: &str) -> Option<&str> {
         let property = self.metadata_props.iter().find(|property| property.key == key)?;
         Some(&property.value)
@@ -173,6 +200,15 @@ impl Attribute {
         }
     }
 
+    pub(super) fn text(name: &str, s: &str) -> Attribute {
+        Attribute {
+            name: name.into(),
+            s: s.into(),
+            kind: 3,
+            ..Attribute::default()
+        }
+    }
+
     pub(super) fn ints(name: &str, ints: impl Into<Vec<i64>>) -> Attribute {
         Attribute {
             name: name.into(),
@@ -184,6 +220,18 @@ impl Attribute {
 }
 
 impl ValueInfo {
+    /// Floats whose shape is left to the runtime.
+    pub(super) fn of_floats(name: &str) -> ValueInfo {
+        let tensor_type = Some(TensorType {
+            elem_type: FLOAT,
+            shape: None,
+        });
+        ValueInfo {
+            name: name.into(),
+            kind: Some(Type { tensor_type }),
+        }
+    }
+
     /// A value whose first dimension is the number of images, which is not fixed; `sides` are the other dimensions.
     pub(super) fn of_images(name: &str, elem_type: i32, sides: &[i64]) -> ValueInfo {
         let images = Dimension {

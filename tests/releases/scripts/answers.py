@@ -96,6 +96,9 @@ class Asker(ExitStack):
             # Later releases may have more built-in nets.
             names = [entry["net"]["name"] for entry in recorded["nets"]]
             answer["nets"] = [entry for entry in answer["nets"] if entry["net"]["name"] in names]
+        if "GET /v2/models/" in question and "outputs" in recorded:
+            # Like fields, outputs may be added, because clients find them by name.
+            del answer["outputs"][len(recorded["outputs"]) :]
         ensure_kept(recorded, answer, NET_TOLERANCE if " classify " in question else TOLERANCE)
 
 

@@ -13,7 +13,7 @@ SERVERS = {
     "host": "imgcalc-host plain.onnx",
     "coordinator": "imgcalc serve",
 }
-PARAMETERS = {"build": "chain", "name": "chain", "image": "0", "priority": "0", "worker": "local-1"}
+PARAMETERS = {"build": "chain", "name": "chain", "image": "0", "priority": "0", "version": "1", "worker": "local-1"}
 
 
 def declared(source: Path, server: str) -> Iterator[str]:

@@ -9,10 +9,16 @@
 mod boxes;
 mod loss;
 
+pub(crate) use boxes::anchors;
+
 use crate::EngineError;
 use crate::data::{Feed, Input, Planes};
 use crate::evaluate::in_fitting_parts;
 use crate::net::{Graph, Network, Pass};
+use imgcalc_shared::detection::rules::{
+    ANCHORS_PER_PROPOSAL, BOX_FACTORS, DETECTION_OVERLAP_MAX, PROPOSAL_OVERLAP_MAX, PROPOSER_FACTORS,
+    SCORE_MIN,
+};
 use imgcalc_shared::detection::{
     DETECTIONS_MAX, Detected, Detection, EXAMPLE_DETECTIONS_MAX, EXAMPLES, Edges, MASK_SIDE, Mask,
     mean_precision,
@@ -24,18 +30,6 @@ use tch::{Device, Kind, Tensor};
 
 /// Images that are evaluated together. Few, because images for detection are usually large.
 const BATCH_IMAGES: usize = 16;
-/// For each proposal that is wanted, this many of the most promising anchors are decoded.
-const ANCHORS_PER_PROPOSAL: usize = 8;
-// The following values are torchvision's defaults.
-/// Maximum intersection over union of two proposals.
-const PROPOSAL_OVERLAP_MAX: f32 = 0.7;
-/// Maximum intersection over union of two detections of one class.
-const DETECTION_OVERLAP_MAX: f32 = 0.5;
-/// Less confident detections are dropped.
-const SCORE_MIN: f32 = 0.05;
-/// Factors for the offsets of centres and of sides, in the proposer and in the box head.
-const PROPOSER_FACTORS: [f32; 2] = [1.0, 1.0];
-const BOX_FACTORS: [f32; 2] = [10.0, 5.0];
 
 /// Heads bound to their variables. They have neither normalisation nor dropout, so every pass is the same.
 pub(crate) struct Detector {
@@ -171,7 +165,7 @@ fn mask_logits(head: &Graph, features: &Tensor, all: &[Edges]) -> Result<Tensor,
 }
 
 /// All values of a tensor, in main memory.
-fn numbers(tensor: &Tensor) -> Result<Vec<f32>, EngineError> {
+pub(crate) fn numbers(tensor: &Tensor) -> Result<Vec<f32>, EngineError> {
     let flat = tensor.f_detach()?.f_to_device(Device::Cpu)?.f_reshape([-1])?;
     Ok(Vec::try_from(flat.f_contiguous()?)?)
 }

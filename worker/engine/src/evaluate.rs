@@ -20,24 +20,14 @@ pub fn predict(
     planes: &Planes,
     classes: u16,
 ) -> Result<Vec<u16>, EngineError> {
-    let found = classify(net, weights, planes, classes)?;
+    let found = Predictor::new(&net.into(), weights, planes, classes)?.classify(planes)?;
     Ok(found.into_iter().map(|(class, _)| class).collect())
-}
-
-/// Returns the most probable class of each image, with its probability.
-pub fn classify(
-    net: impl Into<Definition>,
-    weights: &[u8],
-    planes: &Planes,
-    classes: u16,
-) -> Result<Vec<(u16, f32)>, EngineError> {
-    Predictor::new(&net.into(), weights, planes, classes)?.classify(planes)
 }
 
 /// A trained net that is ready for any number of images.
 pub struct Predictor {
-    network: Network,
-    input: Input,
+    pub(crate) network: Network,
+    pub(crate) input: Input,
 }
 
 impl Predictor {

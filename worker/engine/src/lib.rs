@@ -36,10 +36,9 @@ pub use device::{
 pub use driver::{CudaVersion, Driver, Gpu};
 pub use embed::embed;
 pub use error::EngineError;
-pub use evaluate::{Predictor, classify, predict};
+pub use evaluate::{Predictor, predict};
 pub use measure::{Execution, execute_times, pixel_transfer_times, transfer_times};
 pub use net::{Definition, ScriptCheck, parameters};
-pub use package::package;
 pub use proxies::proxies;
 pub use shared_net::{SharedNet, TableLearner};
 pub use steps::step_times;

@@ -35,7 +35,9 @@ pub(crate) type Values = BTreeMap<String, (Vec<i64>, Vec<f32>)>;
 pub fn parameters(net: impl Into<Definition>, shape: &InputShape, classes: u16) -> Result<u64, EngineError> {
     let definition = net.into();
     match definition.net() {
-        Net::Torchscript { .. } => Ok(Network::of_script(&definition, Device::Cpu)?.parameters()),
+        Net::Torchscript { .. } => {
+            Ok(Network::of_script(&definition, Some(classes), Device::Cpu)?.parameters())
+        }
         net => Ok(net::parameters(net, shape.channels, classes)?),
     }
 }
@@ -76,7 +78,7 @@ impl Network {
     ) -> Result<Self, EngineError> {
         let net = definition.net();
         if let Net::Torchscript { .. } = net {
-            return Network::of_script(definition, device)?.tried(shape, classes);
+            return Network::of_script(definition, Some(classes), device)?.tried(shape, classes);
         }
         net::check_shape(net, shape)?;
         let variables = net::variables(net, shape.channels, classes)?;
@@ -92,11 +94,15 @@ impl Network {
         Ok(network)
     }
 
-    /// A script for images of any shape it accepts, with its initial weights.
-    pub(crate) fn of_script(definition: &Definition, device: Device) -> Result<Self, EngineError> {
+    /// A script for images of any shape it accepts, with its initial weights. If it names its head, that is made to fit `classes`.
+    pub(crate) fn of_script(
+        definition: &Definition,
+        classes: Option<u16>,
+        device: Device,
+    ) -> Result<Self, EngineError> {
         let missing = || script::bad(format!("the bytes of {:?} were not provided", definition.net()));
         let bytes = definition.script().ok_or_else(missing)?;
-        let (script, variables) = Script::load(bytes, device)?;
+        let (script, variables) = Script::load(bytes, classes, device)?;
         let (variables, tensors): (_, Vec<Tensor>) = variables.into_iter().unzip();
         let mut network = Network::flat(variables, Body::Script(script), device)?;
         // From here on, the module's own tensors share the flat tensor's storage.

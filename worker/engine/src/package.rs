@@ -1,50 +1,76 @@
 //! Writes trained nets as packages, which other programs run.
 
-use crate::data::{Blocks, Input};
-use crate::{EngineError, device, weights};
-use imgcalc_shared::net;
-use imgcalc_shared::package::{InputMap, Package};
-use imgcalc_shared::training::Net;
-use tch::Tensor;
+use crate::data::{Blocks, Input, Planes};
+use crate::detector::numbers;
+use crate::net::Pass;
+use crate::{EngineError, Predictor, detector, device};
+use imgcalc_shared::net::{self, Heads};
+use imgcalc_shared::package::{DetectorHeads, InputMap, Package};
+use imgcalc_shared::training::{InputShape, Net};
+use tch::{Kind, Tensor};
 
-/// Writes a package with the trained weights of `net`.
-pub fn package(package: &Package, net: &Net, bytes: &[u8]) -> Result<Vec<u8>, EngineError> {
-    if let Net::Torchscript { script } = net {
-        return Err(EngineError::BadWeights(format!(
-            "the script {script} cannot be written as ONNX; export it from the program that made it"
-        )));
+impl Predictor {
+    /// Makes the net read pixels of this shape. It was not trained on them, so only its time means anything.
+    pub fn read_pixels(&mut self, shape: InputShape) -> Result<(), EngineError> {
+        let unchanged = vec![(0.0, 1.0); shape.channels.into()];
+        self.input = Input::picture(&unchanged, Blocks::PIXELS, shape, device::device())?;
+        Ok(())
     }
-    if net.detector().is_some() {
-        return Err(EngineError::BadWeights(
-            "a detector cannot be written as a package".into(),
-        ));
+
+    /// What the net's first layer gets for these images.
+    pub fn pictures(&self, planes: &Planes) -> Result<Vec<f32>, EngineError> {
+        numbers(&self.prepared(planes)?)
     }
-    let (shape, classes) = (package.shape(), package.classes.len() as u16);
-    let variables = net::variables(net, shape.channels, classes)?;
-    let read = weights::read(bytes, net, shape.channels, classes, &variables)?;
-    let blocks = Blocks::from(package.format);
-    let input = Input::new(
-        &read.representation,
-        &read.standard,
-        blocks,
-        shape,
-        device::device(),
-    )?;
-    let layers = net::layers(net, shape.channels, classes)?;
-    let written = package.write(&map(&input, shape.channels)?, &layers, &|name| {
-        read.values.get(name).cloned()
-    });
-    written.map_err(EngineError::BadWeights)
+
+    /// A classifier's logits for a few images.
+    pub fn logits(&self, planes: &Planes) -> Result<Vec<f32>, EngineError> {
+        tch::no_grad(|| numbers(&self.network.forward(&self.prepared(planes)?, Pass::Evaluate)?))
+    }
+
+    fn prepared(&self, planes: &Planes) -> Result<Tensor, EngineError> {
+        self.input
+            .prepare(planes.range(0, planes.len())?.f_to_kind(Kind::Float)?)
+    }
+
+    /// The body of a package. `net` is the built-in net that was loaded.
+    pub fn body(&self, package: &Package, net: &Net) -> Result<Vec<u8>, EngineError> {
+        let layers = net::layers(net, package.channels, package.classes.len() as u16)?;
+        let values = self.network.values()?;
+        package
+            .body(&layers, &|name| values.get(name).cloned())
+            .map_err(EngineError::BadWeights)
+    }
+
+    /// The file of a package with this body. `net` is the one that was loaded.
+    pub fn package(&self, package: &Package, net: &Net, body: &[u8]) -> Result<Vec<u8>, EngineError> {
+        let (input, shape) = (map(&self.input, package.channels)?, package.shape());
+        let Some((layers, settings)) = Heads::of(net, package.classes.len() as u16)?.zip(net.detector())
+        else {
+            return package
+                .assemble(&input, body, None)
+                .map_err(EngineError::BadWeights);
+        };
+        let sides = [1, shape.channels, shape.height, shape.width].map(i64::from);
+        let image = Tensor::f_zeros(sides, (Kind::Float, device::device()))?;
+        let (_, channels, rows, columns) =
+            tch::no_grad(|| self.network.forward(&image, Pass::Evaluate))?.size4()?;
+        let values = self.network.values()?;
+        let heads = DetectorHeads {
+            layers,
+            values: &|name| values.get(name).cloned(),
+            features: [channels, rows, columns],
+            anchors: detector::anchors(rows as usize, columns as usize),
+            proposals: settings.proposals.into(),
+        };
+        package
+            .assemble(&input, body, Some(&heads))
+            .map_err(EngineError::BadWeights)
+    }
 }
 
 fn map(input: &Input, channels: u16) -> Result<InputMap, EngineError> {
-    let numbers = |tensor: &Tensor| -> Result<Vec<f32>, EngineError> {
-        Ok(Vec::try_from(
-            tensor.f_reshape([-1])?.f_to_device(tch::Device::Cpu)?,
-        )?)
-    };
     Ok(match input {
-        // Weights for a net with one channel per frequency have different shapes, so they were refused above.
+        // Weights for a net with one channel per frequency have different shapes, so a predictor refuses them.
         Input::Scaled { mean, scale, .. } => InputMap::Scaled {
             mean: numbers(mean)?,
             scale: numbers(scale)?,
@@ -71,17 +97,17 @@ fn map(input: &Input, channels: u16) -> Result<InputMap, EngineError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Planes;
     use crate::data::Standardisation;
-    use crate::net::{Network, Pass};
+    use crate::net::Network;
     use crate::random::Random;
+    use crate::weights;
     use imgcalc_shared::digest::Digest;
     use imgcalc_shared::format::Size;
     use imgcalc_shared::task::TaskId;
     use imgcalc_shared::training::{Normalisation, Representation};
     use std::path::Path;
     use std::process::Command;
-    use tch::{Device, Kind};
+    use tch::Device;
 
     const IMAGES: usize = 3;
     const CLASSES: u16 = 7;
@@ -117,6 +143,7 @@ for name in sys.argv[1:]:
             task: TaskId(Digest::of(b"t")),
             codebook: None,
             fit: Default::default(),
+            variant: Default::default(),
             first: None,
         };
         let (shape, blocks, mut random) = (package.shape(), Blocks::from(format), Random::new(1, net.name()));
@@ -149,7 +176,9 @@ for name in sys.argv[1:]:
         });
         let logits = Vec::<f32>::try_from(logits.reshape([-1])).unwrap();
         let bytes = |end: &str| path.with_extension(end);
-        std::fs::write(bytes("onnx"), super::package(&package, net, &weights).unwrap()).unwrap();
+        let predictor = Predictor::new(&net.into(), &weights, &planes, CLASSES).unwrap();
+        let body = predictor.body(&package, net).unwrap();
+        std::fs::write(bytes("onnx"), predictor.package(&package, net, &body).unwrap()).unwrap();
         let values: Vec<u8> = values.iter().flat_map(|value| value.to_le_bytes()).collect();
         std::fs::write(bytes("planes"), values).unwrap();
         let logits: Vec<u8> = logits.iter().flat_map(|logit| logit.to_le_bytes()).collect();

@@ -1,27 +1,24 @@
-//! Runs nets with ONNX Runtime.
+//! Runs the nets on batches of waiting images.
 //!
 //! Each package has a task that runs its net. It takes the images that are waiting, up to the maximum batch size, and
 //! never waits for more: the next batch forms while the current one is running. A fast net runs on the threads that
 //! serve connections, because handing the images to another thread would take about as long as classifying them.
 
+use crate::admission::{Admission, ServingError, Ticket};
 use crate::doubts::Doubts;
+use crate::net::{BATCH_MAX, Net, Prediction};
 use crate::runtime::Runtime;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use imgcalc_shared::package::Package;
-use ort::session::Session;
-use ort::value::TensorRef;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::{spawn_blocking, yield_now};
 
-/// Larger batches gain nothing on a CPU.
-const BATCH_MAX: usize = 32;
-/// Maximum number of images that are waiting for a net or being prepared for it. Further requests are refused
-/// immediately, because they would wait too long.
+/// Maximum number of images that are waiting for a net or being prepared for it.
 const WAITING_MAX: usize = 1024;
 /// Memory for the values of the waiting images, in bytes. If images are very large, fewer may wait.
 const WAITING_BYTES_MAX: usize = 1 << 30;
@@ -29,8 +26,6 @@ const WAITING_BYTES_MAX: usize = 1 << 30;
 const BLOCKING_MAX: Duration = Duration::from_millis(2);
 /// A net is fast if it classifies this many images within `BLOCKING_MAX`. Smaller batches would be inefficient.
 const FAST_BATCH_MIN: usize = 8;
-/// Number of recent images that the pace is averaged over. At least `BATCH_MAX`.
-const PACE_IMAGES: u64 = 64;
 /// Number of runs before a net is served. The first is slow; the fastest gives the initial estimate of the time per image.
 const WARM_UPS: usize = 4;
 
@@ -39,19 +34,9 @@ const WARM_UPS: usize = 4;
 pub struct Served {
     pub package: Package,
     queue: UnboundedSender<Job>,
-    /// Maximum number of waiting images.
-    waiting_max: usize,
-    /// One permit per waiting image, held from when its request arrives until it is answered.
-    places: Arc<Semaphore>,
+    pub admission: Arc<Admission>,
     pub counts: Arc<Counts>,
     pub doubts: Doubts,
-}
-
-#[derive(Debug)]
-struct Net {
-    session: Session,
-    package: Package,
-    counts: Arc<Counts>,
 }
 
 /// What a net has done so far.
@@ -60,32 +45,25 @@ pub struct Counts {
     pub images: AtomicU64,
     pub batches: AtomicU64,
     pub busy_ns: AtomicU64,
-    /// The shortest time per image in any batch.
-    fastest_ns: AtomicU64,
-    /// The recent time per image in full batches, including the work on connections between them. A long queue
-    /// moves at this pace.
-    pace_ns: AtomicU64,
+}
+
+/// The state of the task that runs a net.
+struct Batcher {
+    net: Net,
+    jobs: UnboundedReceiver<Job>,
+    batch: Vec<Job>,
+    /// When the previous batch ended.
+    ended: Instant,
+    admission: Arc<Admission>,
+    counts: Arc<Counts>,
 }
 
 #[derive(Debug)]
 struct Job {
     planes: Vec<i16>,
-    /// After this time, the answer is no longer needed.
+    admitted: Instant,
     due: Option<Instant>,
-    reply: oneshot::Sender<Result<Vec<f32>, ServingError>>,
-}
-
-/// Why an image has no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ServingError {
-    /// The request has more images than the queue can hold; the value is the queue's capacity.
-    TooMany(usize),
-    /// Too many images are already waiting.
-    Busy,
-    /// The image could not be answered in time.
-    Late,
-    /// The net failed.
-    Failed(String),
+    reply: oneshot::Sender<Result<Prediction, ServingError>>,
 }
 
 impl Served {
@@ -93,73 +71,60 @@ impl Served {
     /// a Tokio runtime.
     pub fn open(runtime: &Runtime, path: &Path) -> anyhow::Result<Served> {
         let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-        let package = Package::open(&bytes).map_err(|why| anyhow::anyhow!("{}: {why}", path.display()))?;
-        let session = runtime
-            .session(&bytes)
-            .with_context(|| path.display().to_string())?;
-        let values = package.shape().values();
-        let mut net = Net {
-            session,
-            package: package.clone(),
-            counts: Arc::default(),
-        };
-        let image = vec![0; values];
-        let mut fastest_ns = u64::MAX;
+        let named = || path.display().to_string();
+        let mut net = runtime.open(&bytes).with_context(named)?;
+        let image = vec![0; net.package.shape().values()];
+        let mut alone = Duration::MAX;
         for _ in 0..WARM_UPS {
             let begin = Instant::now();
-            let probabilities = net.infer(&image).map_err(anyhow::Error::msg)?;
-            fastest_ns = fastest_ns.min(ns_since(begin));
-            ensure!(
-                probabilities.len() == package.classes.len(),
-                "{}: its net does not have one output per class",
-                path.display()
-            );
+            net.predict(&image).with_context(named)?;
+            alone = alone.min(begin.elapsed());
         }
-        let waiting_max = (WAITING_BYTES_MAX / (values * size_of::<i16>())).clamp(BATCH_MAX, WAITING_MAX);
+        let capacity = (WAITING_BYTES_MAX / size_of_val(&image[..])).clamp(BATCH_MAX, WAITING_MAX);
         let (queue, jobs) = unbounded_channel();
-        let counts = Arc::clone(&net.counts);
-        counts.fastest_ns.store(fastest_ns, Ordering::Relaxed);
-        counts.pace_ns.store(fastest_ns, Ordering::Relaxed);
-        tokio::spawn(work(net, jobs));
-        Ok(Served {
-            package,
+        let served = Served {
+            package: net.package.clone(),
             queue,
-            waiting_max,
-            places: Arc::new(Semaphore::new(waiting_max)),
-            counts,
+            admission: Arc::new(Admission::new(capacity, alone)),
+            counts: Arc::default(),
             doubts: Doubts::default(),
-        })
+        };
+        let batcher = Batcher {
+            net,
+            jobs,
+            batch: Vec::new(),
+            ended: Instant::now(),
+            admission: Arc::clone(&served.admission),
+            counts: Arc::clone(&served.counts),
+        };
+        tokio::spawn(batcher.work());
+        Ok(served)
     }
 
-    /// Reserves queue capacity for images until the result is dropped. Refuses them immediately if there is not
-    /// enough capacity, or if the answer would probably be late.
-    pub fn admit(&self, images: usize, due: Option<Instant>) -> Result<OwnedSemaphorePermit, ServingError> {
-        if images > self.waiting_max {
-            return Err(ServingError::TooMany(self.waiting_max));
-        }
-        // The longer the queue, the longer requests and answers also wait in their sockets, which cannot be measured
-        // here. So the queue counts twice. The pace is not used for the request's own images: after a stall, it
-        // would refuse every request and never be corrected.
-        let queue_ns = self.counts.pace_ns.load(Ordering::Relaxed) * self.waiting() as u64;
-        let expected = Duration::from_nanos(2 * queue_ns) + self.counts.fastest() * images as u32;
-        if due.is_some_and(|due| Instant::now() + expected > due) {
-            return Err(ServingError::Late);
-        }
-        let places = Arc::clone(&self.places).try_acquire_many_owned(images as u32);
-        places.map_err(|_| ServingError::Busy)
-    }
-
-    /// The probability of each class for each image. Images are given as planes, and capacity must have been reserved
-    /// for them.
-    pub async fn probabilities(
+    /// A prediction for each of an admitted request's images, which are given as planes.
+    pub async fn predict(
         &self,
         images: Vec<Vec<i16>>,
-        due: Option<Instant>,
-    ) -> Result<Vec<Vec<f32>>, ServingError> {
+        ticket: Ticket,
+    ) -> Result<Vec<Prediction>, ServingError> {
+        let predicted = self.queued(images, ticket).await;
+        if let Err(ServingError::Late) = predicted {
+            self.admission.turn_to_refuse().await;
+        }
+        predicted
+    }
+
+    async fn queued(&self, images: Vec<Vec<i16>>, ticket: Ticket) -> Result<Vec<Prediction>, ServingError> {
+        let Ticket { admitted, due, .. } = ticket;
         let queued = images.into_iter().map(|planes| {
             let (reply, answer) = oneshot::channel();
             // If the net has stopped, there will be no answer, which is reported as an error below.
-            let _ = self.queue.send(Job { planes, due, reply });
+            let _ = self.queue.send(Job {
+                planes,
+                admitted,
+                due,
+                reply,
+            });
             answer
         });
         // All are queued before the first answer is awaited.
@@ -171,113 +136,80 @@ impl Served {
         }
         Ok(all)
     }
+}
 
-    /// Number of images that have arrived but have not been answered yet.
-    pub fn waiting(&self) -> usize {
-        self.waiting_max - self.places.available_permits()
+impl Batcher {
+    /// Runs batches until the package is no longer served.
+    async fn work(mut self) {
+        while let Some(job) = self.jobs.recv().await {
+            let fitting = BLOCKING_MAX.div_duration_f64(self.admission.fastest()) as usize;
+            if fitting >= FAST_BATCH_MIN {
+                self.run(job, fitting.min(BATCH_MAX));
+                // Lets the answers be sent, and about one batch of new requests be read.
+                yield_now().await;
+                continue;
+            }
+            // A slow net keeps its thread for as long as images wait, so it never waits for the connections.
+            let emptied = spawn_blocking(move || {
+                self.run(job, BATCH_MAX);
+                while self.admission.fastest() * FAST_BATCH_MIN as u32 > BLOCKING_MAX
+                    && let Ok(job) = self.jobs.try_recv()
+                {
+                    self.run(job, BATCH_MAX);
+                }
+                self
+            });
+            let Ok(returned) = emptied.await else { return };
+            self = returned;
+        }
     }
-}
 
-impl Counts {
-    fn fastest(&self) -> Duration {
-        Duration::from_nanos(self.fastest_ns.load(Ordering::Relaxed))
+    /// Takes up to `most` images that can still be answered, but not so many that one of them would be late.
+    fn fill(&mut self, first: Job, mut most: usize, now: Instant) {
+        let mut next = Some(first);
+        while let Some(job) = next {
+            let left = job.due.map_or(Duration::MAX, |due| due - now);
+            if left < self.admission.fastest() * (self.batch.len() as u32 + 1) {
+                let _ = job.reply.send(Err(ServingError::Late));
+            } else if !job.reply.is_closed() {
+                most = most.min(left.div_duration_f64(self.admission.pace()) as usize);
+                self.batch.push(job);
+            }
+            next = (self.batch.len() < most)
+                .then(|| self.jobs.try_recv().ok())
+                .flatten();
+        }
     }
-}
 
-fn ns_since(begin: Instant) -> u64 {
-    begin.elapsed().as_nanos() as u64
-}
-
-/// Runs batches until the package is no longer served.
-async fn work(mut net: Net, mut jobs: UnboundedReceiver<Job>) {
-    let mut batch = Vec::new();
-    loop {
-        let fitting = BLOCKING_MAX.div_duration_f64(net.counts.fastest()) as usize;
-        let is_fast = fitting >= FAST_BATCH_MIN;
-        let most = if is_fast {
-            fitting.min(BATCH_MAX)
-        } else {
-            BATCH_MAX
-        };
-        if jobs.recv_many(&mut batch, most).await == 0 {
+    /// Runs one batch, and replies to each of its jobs.
+    fn run(&mut self, first: Job, most: usize) {
+        let (begin, busy_since) = (Instant::now(), self.ended.max(first.admitted));
+        self.fill(first, most, begin);
+        let planes: Vec<&[i16]> = self.batch.iter().map(|job| job.planes.as_slice()).collect();
+        if planes.is_empty() {
             return;
         }
-        let begin = Instant::now();
-        for job in batch.extract_if(.., |job| job.due.is_some_and(|due| due < begin)) {
-            let _ = job.reply.send(Err(ServingError::Late));
-        }
-        // Skips images whose clients have disconnected.
-        batch.retain(|job| !job.reply.is_closed());
-        let images = batch.len() as u64;
-        if images == 0 {
-            continue;
-        }
-        if is_fast {
-            net.answer(&mut batch);
-            // Lets the answers be sent and new requests be received.
-            yield_now().await;
-        } else {
-            let answered = spawn_blocking(move || {
-                net.answer(&mut batch);
-                (net, batch)
-            });
-            let Ok(returned) = answered.await else { return };
-            (net, batch) = returned;
-        }
-        let pace_ns = &net.counts.pace_ns;
-        let earlier_ns = pace_ns.load(Ordering::Relaxed) * (PACE_IMAGES - images);
-        // Small batches take longer per image, but say nothing about how fast a long queue would move.
-        let took_ns = match images == most as u64 {
-            true => ns_since(begin),
-            false => images * net.counts.fastest_ns.load(Ordering::Relaxed),
-        };
-        pace_ns.store((earlier_ns + took_ns) / PACE_IMAGES, Ordering::Relaxed);
-    }
-}
-
-impl Net {
-    /// Runs a batch, updates the counters, and replies to each job. Leaves `batch` empty.
-    fn answer(&mut self, batch: &mut Vec<Job>) {
-        let planes: Vec<&[i16]> = batch.iter().map(|job| job.planes.as_slice()).collect();
-        let begin = Instant::now();
-        let all = self.infer(&planes.concat());
-        let (took_ns, images) = (ns_since(begin), batch.len() as u64);
-        self.counts.images.fetch_add(images, Ordering::Relaxed);
+        let (images, predicted) = (planes.len(), self.net.predict(&planes.concat()));
+        self.ended = Instant::now();
+        let took = self.ended - begin;
+        self.counts.images.fetch_add(images as u64, Ordering::Relaxed);
         self.counts.batches.fetch_add(1, Ordering::Relaxed);
-        self.counts.busy_ns.fetch_add(took_ns, Ordering::Relaxed);
-        match all {
+        self.counts
+            .busy_ns
+            .fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
+        match predicted {
             Ok(all) => {
-                self.counts
-                    .fastest_ns
-                    .fetch_min(took_ns / images, Ordering::Relaxed);
-                for (job, own) in batch.drain(..).zip(all.chunks(self.package.classes.len())) {
-                    let _ = job.reply.send(Ok(own.to_vec()));
+                self.admission.record(images, took, self.ended - busy_since);
+                for (job, own) in self.batch.drain(..).zip(all) {
+                    let _ = job.reply.send(Ok(own));
                 }
             }
             Err(why) => {
-                tracing::error!(package = self.package.name, "the net failed: {why}");
-                for job in batch.drain(..) {
-                    let _ = job.reply.send(Err(ServingError::Failed(why.clone())));
+                tracing::error!(package = self.net.package.name, "the net failed: {why}");
+                for job in self.batch.drain(..) {
+                    let _ = job.reply.send(Err(ServingError::Failed(why.to_string())));
                 }
             }
         }
-    }
-
-    fn infer(&mut self, planes: &[i16]) -> Result<Vec<f32>, String> {
-        let shape = self.package.shape();
-        let images = planes.len() / shape.values();
-        let sides = [
-            images,
-            shape.channels.into(),
-            shape.height.into(),
-            shape.width.into(),
-        ];
-        let mut run = || -> ort::Result<Vec<f32>> {
-            let input = TensorRef::from_array_view((sides, planes))?;
-            let outputs = self.session.run(ort::inputs!["planes" => input])?;
-            let (_, probabilities) = outputs["probabilities"].try_extract_tensor::<f32>()?;
-            Ok(probabilities.to_vec())
-        };
-        run().map_err(|error| error.to_string())
     }
 }

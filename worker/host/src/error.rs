@@ -1,6 +1,6 @@
 //! Why a request failed, as HTTP and gRPC report it.
 
-use crate::engine::ServingError;
+use crate::admission::ServingError;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
@@ -50,6 +50,7 @@ impl From<HttpError> for Status {
         match status {
             StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE => Status::invalid_argument(why),
             StatusCode::NOT_FOUND => Status::not_found(why),
+            StatusCode::UNSUPPORTED_MEDIA_TYPE => Status::unimplemented(why),
             StatusCode::GONE => Status::failed_precondition(why),
             StatusCode::SERVICE_UNAVAILABLE => Status::unavailable(why),
             StatusCode::REQUEST_TIMEOUT | StatusCode::GATEWAY_TIMEOUT => Status::deadline_exceeded(why),

@@ -30,14 +30,15 @@ const ROOM_BYTES: usize = 1 << 30;
 static ROOM: Semaphore = Semaphore::const_new(ROOM_BYTES);
 /// Only requests up to this size may use the last quarter of `ROOM_BYTES`.
 const SMALL_BYTES: usize = 1 << 20;
+/// Maximum number of requests that are unpacked or decoded concurrently. Each may need about 100 MB for a large picture.
+static OFFLOADED: Semaphore = Semaphore::const_new(16);
 
-/// The complete body of a request.
+/// The body of a request.
+#[derive(Default)]
 pub(crate) struct Received {
-    pub(crate) bytes: Bytes,
-    /// When the headers were read. A request's `timeout` counts from here.
-    pub(crate) arrived: Instant,
-    /// Counts the bytes towards `ROOM_BYTES`, so keep this until the request has been answered.
-    _room: Option<SemaphorePermit<'static>>,
+    bytes: Vec<u8>,
+    /// Counts the bytes towards `ROOM_BYTES`.
+    room: Option<SemaphorePermit<'static>>,
 }
 
 /// Limits the number of connections, and how long a client may stop reading its answer.
@@ -75,54 +76,69 @@ pub fn apply<A>(mut server: Server<SocketAddr, A>) -> Server<SocketAddr, A> {
 }
 
 /// Reads a body. Its declared length may be wrong, so memory is allocated only as data arrives.
-pub(crate) async fn receive(body: Body) -> Result<Received, HttpError> {
-    let arrived = Instant::now();
-    let too_large = || {
-        let why = format!(
-            "a request can have at most {REQUEST_BYTES_MAX} bytes; send the images in several requests"
-        );
-        HttpError(StatusCode::PAYLOAD_TOO_LARGE, why)
-    };
+pub(crate) async fn receive(body: Body) -> Result<Bytes, HttpError> {
+    let begin = Instant::now();
     if body.size_hint().lower() > REQUEST_BYTES_MAX as u64 {
         return Err(too_large());
     }
-    let mut chunks = body.into_data_stream();
-    let (mut bytes, mut room) = (Vec::new(), None::<SemaphorePermit>);
-    loop {
-        let silent = |_| {
-            HttpError(
-                StatusCode::REQUEST_TIMEOUT,
-                format!("nothing arrived for {SILENCE_LIMIT:?}"),
-            )
-        };
-        let Some(chunk) = timeout(SILENCE_LIMIT, chunks.next()).await.map_err(silent)? else {
-            return Ok(Received {
-                bytes: bytes.into(),
-                arrived,
-                _room: room,
-            });
-        };
-        if arrived.elapsed() > BODY_LIMIT {
+    let (mut chunks, mut received) = (body.into_data_stream(), Received::default());
+    let silent = |_| {
+        HttpError(
+            StatusCode::REQUEST_TIMEOUT,
+            format!("nothing arrived for {SILENCE_LIMIT:?}"),
+        )
+    };
+    while !chunks.is_end_stream()
+        && let Some(chunk) = timeout(SILENCE_LIMIT, chunks.next()).await.map_err(silent)?
+    {
+        if begin.elapsed() > BODY_LIMIT {
             let why = format!("the request took longer than {BODY_LIMIT:?} to arrive");
             return Err(HttpError(StatusCode::REQUEST_TIMEOUT, why));
         }
-        let chunk = chunk.map_err(|error| bad(format!("the request ended prematurely: {error}")))?;
-        if bytes.len() + chunk.len() > REQUEST_BYTES_MAX {
+        received.push(&chunk.map_err(|error| bad(format!("the request ended prematurely: {error}")))?)?;
+    }
+    Ok(Bytes::from_owner(received))
+}
+
+fn too_large() -> HttpError {
+    let why =
+        format!("a request can have at most {REQUEST_BYTES_MAX} bytes; send the images in several requests");
+    HttpError(StatusCode::PAYLOAD_TOO_LARGE, why)
+}
+
+impl Received {
+    pub(crate) fn push(&mut self, chunk: &[u8]) -> Result<(), HttpError> {
+        let length = self.bytes.len() + chunk.len();
+        if length > REQUEST_BYTES_MAX {
             return Err(too_large());
         }
-        let is_small = bytes.len() + chunk.len() <= SMALL_BYTES;
-        let taken = ROOM.try_acquire_many(chunk.len() as u32);
-        let taken = taken
-            .ok()
-            .filter(|_| is_small || ROOM.available_permits() > ROOM_BYTES / 4);
+        let taken = ROOM.try_acquire_many(chunk.len() as u32).ok();
+        let taken = taken.filter(|_| length <= SMALL_BYTES || ROOM.available_permits() > ROOM_BYTES / 4);
         let taken = taken.ok_or_else(|| {
             let why = "too much data from other requests is already waiting; try again later";
             HttpError(StatusCode::SERVICE_UNAVAILABLE, why.into())
         })?;
-        match &mut room {
+        match &mut self.room {
             Some(room) => room.merge(taken),
-            None => room = Some(taken),
+            None => self.room = Some(taken),
         }
-        bytes.extend_from_slice(&chunk);
+        self.bytes.extend_from_slice(chunk);
+        Ok(())
     }
+}
+
+impl AsRef<[u8]> for Received {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Runs work outside the threads that serve connections.
+pub(crate) async fn offloaded<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, HttpError> + Send + 'static,
+) -> Result<T, HttpError> {
+    let turn = OFFLOADED.acquire().await;
+    // Releases the permit only when the work is done, even if the client has disconnected.
+    let done = tokio::task::spawn_blocking(move || (work(), drop(turn)).0).await;
+    done.map_err(|error| bad(error.to_string()))?
 }

@@ -6,6 +6,8 @@ use axum::http::HeaderValue;
 use axum_server::Handle;
 use axum_server::tls_rustls::RustlsConfig;
 use clap::Parser;
+use imgcalc_host::arrival::Stamping;
+use imgcalc_host::net::BATCH_MAX;
 use imgcalc_host::nets::{File, Nets};
 use imgcalc_host::runtime::{Device, Runtime};
 use imgcalc_host::{limits, server};
@@ -88,6 +90,11 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         Ok(1) => Builder::new_current_thread(),
         _ => Builder::new_multi_thread(),
     };
+    // A round reads about one batch of requests, and the rest wait in the kernel. Otherwise, the nets would wait until every
+    // connection has been read. A request takes a few steps, and the next round must not start among them.
+    scheduler
+        .max_io_events_per_tick(BATCH_MAX)
+        .event_interval(8 * BATCH_MAX as u32);
     let scheduler = scheduler.enable_all().build()?;
     let _entered = scheduler.enter();
     let (nets, files) = Nets::open(runtime, cli.packages)?;
@@ -107,6 +114,7 @@ async fn serve(
     let listener = TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
     listener.set_nonblocking(true)?;
     limits::prepare(&listener)?;
+    let stamping = Stamping::of(&listener);
     let address = listener.local_addr()?;
     let names: Vec<String> = nets
         .all()
@@ -130,12 +138,12 @@ async fn serve(
                 )
             })?;
             logging::note(serving);
-            let server = axum_server::from_tcp_rustls(listener, config)?;
+            let server = axum_server::from_tcp_rustls(listener, config)?.map(|tls| tls.acceptor(stamping));
             limits::apply(server).handle(handle).serve(router).await?;
         }
         None => {
             logging::note(serving);
-            let server = axum_server::from_tcp(listener)?;
+            let server = axum_server::from_tcp(listener)?.acceptor(stamping);
             limits::apply(server).handle(handle).serve(router).await?;
         }
     }

@@ -1,6 +1,8 @@
 //! ONNX Runtime, and the device on which it runs nets.
 
+use crate::net::Net;
 use anyhow::Context;
+use imgcalc_shared::package::Package;
 use ort::environment::Environment;
 use ort::ep::CUDA;
 use ort::ep::cuda::ConvAlgorithmSearch;
@@ -60,9 +62,23 @@ impl Runtime {
         Ok(runtime)
     }
 
-    /// Prepares the net in an ONNX file for running.
-    pub(crate) fn session(&self, file: &[u8]) -> anyhow::Result<Session> {
-        Ok(self.builder()?.commit_from_memory(file)?)
+    /// The same runtime with another number of threads for each net.
+    pub fn with_threads(self, threads: usize) -> Runtime {
+        Runtime { threads, ..self }
+    }
+
+    /// Checks the file of a package, and prepares its net for running.
+    pub fn open(&self, file: &[u8]) -> anyhow::Result<Net> {
+        let package = Package::open(file)?;
+        if self.device != Device::Cpu {
+            let strict = self.builder()?.with_disable_cpu_fallback();
+            match strict.map_err(ort::Error::<()>::from)?.commit_from_memory(file) {
+                Ok(session) => return Ok(Net::new(session, package)),
+                // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
+                Err(why) => tracing::warn!(package = package.name, "some operators run on the CPU: {why}"),
+            }
+        }
+        Ok(Net::new(self.builder()?.commit_from_memory(file)?, package))
     }
 
     fn builder(&self) -> anyhow::Result<SessionBuilder> {
@@ -78,7 +94,6 @@ impl Runtime {
             // The default search would delay the first batch of every size.
             .with_conv_algorithm_search(ConvAlgorithmSearch::Heuristic);
         let builder = builder.with_execution_providers([cuda.build().error_on_failure()]);
-        let builder = builder.and_then(SessionBuilder::with_disable_cpu_fallback);
         builder.map_err(ort::Error::<()>::from).with_context(|| {
             format!(
                 "cannot use --device cuda:{number}; it needs an NVIDIA GPU, CUDA, cuDNN, and the library from \

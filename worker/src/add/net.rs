@@ -1,9 +1,11 @@
-//! Tries out a TorchScript file and adds it to a base under a name.
+//! Tries out a TorchScript file, or a model from the Hub, and adds it to a base under a name.
 
 use super::sides::{self, Found};
+use crate::python;
 use anyhow::Context;
-use imgcalc_data::{Base, local_files, nets};
+use imgcalc_data::{Base, hub, local_files, nets};
 use imgcalc_engine::{Definition, ScriptCheck};
+use imgcalc_program::{note, printable_path};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::{SCRIPT_BYTES_MAX, ScriptFacts};
 use std::io::Write;
@@ -30,8 +32,22 @@ pub fn add(args: &Args) -> anyhow::Result<ScriptFacts> {
     let base = Base::open(&args.base)?;
     base.check_conditions()?;
     nets::check_name(&args.name)?;
-    let bytes = local_files::read(&args.file, SCRIPT_BYTES_MAX)?;
-    let facts = check(args, &bytes).with_context(|| format!("cannot add {}", args.file.display()))?;
+    let file = &args.file;
+    let context = || format!("cannot add {}", printable_path(file));
+    let is_file = file.exists() || file.extension().is_some_and(|end| end == "pt" || end == "pth");
+    let is_model = file.is_dir() || !is_file && file.to_str().is_some_and(hub::is_model);
+    let bytes = if is_model {
+        note!("loading and converting {}", printable_path(file));
+        python::convert(file, args.side_max).with_context(context)?
+    } else {
+        local_files::read(file, SCRIPT_BYTES_MAX)?
+    };
+    let facts = check(args, &bytes).with_context(context)?;
+    if is_model
+        && let Err(why) = python::export(&bytes, None, sides::square(facts.channels, facts.smallest()))
+    {
+        note!("warning: this net can be trained, but `imgcalc deploy` would fail here: {why:#}");
+    }
     nets::publish_script(&base, &args.name, &facts, bytes)?;
     Ok(facts)
 }
@@ -64,6 +80,8 @@ fn check(args: &Args, bytes: &[u8]) -> anyhow::Result<ScriptFacts> {
         classes,
         sides,
         pretrained: script.pretrained()?,
+        adapts: script.adapts(),
+        learning_rate: script.learning_rate(),
     };
     // A net that can be evaluated may still be impossible to train.
     script.trains(sides::square(channels, facts.smallest()))?;

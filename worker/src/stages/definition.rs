@@ -7,7 +7,7 @@ use imgcalc_shared::task::Failure;
 use imgcalc_shared::training::Net;
 
 /// A task refers to a script by its digest.
-pub(super) fn of(base: &Base, net: &Net) -> Result<Definition, Failure> {
+pub(crate) fn of(base: &Base, net: &Net) -> Result<Definition, Failure> {
     let Net::Torchscript { script } = net else {
         return Ok(net.into());
     };

@@ -2,9 +2,9 @@
 
 use super::{Attempt, Observer, definition, stop_if_asked, train};
 use imgcalc_data::{Base, dataset};
-use imgcalc_engine::Predictor;
-use imgcalc_shared::dataset::{Manifest, Truth, class_sizes};
-use imgcalc_shared::detection::{Bootstrap, bootstrap};
+use imgcalc_engine::{Planes, Predictor};
+use imgcalc_shared::dataset::{Manifest, Subset, Truth, class_sizes};
+use imgcalc_shared::detection::{Bootstrap, Detection, bootstrap};
 use imgcalc_shared::task::{Answers, Bits, EvaluateTask, Evaluated, Failure, Outcome};
 
 pub(super) fn run(
@@ -15,17 +15,16 @@ pub(super) fn run(
 ) -> Result<Outcome, Failure> {
     imgcalc_engine::set_threads(task.threads.into());
     let manifest = dataset::load_manifest(base, &task.dataset)?;
-    let numbers = manifest.subset(task.images).into_iter().flatten();
-    let numbers: Vec<usize> = numbers.map(|image| image as usize).collect();
-    if numbers.len() != task.images.total() as usize {
-        let why = format!("the dataset has only {} of the images to evaluate", numbers.len());
+    let available = manifest.subset(task.images).into_iter().flatten().count();
+    if available != task.images.total() as usize {
+        let why = format!("the dataset has only {available} of the images to evaluate");
         return Err(Failure::bad_data(why));
     }
     let (weights, net) = (
         attempt.weights_of(base, task.weights)?,
         definition::of(base, &task.net)?,
     );
-    let (mut predictor, mut classes, mut objects) = (None, Vec::new(), Vec::new());
+    let (mut predictor, mut predictions) = (None, Predictions::of(task.net.truth()));
     for planes in train::row_groups(base, &manifest, task.images, task.input)? {
         stop_if_asked(observer)?;
         let planes = planes?;
@@ -38,41 +37,77 @@ pub(super) fn run(
                 manifest.classes.len() as u16,
             )?),
         };
-        match task.net.detector() {
-            None => classes.extend(predictor.classify(&planes)?.into_iter().map(|(class, _)| class)),
-            Some(_) => objects.extend(predictor.detect(&planes)?),
-        }
+        predictions.add(predictor, &planes)?;
     }
-    let answers = match dataset::load_instances(base, &manifest)? {
-        None => {
-            let labels = dataset::load_labels(base, &manifest)?;
-            classified(
-                &Vec::from_iter(numbers.iter().map(|&image| labels[image])),
-                &classes,
-            )
-        }
-        Some(instances) => {
-            let truth = Vec::from_iter(numbers.iter().map(|&image| instances[image].clone()));
-            detected(
-                bootstrap(&truth, &objects, task.net.truth() == Truth::Masks),
-                &manifest,
-            )
-        }
-    };
+    let (answers, _) = predictions.judged(base, &manifest, task.images)?;
     let is_named = task.names && manifest.classes.len() <= EvaluateTask::NAMES_MAX;
     let short = |name: &String| name.chars().take(EvaluateTask::NAME_CHARS_MAX).collect();
     let names = manifest.classes.iter().filter(|_| is_named).map(short).collect();
     Ok(Outcome::Evaluate(Evaluated { answers, names }))
 }
 
-fn classified(labels: &[u16], found: &[u16]) -> Answers {
+/// What a net has found in each image.
+pub(crate) struct Predictions {
+    finds: Truth,
+    /// A classifier's most probable class, with its probability.
+    pub(crate) classes: Vec<(u16, f32)>,
+    pub(crate) objects: Vec<Vec<Detection>>,
+}
+
+impl Predictions {
+    pub(crate) fn of(finds: Truth) -> Predictions {
+        Predictions {
+            finds,
+            classes: Vec::new(),
+            objects: Vec::new(),
+        }
+    }
+
+    pub(crate) fn add(&mut self, predictor: &Predictor, planes: &Planes) -> Result<(), Failure> {
+        match self.finds {
+            Truth::Classes => self.classes.extend(predictor.classify(planes)?),
+            Truth::Boxes | Truth::Masks => self.objects.extend(predictor.detect(planes)?),
+        }
+        Ok(())
+    }
+
+    /// Compares them with the truth about these images. Also returns a classifier's probabilities, in the order of its answers.
+    pub(crate) fn judged(
+        &self,
+        base: &Base,
+        manifest: &Manifest,
+        images: Subset,
+    ) -> Result<(Answers, Vec<f32>), Failure> {
+        let numbers = manifest
+            .subset(images)
+            .into_iter()
+            .flatten()
+            .map(|image| image as usize);
+        let Some(instances) = dataset::load_instances(base, manifest)? else {
+            let labels = dataset::load_labels(base, manifest)?;
+            return Ok(classified(
+                &Vec::from_iter(numbers.map(|image| labels[image])),
+                &self.classes,
+            ));
+        };
+        let truth = Vec::from_iter(numbers.map(|image| instances[image].clone()));
+        let resampled = bootstrap(&truth, &self.objects, self.finds == Truth::Masks);
+        Ok((detected(resampled, manifest), Vec::new()))
+    }
+}
+
+fn classified(labels: &[u16], found: &[(u16, f32)]) -> (Answers, Vec<f32>) {
     let mut images = Vec::from_iter(labels.iter().zip(found));
     images.sort_by_key(|(label, _)| **label);
-    let right = Vec::from_iter(images.into_iter().map(|(label, found)| label == found));
-    Answers::Classes {
+    let judged = images
+        .into_iter()
+        .map(|(label, (class, confidence))| (label == class, *confidence));
+    let (right, confidences): (Vec<bool>, Vec<f32>) = judged.unzip();
+    let answers = Answers::Classes {
         sizes: class_sizes(labels),
         right: Bits::of(&right),
-    }
+    };
+    (answers, confidences)
 }
 
 fn detected(found: Bootstrap, manifest: &Manifest) -> Answers {
@@ -98,6 +133,10 @@ mod tests {
             sizes: vec![2, 0, 3],
             right: Bits::of(&[false, true, true, true, false]),
         };
-        assert_eq!(classified(&[2, 0, 2, 0, 2], &[2, 1, 2, 0, 0]), expected);
+        let found = [(2, 0.1), (1, 0.2), (2, 0.3), (0, 0.4), (0, 0.5)];
+        assert_eq!(
+            classified(&[2, 0, 2, 0, 2], &found),
+            (expected, vec![0.2, 0.4, 0.1, 0.3, 0.5])
+        );
     }
 }

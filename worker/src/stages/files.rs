@@ -18,7 +18,7 @@ use imgcalc_shared::training::{InputShape, Representation};
 use std::time::Instant;
 
 /// Runs a [`FilesTask`]. Reading and decoding happen on one thread.
-pub fn run(
+pub(super) fn run(
     base: &Base,
     task: &FilesTask,
     threads: u16,
@@ -190,7 +190,7 @@ fn first_channels(planes: &[i16], shape: InputShape, selected: u16) -> Vec<i16> 
 type Contents = Vec<Vec<u8>>;
 
 /// Files holding exactly `batch` images, and a few single-image files. If there are too few images, they are repeated.
-pub(super) fn made(
+pub(crate) fn made(
     base: &Base,
     manifest: &Manifest,
     files: Files,

@@ -16,7 +16,7 @@ use std::slice;
 pub(super) const PIXEL_SHIFT: i16 = 128;
 
 /// Images × channels × rows × columns. All pictures have the same shape.
-pub(super) fn planes(pictures: &[Picture], input: Input) -> Result<Vec<i16>, Failure> {
+pub(crate) fn planes(pictures: &[Picture], input: Input) -> Result<Vec<i16>, Failure> {
     let each = pictures.par_chunks(8).map(|pictures| match input {
         Input::Format(format) => in_format(pictures, format).map_err(|error| {
             Failure::application(format!("the images cannot be stored in {format}: {error}"))
@@ -86,7 +86,7 @@ fn in_file(picture: &Picture, encoding: Encoding) -> Result<Vec<i16>, Failure> {
     Ok(levels(&baseline::stored(picture, encoding)?.0))
 }
 
-fn levels(picture: &Picture) -> Vec<i16> {
+pub(crate) fn levels(picture: &Picture) -> Vec<i16> {
     let mut planes = Vec::with_capacity(picture.samples.len());
     dataset::append_planes(&picture.samples, picture.channels, &mut planes);
     planes.iter_mut().for_each(|value| *value -= PIXEL_SHIFT);

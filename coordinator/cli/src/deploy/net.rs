@@ -16,7 +16,7 @@ use imgcalc_planning::plan::Results;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, ObjectRef};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::TaskId;
+use imgcalc_shared::task::{Answers, Outcome, Task, TaskId};
 use imgcalc_shared::training::Net;
 use tokio::task::block_in_place;
 
@@ -34,20 +34,22 @@ pub(super) struct TrainedNet {
     /// What guessing would score.
     pub(super) guessing: f64,
     pub(super) beats_guessing: bool,
+    /// What it got right in the confirmation, if it comes from one.
+    pub(super) answers: Option<Answers>,
 }
 
 impl Args {
-    /// The format to deploy, and the confirmation if that has chosen it.
+    /// The format to deploy, and the confirmation unless limits have chosen it.
     pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Format, Option<Confirmation>)> {
         let (id, plan) = (&view.id, view.plan());
+        let answer = plan.answer(&view.build);
         if let Some(format) = self.format {
             ensure!(
                 plan.feasible.contains(&format),
                 "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
             );
-            return Ok((format, None));
+            return Ok((format, answer.confirmation));
         }
-        let answer = plan.answer(&view.build);
         let query = self.limits.query(&answer)?;
         if let (true, Some(found), Some(lead)) =
             (query == Query::default(), &answer.confirmation, Lead::of(&answer))
@@ -96,19 +98,24 @@ impl Args {
         }
     }
 
-    /// The net that a confirmation has tested, unless the user wants more training images than it had.
+    /// The net that a confirmation has tested on this format, unless the user wants more training images than it had.
     pub(super) fn confirmed(
         &self,
         view: &BuildView,
         found: &Confirmation,
+        format: Format,
         manifest: &Manifest,
     ) -> Option<TrainedNet> {
         if self.all_images && found.train_images < manifest.splits.train {
             return None;
         }
-        let own = &found.format;
+        let own = found
+            .finalists
+            .iter()
+            .find(|one| one.name.format() == Some(format))?;
         Some(TrainedNet {
-            format: own.name.format()?,
+            format,
+            answers: confirmed_answers(view, own.task),
             net: view.build.net.clone(),
             task: own.task,
             weights: view.results.trained(&own.task)?.weights.clone(),
@@ -155,7 +162,8 @@ impl Args {
             task: deployed.task,
             train_images,
             accuracy,
-            measure: after.build.scratch.measure.words().into(),
+            measure: after.build.measure_words(after.build.scratch.measure).into(),
+            answers: None,
             images,
             guessing: trained.guessing,
             beats_guessing: is_better_than_guessing(&trained, used.validation),
@@ -163,6 +171,21 @@ impl Args {
         };
         Ok((after, net))
     }
+}
+
+/// What the net of this training got right on the unseen images of the confirmation.
+pub(super) fn confirmed_answers(view: &BuildView, training: TaskId) -> Option<Answers> {
+    let images = view.build.confirmation()?.images;
+    view.plan().tasks.iter().find_map(
+        |planned| match (&planned.task, view.results.outcome(&planned.id)?) {
+            (Task::Evaluate(task), Outcome::Evaluate(evaluated))
+                if (task.weights, task.images) == (training, images) =>
+            {
+                Some(evaluated.answers.clone())
+            }
+            _ => None,
+        },
+    )
 }
 
 impl TrainedNet {

@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 fn script() -> ScriptFacts {
     ScriptFacts {
+        adapts: false,
+        learning_rate: None,
         digest: Digest::of(b"script"),
         bytes: 6,
         parameters: 195,

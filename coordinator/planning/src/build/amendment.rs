@@ -66,16 +66,11 @@ impl Build {
                 Some("a refinement needs at least one format".into())
             }
             Amendment::Refine { .. } | Amendment::Columns { .. } => None,
-            Amendment::Deploy { .. } if self.net.detector().is_some() => Some(format!(
-                "build {0} trains a detector, but only classifiers can be deployed; `imgcalc status {0} --json` names its \
-                 weights",
-                self.id()
-            )),
             Amendment::Deploy { train: Some(0), .. } => {
                 Some("a final training needs at least one image".into())
             }
             Amendment::Deploy { format, .. } => {
-                let is_missing = !self.can_have(*format);
+                let is_missing = !self.can_deploy(*format);
                 is_missing.then(|| format!("{format} is not a feasible format of build {}", self.id()))
             }
             Amendment::Confirm(request) => self

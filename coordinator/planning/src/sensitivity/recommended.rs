@@ -91,6 +91,7 @@ impl Evidence<'_> {
             channel_quants: space.channel_quants.clone(),
             growths: values(Primitive::Growth, &space.growths),
             dead_zones: values(Primitive::DeadZone, &space.dead_zones),
+            sides: space.sides.clone(),
         };
         // A list of keeps applies to all block sizes, so a share stays if another block size needs its keep.
         left_out.retain(|&(primitive, level, _)| !holds(&space, primitive, level));

@@ -110,6 +110,7 @@ impl Spec {
             channel_quants: self.space.channel_quants.clone().unwrap_or(preset.channel_quants),
             growths: self.space.growths.clone().unwrap_or(preset.growths),
             dead_zones: self.space.dead_zones.clone().unwrap_or(preset.dead_zones),
+            sides: preset.sides,
         }
     }
 
@@ -126,7 +127,10 @@ impl Spec {
     fn build(&self, surroundings: &Surroundings, design: Option<Design>) -> Result<Build, FieldError> {
         let dataset = &surroundings.dataset;
         detector::check(self, dataset.truth)?;
-        let space = self.space_for(dataset.channels)?;
+        let mut space = self.space_for(dataset.channels)?;
+        if let Some(script) = &surroundings.script {
+            net::restrict(&mut space, script, dataset.size);
+        }
         let (feasible, infeasible) = space.split(dataset.size);
         if feasible.is_empty() {
             let why = infeasible
@@ -238,13 +242,23 @@ impl Spec {
             "the script distinguishes {} classes, but the dataset {:?} has {classes}: export the net again with --classes {classes}",
             facts.classes, self.dataset
         );
-        ensure(u32::from(facts.classes) == classes, "net.script", &value, allowed)?;
+        ensure(
+            facts.adapts || u32::from(facts.classes) == classes,
+            "net.script",
+            &value,
+            allowed,
+        )?;
         let channels = surroundings.dataset.channels;
         let allowed = format!(
             "the script takes images with {} channels, but those of {:?} have {channels}: export the net again with --channels {channels}, or import the dataset with as many channels as the script takes",
             facts.channels, self.dataset
         );
-        ensure(facts.channels == channels, "net.script", &value, allowed)?;
+        ensure(
+            facts.adapts || facts.channels == channels,
+            "net.script",
+            &value,
+            allowed,
+        )?;
         Ok(facts.net())
     }
 

@@ -270,6 +270,7 @@ pub fn packages() -> Vec<Vec<u8>> {
         task: TaskId(Digest::of(b"t")),
         codebook: None,
         fit: Default::default(),
+        variant: Default::default(),
         first: Some(First {
             model: "first".into(),
             keep: 1,

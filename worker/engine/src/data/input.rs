@@ -63,7 +63,7 @@ impl Input {
     }
 
     /// `expected` holds the per-channel mean and standard deviation that the net was trained with.
-    fn picture(
+    pub(crate) fn picture(
         expected: &[(f64, f64)],
         blocks: Blocks,
         shape: InputShape,

@@ -28,7 +28,8 @@ impl Definition {
         &self.net
     }
 
-    pub(crate) fn script(&self) -> Option<&[u8]> {
+    /// The bytes of the file; `None` for a built-in net.
+    pub fn script(&self) -> Option<&[u8]> {
         self.script.as_deref()
     }
 }

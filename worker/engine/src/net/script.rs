@@ -18,7 +18,12 @@ use tch::{CModule, Device, IValue, Kind, TchError, Tensor, jit};
 
 /// Marker method, which returns the export version.
 const MARK: &str = "imgcalc_export";
-const VERSION: i64 = 1;
+/// Only a script that may have [`HEAD`] needs version 2.
+const VERSION: i64 = 2;
+/// Method that returns the names of the arrays that have a row for each class, separated by spaces.
+const HEAD: &str = "imgcalc_head";
+/// Method that returns the learning rate for fine-tuning.
+const LEARNING_RATE: &str = "imgcalc_learning_rate";
 /// Method of a pretrained net, which returns the means and then the standard deviations of red, green and blue.
 const NORMALISATION: &str = "imgcalc_normalisation";
 const EXPORT: &str = "export the net with worker/export/export_net.py";
@@ -36,7 +41,11 @@ pub(super) struct Script {
 
 impl Script {
     /// Loads the module and its variables with their initial values, sorted by name.
-    pub(super) fn load(bytes: &[u8], device: Device) -> Result<(Self, Vec<(Variable, Tensor)>), EngineError> {
+    pub(super) fn load(
+        bytes: &[u8],
+        classes: Option<u16>,
+        device: Device,
+    ) -> Result<(Self, Vec<(Variable, Tensor)>), EngineError> {
         if bytes.len() as u64 > SCRIPT_BYTES_MAX {
             let len = bytes.len();
             return Err(bad(format!(
@@ -62,12 +71,46 @@ impl Script {
                 )));
             }
         }
-        let variables = variables(&module)?;
+        let mut variables = variables(&module)?;
         let script = Script {
             module: RefCell::new(module),
             trains: Cell::new(None),
         };
+        let head = script.head();
+        for (variable, tensor) in variables
+            .iter_mut()
+            .filter(|(variable, _)| head.contains(&variable.name))
+        {
+            if let Some((rows, classes)) = variable.shape.first_mut().zip(classes)
+                && *rows != i64::from(classes)
+            {
+                *rows = classes.into();
+                let random = Variable {
+                    role: Role::Normal(0.01),
+                    ..variable.clone()
+                };
+                let values = Tensor::f_from_slice(&super::seeded(&random, 0))?;
+                tensor.f_set_data(&values.f_view(variable.shape.as_slice())?.f_to_device(device)?)?;
+            }
+        }
         Ok((script, variables))
+    }
+
+    /// The arrays that are replaced for another number of classes.
+    pub(super) fn head(&self) -> Vec<String> {
+        match self.module.borrow().method_is::<IValue>(HEAD, &[]) {
+            Ok(IValue::String(names)) => names.split(' ').map(String::from).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    pub(super) fn learning_rate(&self) -> Option<f64> {
+        self.module
+            .borrow()
+            .method_is::<IValue>(LEARNING_RATE, &[])
+            .ok()?
+            .try_into()
+            .ok()
     }
 
     pub(super) fn forward(&self, input: &Tensor, pass: Pass) -> Result<Tensor, EngineError> {

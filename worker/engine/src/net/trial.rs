@@ -15,7 +15,7 @@ pub struct ScriptCheck(Network);
 impl ScriptCheck {
     /// Loads a script. Performs only the checks that need no images.
     pub fn open(definition: &Definition) -> Result<Self, EngineError> {
-        Network::of_script(definition, device::device()).map(ScriptCheck)
+        Network::of_script(definition, None, device::device()).map(ScriptCheck)
     }
 
     pub fn parameters(&self) -> u64 {
@@ -27,6 +27,19 @@ impl ScriptCheck {
         match &self.0.body {
             Body::Script(script) => script.pretrained(),
             Body::Graph(_) => Ok(None),
+        }
+    }
+
+    /// Whether it fits a dataset with any number of classes and channels.
+    pub fn adapts(&self) -> bool {
+        matches!(&self.0.body, Body::Script(script) if !script.head().is_empty())
+    }
+
+    /// The learning rate that it suggests for fine-tuning.
+    pub fn learning_rate(&self) -> Option<f64> {
+        match &self.0.body {
+            Body::Script(script) => script.learning_rate(),
+            Body::Graph(_) => None,
         }
     }
 

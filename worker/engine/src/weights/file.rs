@@ -49,7 +49,7 @@ pub fn weights_file_of(
     let definition = net.into();
     let net = definition.net();
     if let Net::Torchscript { .. } = net {
-        let script = Network::of_script(&definition, device::device())?;
+        let script = Network::of_script(&definition, None, device::device())?;
         read(bytes, net, script.variables(), 0)?;
         return known.ok_or_else(|| {
             EngineError::BadData("the channels and classes of the script are not known".into())

@@ -46,7 +46,7 @@ pub fn select(
         return unchanged(bytes);
     };
     let variables = match net {
-        Net::Torchscript { .. } => Network::of_script(definition, device::device())?
+        Net::Torchscript { .. } => Network::of_script(definition, None, device::device())?
             .variables()
             .to_vec(),
         _ => net::variables(net, 3, 1)?,

@@ -82,7 +82,13 @@ fn requests() -> Vec<Vec<u8>> {
     );
     let head = format!(r#"{{"inputs": [{{{tensor}, "parameters": {{"binary_data_size": 11}}}}]}}"#);
     let length = (head.len() as u16).to_le_bytes();
+    let outputs =
+        r#""outputs": [{"name": "class", "parameters": {"binary_data": true, "classification": 2}}]"#;
+    let nested = format!(
+        r#"{{"parameters": null, {outputs}, "inputs": [{{{tensor}, "data": [["YQ\n=="], ["YmM="]]}}]}}"#
+    );
     vec![
+        [b"\0\0", nested.as_bytes()].concat(),
         [b"\0\0", json.as_bytes()].concat(),
         [&length, head.as_bytes(), b"\x01\0\0\0a\x02\0\0\0bc"].concat(),
     ]
@@ -151,6 +157,7 @@ fn package() -> Package {
         task: TaskId(Digest::of(b"")),
         codebook: None,
         fit: Default::default(),
+        variant: Default::default(),
         first: None,
     }
 }

@@ -1,29 +1,27 @@
 //! Turns the images in a request into answers from the nets.
 
+use super::outputs;
 use super::tensor::{self, Request};
-use super::{find, outputs};
+use crate::admission::{Deadline, Ticket};
 use crate::engine::Served;
 use crate::error::{HttpError, bad};
+use crate::net::Prediction;
 use crate::nets::Nets;
-use crate::planes;
+use crate::{limits, planes};
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use imgcalc_codec::batch::{Batch, is_batch};
 use imgcalc_codec::encoded::is_encoded;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of requests whose images are prepared concurrently. Each may need about 100 MB for a large picture.
-static PREPARING: Semaphore = Semaphore::const_new(16);
 /// Up to this many encoded values are decoded on the current thread, because handing them over would take longer.
 const VALUES_AT_ONCE_MAX: usize = 1 << 14;
 
 /// A net's predictions for the images in a request.
 pub(super) struct Answer {
-    net: Arc<Served>,
-    /// The probability of each class, for each image.
-    pub(super) probabilities: Vec<Vec<f32>>,
+    pub(super) net: Arc<Served>,
+    pub(super) predictions: Vec<Prediction>,
     /// For each image, whether the answer is final. Absent if all answers are final because the last net has answered.
     pub(super) sure: Option<Vec<bool>>,
     /// The id under which the values of the unsure images are kept.
@@ -36,42 +34,25 @@ struct Prepared {
     /// For each image in a batch, its values in storage order.
     values: Vec<Vec<i16>>,
     /// Keeps queue capacity reserved while the images are being prepared, even if the client has disconnected.
-    _places: OwnedSemaphorePermit,
+    ticket: Ticket,
 }
 
-impl Answer {
-    /// The most probable class of each image, with its probability.
-    pub(super) fn best(&self) -> impl Iterator<Item = (&str, f32)> {
-        self.probabilities.iter().map(|probabilities| {
-            let ranked = probabilities.iter().zip(&self.net.package.classes);
-            let best = ranked.max_by(|a, b| a.0.total_cmp(b.0));
-            best.map_or(("", 0.0), |(probability, class)| (class.as_str(), *probability))
-        })
-    }
-
-    /// Name, datatype and shape of each output.
-    pub(super) fn outputs(&self) -> Vec<(&'static str, &'static str, Vec<i64>)> {
-        let images = self.probabilities.len() as i64;
-        let sure = self.sure.as_ref().map(|_| ("sure", "BOOL", vec![images]));
-        let all = outputs(images, self.net.package.classes.len() as i64);
-        all.into_iter().chain(sure).collect()
-    }
-}
-
-/// Answers a request for the model with this name. A request contains either image files or one batch.
+/// Answers a request for a model. A request contains either image files or one batch.
 pub(super) async fn answer(
     nets: &Nets,
-    name: &str,
-    request: Request,
+    served: Arc<Served>,
+    request: &Request,
     arrived: Instant,
 ) -> Result<Answer, HttpError> {
-    let served = find(nets, name)?;
+    outputs::check(&served.package, &request.outputs).map_err(bad)?;
     let due = request.timeout.and_then(|timeout| arrived.checked_add(timeout));
-    let files = request.files;
+    let (deadline, files) = (due.map(|due| Deadline { arrived, due }), request.files.clone());
     match &files[..] {
-        [batch] if is_batch(batch) => of_batch(nets, served, batch.clone(), request.doubts, due).await,
+        [batch] if is_batch(batch) => {
+            of_batch(nets, served, batch.clone(), request.doubts.as_deref(), deadline).await
+        }
         _ => {
-            let places = served.admit(files.len(), due)?;
+            let ticket = served.admission.admit(files.len(), deadline).await?;
             let values = files.len() * served.package.shape().values();
             let is_small = values <= VALUES_AT_ONCE_MAX && files.iter().all(|file| is_encoded(file));
             let net = Arc::clone(&served);
@@ -83,12 +64,12 @@ pub(super) async fn answer(
                 Ok(Prepared {
                     planes: each.collect::<Result<_, String>>()?,
                     values: Vec::new(),
-                    _places: places,
+                    ticket,
                 })
             };
             let prepared = prepared(is_small, prepare).await?;
             Ok(Answer {
-                probabilities: served.probabilities(prepared.planes, due).await?,
+                predictions: served.predict(prepared.planes, prepared.ticket).await?,
                 net: served,
                 sure: None,
                 doubts: None,
@@ -103,8 +84,8 @@ async fn of_batch(
     nets: &Nets,
     last: Arc<Served>,
     bytes: Bytes,
-    doubts: Option<String>,
-    due: Option<Instant>,
+    doubts: Option<&str>,
+    deadline: Option<Deadline>,
 ) -> Result<Answer, HttpError> {
     let unusable = |why: String| bad(format!("the batch cannot be used: {why}"));
     let batch = Batch::open(&bytes).map_err(|error| unusable(error.to_string()))?;
@@ -122,9 +103,9 @@ async fn of_batch(
             Arc::clone(&last)
         }
     };
-    let places = net.admit(batch.images.into(), due)?;
+    let ticket = net.admission.admit(batch.images.into(), deadline).await?;
     let known = match doubts {
-        Some(id) => last.doubts.take(&id, Instant::now()),
+        Some(id) => last.doubts.take(id, Instant::now()),
         None => Some(Vec::new()),
     };
     let known = known.ok_or_else(|| send_all("the components sent earlier are no longer available"))?;
@@ -133,7 +114,7 @@ async fn of_batch(
     let Prepared {
         planes,
         values,
-        _places,
+        ticket,
     } = prepared(is_small, move || {
         let values = Batch::open(&bytes).and_then(|batch| batch.complete(&known));
         let values = values.map_err(|error| error.to_string())?;
@@ -142,18 +123,22 @@ async fn of_batch(
         Ok(Prepared {
             planes: planes.collect::<Result<_, String>>()?,
             values,
-            _places: places,
+            ticket,
         })
     })
     .await?;
     let mut answer = Answer {
-        probabilities: net.probabilities(planes, due).await?,
+        predictions: net.predict(planes, ticket).await?,
         net,
         sure: None,
         doubts: None,
     };
     if let Some(first) = first {
-        let is_sure = answer.best().map(|(_, confidence)| confidence >= first.threshold);
+        let is_sure = answer
+            .predictions
+            .iter()
+            .filter_map(Prediction::best)
+            .map(|(_, confidence)| confidence >= first.threshold);
         let sure: Vec<bool> = is_sure.collect();
         let unsure = values.into_iter().zip(&sure).filter(|(_, sure)| !**sure);
         let unsure: Vec<i16> = unsure.flat_map(|(values, _)| values).collect();
@@ -175,8 +160,5 @@ async fn prepared(
     if is_small {
         return prepare().map_err(bad);
     }
-    let turn = PREPARING.acquire().await;
-    // Releases the permit only when the work is done, even if the client has disconnected.
-    let prepared = tokio::task::spawn_blocking(move || (prepare(), drop(turn)).0).await;
-    prepared.map_err(|error| bad(error.to_string()))?.map_err(bad)
+    limits::offloaded(move || prepare().map_err(bad)).await
 }

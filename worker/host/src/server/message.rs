@@ -4,8 +4,9 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 
 /// Maximum number of fields, and of numbers in shapes, in one request. Each of 256 images may use up to four.
 const PARTS_MAX: usize = 1024;
-/// Field numbers: the inputs of a request, the contents of an input, and its shape.
+/// Field numbers: the inputs and outputs of a request, the contents of an input, and its shape.
 const INPUTS: u32 = 5;
+const OUTPUTS: u32 = 6;
 const CONTENTS: u32 = 5;
 const SHAPE: u32 = 3;
 
@@ -36,6 +37,7 @@ fn parts(mut message: &[u8], path: &[u32]) -> Option<usize> {
         message = rest;
         count += match path {
             [next, path @ ..] if *next == field => parts(content, path)?,
+            [_, _] if field == OUTPUTS => parts(content, &[])?,
             [_] if field == SHAPE => content.len(),
             _ => 0,
         };
@@ -46,7 +48,7 @@ fn parts(mut message: &[u8], path: &[u32]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_proto::inference::{InputTensor, ModelInferRequest, TensorContents};
+    use imgcalc_proto::inference::{InputTensor, ModelInferRequest, RequestedOutput, TensorContents};
     use prost::Message;
 
     fn request(inputs: usize, images: usize, shape: usize) -> Vec<u8> {
@@ -74,6 +76,23 @@ mod tests {
                 "{inputs}, {images}, {shape}"
             );
         }
+        let parameters = (0..2000)
+            .map(|name| (name.to_string(), Default::default()))
+            .collect();
+        let outputs = vec![RequestedOutput {
+            name: String::new(),
+            parameters,
+        }];
+        assert!(
+            check(
+                &ModelInferRequest {
+                    outputs,
+                    ..ModelInferRequest::default()
+                }
+                .encode_to_vec()
+            )
+            .is_err()
+        );
         let raw = ModelInferRequest {
             raw_input_contents: vec![Vec::new(); 2000],
             ..ModelInferRequest::default()

@@ -36,9 +36,14 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     counter("busy_seconds", "Time that the net has spent running", |served| {
         served.counts.busy_ns.load(Ordering::Relaxed) as f64 / 1e9
     });
+    counter(
+        "refused",
+        "Requests that were refused because the queue was full or too slow",
+        |served| served.admission.refused.load(Ordering::Relaxed) as f64,
+    );
     let waiting = Family::<Labels, Gauge>::default();
     for served in &nets {
-        let images = served.waiting() as i64;
+        let images = served.admission.waiting() as i64;
         let labels = [("model", served.package.name.clone())];
         waiting.get_or_create(&labels).set(images);
     }

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde::de::{Error, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Error, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
 use std::marker::PhantomData;
@@ -11,13 +11,16 @@ use std::time::Duration;
 
 /// Header with the length of the JSON, if raw tensors follow it (Triton's binary data extension).
 pub const JSON_LENGTH: &str = "inference-header-content-length";
-const INPUT: &str = "image";
+pub const INPUT: &str = "image";
 /// Maximum number of images in a request. A few bytes can decode to a large image.
 const IMAGES_MAX: usize = 256;
 
 /// Parameter in answers and in follow-up requests: the id under which a host keeps the values of the
 /// images about which the first net was unsure.
 pub const DOUBTS: &str = "doubts";
+/// The refusal of a tensor with the parameter `shared_memory_region`.
+pub const NO_SHARED_MEMORY: &str =
+    "shared memory is not supported; send the images in the request, and take the outputs from the answer";
 
 /// A client's request.
 #[derive(Debug, Default, PartialEq)]
@@ -29,24 +32,43 @@ pub struct Request {
     pub doubts: Option<String>,
     /// Image files, or one batch of images.
     pub files: Vec<Bytes>,
+    /// Empty if all are wanted.
+    pub outputs: Vec<Requested>,
+    /// Whether those are then wanted as raw bytes after the JSON.
+    pub is_binary: bool,
+}
+
+/// An output that a client asks for.
+#[derive(Debug, PartialEq)]
+pub struct Requested {
+    pub name: String,
+    pub is_binary: bool,
+    /// If not 0, this many of the most probable classes are wanted instead of the numbers.
+    pub classes: usize,
 }
 
 #[derive(Deserialize)]
 struct Message {
     id: Option<String>,
-    #[serde(default)]
-    parameters: Parameters,
+    parameters: Option<Parameters>,
     #[serde(deserialize_with = "few")]
     inputs: Vec<Tensor>,
+    #[serde(default, deserialize_with = "few")]
+    outputs: Vec<Output>,
+}
+
+#[derive(Deserialize)]
+struct Output {
+    name: String,
+    parameters: Option<Parameters>,
 }
 
 #[derive(Deserialize)]
 struct Tensor {
     name: String,
     datatype: String,
-    #[serde(default)]
-    parameters: Parameters,
-    #[serde(default, deserialize_with = "few")]
+    parameters: Option<Parameters>,
+    #[serde(default, deserialize_with = "flattened")]
     data: Vec<String>,
 }
 
@@ -56,9 +78,62 @@ struct Parameters {
     timeout: Option<u64>,
     doubts: Option<String>,
     binary_data_size: Option<u64>,
+    binary_data: Option<bool>,
+    binary_data_output: Option<bool>,
+    classification: Option<usize>,
+    shared_memory_region: Option<IgnoredAny>,
 }
 
-/// Reads a list that may have one element for each image. In memory, elements can take much more space than in the request.
+impl Parameters {
+    fn checked(given: Option<Parameters>) -> Result<Parameters, String> {
+        let parameters = given.unwrap_or_default();
+        match parameters.shared_memory_region {
+            Some(_) => Err(NO_SHARED_MEMORY.into()),
+            None => Ok(parameters),
+        }
+    }
+}
+
+/// Collects the strings in lists that may be nested like the shape of their tensor.
+struct Strings<'a>(&'a mut Vec<String>);
+
+impl<'de> DeserializeSeed<'de> for Strings<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Strings<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "at most {IMAGES_MAX} image files in base64")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
+        if self.0.len() == IMAGES_MAX {
+            return Err(Error::invalid_length(IMAGES_MAX + 1, &self));
+        }
+        // The program `base64` breaks its lines.
+        self.0.push(text.lines().collect());
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<(), A::Error> {
+        while elements.next_element_seed(Strings(self.0))?.is_some() {}
+        Ok(())
+    }
+}
+
+fn flattened<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let mut all = Vec::new();
+    Strings(&mut all).deserialize(deserializer)?;
+    Ok(all)
+}
+
+/// Reads a short list, or null. In memory, elements can take much more space than in the request.
 fn few<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Vec<T>, D::Error> {
     struct Few<T>(PhantomData<T>);
     impl<'de, T: Deserialize<'de>> Visitor<'de> for Few<T> {
@@ -66,6 +141,10 @@ fn few<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Resul
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             write!(f, "a list of at most {IMAGES_MAX} elements")
+        }
+
+        fn visit_unit<E: Error>(self) -> Result<Vec<T>, E> {
+            Ok(Vec::new())
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Vec<T>, A::Error> {
@@ -79,7 +158,7 @@ fn few<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Resul
             Ok(all)
         }
     }
-    deserializer.deserialize_seq(Few(PhantomData))
+    deserializer.deserialize_any(Few(PhantomData))
 }
 
 /// Reads the files in a request, or reports what is wrong with it. `json_length` is the value of the header [`JSON_LENGTH`].
@@ -92,12 +171,12 @@ pub fn read(json_length: Option<&[u8]>, body: Bytes) -> Result<Request, String> 
             length.ok_or_else(|| format!("{JSON_LENGTH}: must be the length of the JSON in the body"))?
         }
     };
-    let message: Message = serde_json::from_slice(&body[..length])
+    let mut message: Message = serde_json::from_slice(&body[..length])
         .map_err(|error| format!("the request is not valid: {error}"))?;
     let inputs = message.inputs.iter();
     check(inputs.map(|input| (input.name.as_str(), input.datatype.as_str())))?;
-    let input = &message.inputs[0];
-    let files = match input.parameters.binary_data_size {
+    let input = message.inputs.swap_remove(0);
+    let files = match Parameters::checked(input.parameters)?.binary_data_size {
         Some(size) if size != (body.len() - length) as u64 => {
             return Err(format!(
                 "binary_data_size = {size}: {} bytes follow the JSON",
@@ -121,10 +200,26 @@ pub fn read(json_length: Option<&[u8]>, body: Bytes) -> Result<Request, String> 
         }
     };
     check_count(files.len())?;
+    let parameters = message.parameters.unwrap_or_default();
+    let is_binary = parameters.binary_data_output.unwrap_or(false);
+    let requested = |Output { name, parameters }| {
+        let own = Parameters::checked(parameters)?;
+        Ok(Requested {
+            name,
+            is_binary: own.binary_data.unwrap_or(is_binary),
+            classes: own.classification.unwrap_or(0),
+        })
+    };
     Ok(Request {
         id: message.id,
-        timeout: message.parameters.timeout.map(Duration::from_micros),
-        doubts: message.parameters.doubts,
+        timeout: parameters.timeout.map(Duration::from_micros),
+        doubts: parameters.doubts,
+        outputs: message
+            .outputs
+            .into_iter()
+            .map(requested)
+            .collect::<Result<_, String>>()?,
+        is_binary,
         files,
     })
 }
@@ -168,8 +263,12 @@ pub fn binary(mut rest: Bytes) -> Result<Vec<Bytes>, String> {
 
 /// Packs strings into the form that [`binary`] reads.
 pub fn packed<'a>(strings: impl Iterator<Item = &'a str>) -> Vec<u8> {
-    let each = strings.map(|string| [&(string.len() as u32).to_le_bytes(), string.as_bytes()].concat());
-    each.flatten().collect()
+    let mut bytes = Vec::new();
+    for string in strings {
+        bytes.extend((string.len() as u32).to_le_bytes());
+        bytes.extend(string.as_bytes());
+    }
+    bytes
 }
 
 #[cfg(test)]
@@ -189,11 +288,32 @@ mod tests {
             timeout: Some(Duration::from_micros(5)),
             doubts: Some("x".into()),
             files: vec!["a".into(), "bc".into()],
+            ..Request::default()
         };
         assert_eq!(read(None, json.into()), Ok(expected));
         let json = r#"{"inputs": [{"name": "image", "datatype": "BYTES", "shape": [2], "parameters": {"binary_data_size": 11}}]}"#;
         let files = request(json, b"\x01\0\0\0a\x02\0\0\0bc").unwrap().files;
         assert_eq!(files, ["a", "bc"]);
+    }
+
+    #[test]
+    fn data_may_be_nested_and_have_line_breaks_and_optional_fields_may_be_null() {
+        let with = |data: &str| {
+            let input =
+                format!(r#"{{"name": "image", "datatype": "BYTES", "parameters": null, "data": {data}}}"#);
+            read(
+                None,
+                format!(r#"{{"id": null, "parameters": null, "outputs": null, "inputs": [{input}]}}"#).into(),
+            )
+        };
+        assert_eq!(with(r#"[["YQ==\n"], ["Ym\r\nM="]]"#).unwrap().files, ["a", "bc"]);
+        assert!(with(r#"["YQ==", null]"#).unwrap_err().contains("base64"));
+        assert!(
+            with(&format!("{:?}", [[""; 2]; 129]))
+                .unwrap_err()
+                .contains("at most 256")
+        );
+        assert!(with(&"[".repeat(100_000)).unwrap_err().contains("recursion"));
     }
 
     #[test]

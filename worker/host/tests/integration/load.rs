@@ -24,6 +24,7 @@ fn call(host: &Host, copies: usize, files: &[&[u8]], timeout_us: Option<i64>) ->
             contents: Some(TensorContents {
                 bytes_contents: files.iter().map(|file| file.to_vec()).collect(),
             }),
+            ..InputTensor::default()
         }],
         ..ModelInferRequest::default()
     };
@@ -138,4 +139,29 @@ fn no_request_fails_while_a_package_is_replaced_by_a_new_or_a_damaged_one() {
         assert!(is_new());
     };
     meanwhile(|| _ = is_new(), replace);
+}
+
+#[test]
+fn a_timeout_counts_from_the_arrival_at_the_machine_and_every_refusal_is_delivered() {
+    let tiny = package("tiny", "1x1-b8-k9-q2", None);
+    let (_, file) = image(tiny.format, 0);
+    let host = Host::start_on_one_core(&[tiny], &[]);
+    let requests = [r#""timeout": 300000"#, r#""timeout": 60000000"#]
+        .map(|timeout| infer("tiny", &[&file], timeout, ""));
+    let mut streams = [(); 100].map(|()| host.connect());
+    assert_eq!(host.ask(&requests[1]).0, 200);
+    host.frozen(|| {
+        for (stream, request) in streams.iter_mut().zip(requests.iter().cycle()) {
+            stream.write_all(request).unwrap();
+        }
+        std::thread::sleep(std::time::Duration::from_millis(400));
+    });
+    assert_eq!(
+        streams.map(|mut stream| answer(&mut stream).0)[..],
+        [504, 200].repeat(50)
+    );
+    assert_eq!(
+        ["images_total", "refused_total"].map(|name| metric(&host, name)),
+        [51.0, 50.0]
+    );
 }

@@ -6,5 +6,6 @@ mod incremental;
 mod load;
 mod pages;
 mod pictures;
+mod protocol;
 mod refusals;
 mod support;

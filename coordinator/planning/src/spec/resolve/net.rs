@@ -15,6 +15,20 @@ pub(super) struct Shapes<'a> {
     pub(super) channels: u16,
 }
 
+/// Makes the formats whose planes a script does not take infeasible. If that would leave none, [`Shapes::check`] says which keeps
+/// work. If it would leave all, the space stays as it is, because it is part of a build's id.
+pub(super) fn restrict(space: &mut Space, script: &ScriptFacts, size: Size) {
+    let (fitting, _) = space.split(size);
+    space.sides.clone_from(&script.sides);
+    let taken = fitting
+        .iter()
+        .filter(|format| space.takes(format.plane(size)))
+        .count();
+    if taken == 0 || taken == fitting.len() {
+        space.sides.clear();
+    }
+}
+
 impl Shapes<'_> {
     /// Refuses a net that does not accept the planes of every feasible format. Whole images are not checked, since
     /// they are at least as large as any plane. If a script accepts planes but not whole images, the baseline fails and the

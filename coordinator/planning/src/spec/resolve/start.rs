@@ -13,7 +13,12 @@ impl Spec {
     pub fn for_script(&self, script: Option<&ScriptFacts>) -> Spec {
         let mut spec = self.clone();
         if script.is_some_and(|script| script.pretrained.is_some()) {
-            spec.training.preset.get_or_insert(TrainingPreset::FineTuning);
+            let training = &mut spec.training;
+            if *training.preset.get_or_insert(TrainingPreset::FineTuning) == TrainingPreset::FineTuning {
+                training.learning_rate = training
+                    .learning_rate
+                    .or(script.and_then(|script| script.learning_rate));
+            }
             if spec.method != Method::Design {
                 spec.space.preset.get_or_insert_with(|| "pictures".into());
             }

@@ -193,6 +193,8 @@ fn script(sides: &[(u16, u16)]) -> ScriptFacts {
             .map(|&(first, last)| imgcalc_shared::net::Sides { first, last })
             .collect(),
         pretrained: None,
+        adapts: false,
+        learning_rate: None,
     }
 }
 
@@ -256,17 +258,49 @@ fn a_pretrained_script_is_fine_tuned_on_pictures_unless_the_spec_says_otherwise(
 }
 
 #[test]
+fn a_transformer_from_the_hub_fits_any_dataset_and_sizes_that_it_does_not_tile_are_infeasible() {
+    let vit = ScriptFacts {
+        classes: 1000,
+        channels: 3,
+        adapts: true,
+        pretrained: Some(Normalisation::default()),
+        learning_rate: Some(5e-5),
+        ..script(&[(16, 16), (32, 32)])
+    };
+    let space = |keeps: &str| format!("[space]\nblocks = [8]\nquants = [50]\nkeeps = {{ list = {keeps} }}\n");
+    let build = with_script(&space("[4, 6, 8]"), vit.clone()).unwrap();
+    let (feasible, infeasible) = build.space.split(build.size);
+    assert_eq!(
+        Vec::from_iter(feasible.iter().map(|format| format.keep())),
+        [8, 4]
+    );
+    assert_eq!(
+        infeasible[0].1.to_string(),
+        "the net does not take an input of 24x24"
+    );
+    assert!(build.has_later_inputs() && !build.can_have(infeasible[0].0));
+    assert_eq!(
+        [build.scratch.learning_rate, build.transfer.learning_rate],
+        [5e-5; 2]
+    );
+
+    let build = with_script(&(space("[4, 8]") + "[training]\nlearning_rate = 0.01"), vit).unwrap();
+    assert!(build.space.sides.is_empty());
+    assert_eq!(build.scratch.learning_rate, 0.01);
+}
+
+#[test]
 fn an_error_about_a_plane_too_small_for_the_net_names_the_keeps_that_work() {
     let error = with_script(
-        "[space]\nblocks = [8, 32]\nsamplings = [\"1x1\"]",
-        script(&[(4, 1024)]),
+        "[space]\nblocks = [8, 32]\nsamplings = [\"1x1\"]\nkeeps = { list = [1] }",
+        script(&[(8, 1024)]),
     )
     .unwrap_err();
     for expected in [
         "space.keeps = 1: the plane of 1x1-b32-k1-",
         "is 1x1x1",
-        "1 with blocks of 8, 4 with blocks of 32",
-        "list = [4]",
+        "2 with blocks of 8, 8 with blocks of 32",
+        "list = [8]",
     ] {
         assert!(error.contains(expected), "no {expected:?} in {error}");
     }

@@ -18,7 +18,7 @@ import numpy as np
 from . import _imgcalc
 from .image import as_pixels, load
 
-__all__ = ["Classified", "Host", "HostError"]
+__all__ = ["Classified", "Detected", "Host", "HostError"]
 
 # Maximum number of images and bytes per request. The host's own limits are four times as high.
 _BATCH, _BATCH_BYTES = 64, 64 << 20
@@ -59,6 +59,18 @@ class Classified(NamedTuple):
     confidence: float
     #: Whether this is the answer of a first net that was unsure, because there was no time left to ask the last net.
     provisional: bool = False
+
+
+class Detected(NamedTuple):
+    """An object in an image."""
+
+    name: str
+    #: 0 to 1.
+    confidence: float
+    #: The left, top, right and bottom edge, as shares of the width and height.
+    box: tuple[float, ...]
+    #: Booleans that are stretched over the box, if the net finds masks.
+    mask: np.ndarray | None
 
 
 class Host:
@@ -105,6 +117,16 @@ class Host:
         fit into it, the first answers are returned and marked as `provisional`. Otherwise, :class:`HostError` is raised
         if the host cannot answer in time. Raises :class:`DataError` if a file cannot be decoded.
         """
+        return self._predict(images, timeout, detects=False)
+
+    def detect(self, images: collections.abc.Iterable, *, timeout: float | None = None) -> list[list[Detected]]:
+        """Like `classify`, for a detector. Returns the objects in each image, the most confident first."""
+        return self._predict(images, timeout, detects=True)
+
+    def _predict(self, images: collections.abc.Iterable, timeout: float | None, detects: bool) -> list:
+        finds = self.package.get("variant", {}).get("finds", "classes")
+        if detects == (finds == "classes"):
+            raise HostError(f"{self.package['name']} finds {finds}; use `{'classify' if detects else 'detect'}`")
         end = None if timeout is None else time.monotonic() + timeout
         images = [load(image) for image in images]
         before = self.package
@@ -276,7 +298,19 @@ def _output(answer: dict[str, Any], name: str) -> list:
     return next((output["data"] for output in answer["outputs"] if output["name"] == name), [])
 
 
-def _answers(answer: dict[str, Any]) -> list[Classified]:
+def _objects(answer: dict[str, Any]) -> list[list[Detected]]:
+    found = {output["name"]: np.reshape(output["data"], output["shape"]) for output in answer["outputs"]}
+
+    def one(*at: int) -> Detected:
+        mask = found["masks"][at] if "masks" in found else None
+        return Detected(str(found["class"][at]), float(found["confidence"][at]), tuple(found["boxes"][at].tolist()), mask)
+
+    return [[one(image, nth) for nth in range(count)] for image, count in enumerate(found["count"])]
+
+
+def _answers(answer: dict[str, Any]) -> list:
+    if _output(answer, "count"):
+        return _objects(answer)
     return [Classified(*both) for both in zip(_output(answer, "class"), _output(answer, "confidence"), strict=True)]
 
 

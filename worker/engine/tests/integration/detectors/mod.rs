@@ -1,11 +1,14 @@
 //! Detectors on images that show a bright disc or a dark square.
 
+mod package;
+
 use crate::support::{self, Keeper, position, setup};
 use imgcalc_engine::{Blocks, EngineError, Feed, Feeds, Init, Planes, Trained, Wish};
 use imgcalc_shared::detection::{Edges, Instance, Mask};
 use imgcalc_shared::training::{Augment, Backbone, Detector, Hyper, InputShape, Net, Optimizer};
 
-fn feed(images: std::ops::Range<u32>, side: u16) -> Feed {
+/// The pixels of some images, and their objects.
+fn scenes(images: std::ops::Range<u32>, side: u16) -> (Vec<i16>, Vec<Vec<Instance>>) {
     let instance = |image: u32| {
         let share = |prime: u32| (image * prime % 101) as f32 / 101.0;
         let (size, is_disc) = (0.3 + 0.15 * share(37), image.is_multiple_of(2));
@@ -20,7 +23,7 @@ fn feed(images: std::ops::Range<u32>, side: u16) -> Feed {
         }]
     };
     let instances: Vec<Vec<Instance>> = images.map(instance).collect();
-    let (count, pixels) = (instances.len(), usize::from(side));
+    let pixels = usize::from(side);
     let mut values = Vec::new();
     for instance in instances.iter().flatten() {
         let covers = |at: usize| instance.covers(Edges::WHOLE.cell(pixels, at / pixels, at % pixels));
@@ -28,6 +31,11 @@ fn feed(images: std::ops::Range<u32>, side: u16) -> Feed {
             (0..pixels * pixels).map(|at| i16::from(covers(at)) * [-90, 90][usize::from(instance.class)]),
         );
     }
+    (values, instances)
+}
+
+fn feed(images: std::ops::Range<u32>, side: u16) -> Feed {
+    let (count, (values, instances)) = (images.len(), scenes(images, side));
     let shape = InputShape {
         channels: 1,
         height: side,
@@ -77,7 +85,7 @@ fn train(
 }
 
 #[test]
-fn a_detector_learns_boxes_and_masks_and_resumes_bit_for_bit() {
+fn a_detector_learns_boxes_and_masks_is_packaged_and_resumes_bit_for_bit() {
     setup();
     let net = mask_rcnn();
     let mut keeper = Keeper {
@@ -93,6 +101,7 @@ fn a_detector_learns_boxes_and_masks_and_resumes_bit_for_bit() {
         "{map:?}"
     );
     assert_eq!(map.masks_50, Some(whole.accuracy));
+    package::assert_finds_the_same(&net, &whole.weights, &scenes(160..200, 24).0);
     for (at, checkpoint) in &keeper.checkpoints[5..] {
         let resumed = train(
             (&net, 24, 6),

@@ -6,6 +6,7 @@ use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::{Layer, Role};
 use imgcalc_shared::package::{First, InputMap, Package};
 use imgcalc_shared::task::TaskId;
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use serde_json::Value;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -42,6 +43,7 @@ pub fn package(name: &str, format: &str, first: Option<First>) -> Package {
         task: TaskId(Digest::of(b"t")),
         codebook: None,
         fit: Default::default(),
+        variant: Default::default(),
         first,
     }
 }
@@ -134,6 +136,15 @@ impl Host {
     /// A file in the folder of the packages.
     pub fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
+    }
+
+    /// Stops the process, and lets it continue once `work` is done.
+    pub fn frozen(&self, work: impl FnOnce()) {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::STOP).unwrap();
+        waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
+        work();
+        kill_process(pid, Signal::CONT).unwrap();
     }
 
     pub fn log(&self) -> String {

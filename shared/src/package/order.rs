@@ -1,0 +1,69 @@
+//! What `imgcalc deploy` asks of the worker program, and what it gets back. None of it is stored.
+
+use super::{Package, Precision};
+use crate::dataset::{ObjectRef, Subset};
+use crate::task::{Answers, Files};
+use crate::training::Net;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// Packages to write and to measure.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Order {
+    /// Where the dataset and the weights are.
+    pub base: String,
+    /// The last net, and perhaps one that answers first.
+    pub nets: Vec<OrderedNet>,
+    /// Every net is packaged in each of these.
+    pub precisions: Vec<Precision>,
+    /// The images for which answers are wanted.
+    pub images: Subset,
+    /// The files on which the last net is timed for comparison.
+    pub reference: Files,
+}
+
+/// A trained net.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OrderedNet {
+    /// Its description, without a codebook.
+    pub package: Package,
+    /// Its architecture.
+    pub net: Net,
+    /// The result of its training.
+    pub weights: ObjectRef,
+    /// Its answers in floats, if they are already known.
+    pub answers: Option<Answers>,
+}
+
+/// The result of an [`Order`]. Its lists follow the order's nets and precisions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Delivery {
+    /// By net, then by precision.
+    pub packages: Vec<Vec<Measured>>,
+    /// What the last net costs on the reference's files. Empty if that could not be measured.
+    pub reference: Vec<Cost>,
+}
+
+/// A package in a temporary file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Measured {
+    /// In the folder of the order.
+    pub file: PathBuf,
+    /// `None` if the order has no images.
+    pub answers: Option<Answers>,
+    /// A classifier's highest probability for each image, in the order of the answers. Empty if those were known.
+    pub confidences: Vec<f32>,
+    /// The largest difference between a classifier's logits in floats and the engine's, on a few images.
+    pub logit_difference: Option<f32>,
+    /// In batches.
+    pub cost: Cost,
+}
+
+/// What one image costs a host.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Cost {
+    /// As a client sends it.
+    pub bytes: f64,
+    /// Decoding and the net, in each round. All packages take turns within a round. Empty without ONNX Runtime.
+    pub times_us: Vec<f64>,
+}

@@ -1,0 +1,153 @@
+//! The net of one package in ONNX Runtime: from the planes of a batch to predictions.
+
+use anyhow::{Context, ensure};
+use imgcalc_shared::dataset::Truth;
+use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
+use imgcalc_shared::package::{InputType, Package};
+use ort::session::{Session, SessionOutputs};
+use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
+
+/// Larger batches gain nothing on a CPU.
+pub const BATCH_MAX: usize = 32;
+
+#[derive(Debug)]
+pub struct Net {
+    session: Session,
+    pub package: Package,
+}
+
+/// What a net finds in one image.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Prediction {
+    /// One for each class.
+    Probabilities(Vec<f32>),
+    /// The most confident first.
+    Objects(Vec<Detection>),
+}
+
+impl Prediction {
+    /// Empty for a detector.
+    pub fn probabilities(&self) -> &[f32] {
+        match self {
+            Prediction::Probabilities(all) => all,
+            Prediction::Objects(_) => &[],
+        }
+    }
+
+    /// Empty for a classifier.
+    pub fn objects(&self) -> &[Detection] {
+        match self {
+            Prediction::Probabilities(_) => &[],
+            Prediction::Objects(all) => all,
+        }
+    }
+
+    /// A classifier's most probable class, with its probability.
+    pub fn best(&self) -> Option<(u16, f32)> {
+        (0..=u16::MAX)
+            .zip(self.probabilities().iter().copied())
+            .max_by(|a, b| a.1.total_cmp(&b.1))
+    }
+}
+
+impl Net {
+    pub(crate) fn new(session: Session, package: Package) -> Net {
+        Net { session, package }
+    }
+
+    /// One prediction for each image. There must be at least one.
+    pub fn predict(&mut self, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
+        let (finds, classes) = (self.package.variant.finds, self.package.classes.len());
+        let images = planes.len() / self.package.shape().values();
+        let outputs = self.run(planes)?;
+        if finds != Truth::Classes {
+            return objects(&outputs, images, classes, finds == Truth::Masks);
+        }
+        let all = output::<f32>(&outputs, "probabilities")?;
+        ensure!(
+            classes > 0 && all.len() == images * classes,
+            "its net does not have one output per class"
+        );
+        Ok(all
+            .chunks(classes)
+            .map(|own| Prediction::Probabilities(own.into()))
+            .collect())
+    }
+
+    /// A classifier's logits: images × classes.
+    pub fn logits(&mut self, planes: &[i16]) -> anyhow::Result<Vec<f32>> {
+        Ok(output(&self.run(planes)?, "logits")?.to_vec())
+    }
+
+    fn run(&mut self, planes: &[i16]) -> ort::Result<SessionOutputs<'_>> {
+        let shape = self.package.shape();
+        let sides = [
+            planes.len() / shape.values(),
+            shape.channels.into(),
+            shape.height.into(),
+            shape.width.into(),
+        ];
+        match self.package.variant.input {
+            InputType::Int16 => self
+                .session
+                .run(ort::inputs!["planes" => TensorRef::from_array_view((sides, planes))?]),
+            InputType::Float32 => {
+                let floats = Vec::from_iter(planes.iter().copied().map(f32::from));
+                self.session
+                    .run(ort::inputs!["planes" => Tensor::from_array((sides, floats))?])
+            }
+        }
+    }
+}
+
+fn output<'a, T: PrimitiveTensorElementType>(
+    outputs: &'a SessionOutputs,
+    name: &str,
+) -> anyhow::Result<&'a [T]> {
+    let output = outputs
+        .get(name)
+        .with_context(|| format!("its net has no output `{name}`"))?;
+    Ok(output.try_extract_tensor()?.1)
+}
+
+/// A detector returns equally many boxes for every image. Those with a score of 0 only fill that number.
+fn objects(
+    outputs: &SessionOutputs,
+    images: usize,
+    classes: usize,
+    has_masks: bool,
+) -> anyhow::Result<Vec<Prediction>> {
+    let (scores, labels) = (
+        output::<f32>(outputs, "scores")?,
+        output::<i64>(outputs, "labels")?,
+    );
+    let (boxes, _) = output::<f32>(outputs, "boxes")?.as_chunks::<4>();
+    let masks = if has_masks {
+        output::<f32>(outputs, "masks")?
+    } else {
+        &[]
+    };
+    let (masks, _) = masks.as_chunks::<{ MASK_SIDE * MASK_SIDE }>();
+    ensure!(
+        [boxes.len(), labels.len()] == [scores.len(); 2]
+            && labels.iter().all(|label| (0..classes as i64).contains(label)),
+        "its net does not return a box and a known class for each score"
+    );
+    let detection = |at: usize| Detection {
+        class: labels[at] as u16,
+        score: scores[at],
+        edges: Edges(boxes[at]),
+        mask: masks
+            .get(at)
+            .map(|cells| Mask::of(|row, column| cells[row * MASK_SIDE + column] > 0.0)),
+    };
+    let each = scores.len() / images;
+    let of_image = |image: usize| {
+        (image * each..(image + 1) * each)
+            .filter(|&at| scores[at] > 0.0)
+            .map(detection)
+    };
+    Ok((0..images)
+        .map(|image| Prediction::Objects(of_image(image).collect()))
+        .collect())
+}

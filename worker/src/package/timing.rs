@@ -1,0 +1,115 @@
+//! Times packages as a host runs them: from the bytes that a client sends to the answers, in batches, on one thread.
+
+use crate::stages::stored;
+use imgcalc_codec::batch::Batch;
+use imgcalc_codec::{Picture, Transform, prepare};
+use imgcalc_data::baseline;
+use imgcalc_host::net::{BATCH_MAX, Net};
+use imgcalc_host::planes;
+use imgcalc_shared::package::Package;
+use imgcalc_shared::package::order::Cost;
+use imgcalc_shared::task::Files;
+use std::time::{Duration, Instant};
+
+/// Clients send this many images together, or as many as have this many values.
+pub(super) const SENT_IMAGES: usize = 64;
+const SENT_VALUES_MAX: usize = 1 << 24;
+const ROUNDS: usize = 7;
+/// Slow nets get smaller batches, which take about this long. On a CPU, larger ones would not make them faster.
+const BATCH_TIME: Duration = Duration::from_millis(250);
+
+/// Some images, as a client has them.
+#[derive(Clone)]
+pub(super) enum Sent {
+    /// The values of each image, for this package.
+    Encoded(Box<Package>, Vec<Vec<i16>>),
+    Files(Files, Vec<Vec<u8>>),
+}
+
+pub(super) struct Timed {
+    net: Net,
+    sent: Sent,
+    batch: usize,
+}
+
+impl Sent {
+    pub(super) fn encoded(pictures: &[Picture], package: &Package) -> anyhow::Result<Sent> {
+        let mut transform = Transform::new(package.format.family(), package.size, package.channels)?;
+        let count = (SENT_VALUES_MAX / package.shape().values()).clamp(1, SENT_IMAGES);
+        let values = pictures
+            .iter()
+            .take(count)
+            .map(|picture| transform.values(picture, package.format));
+        Ok(Sent::Encoded(
+            package.clone().into(),
+            values.collect::<Result<_, _>>()?,
+        ))
+    }
+
+    /// The bytes per image, and no times yet.
+    pub(super) fn cost(&self) -> anyhow::Result<Cost> {
+        let bytes: usize = self.request(self.len())?.iter().map(Vec::len).sum();
+        Ok(Cost {
+            bytes: bytes as f64 / self.len() as f64,
+            times_us: Vec::new(),
+        })
+    }
+
+    fn len(&self) -> usize {
+        match self {
+            Sent::Encoded(_, values) => values.len(),
+            Sent::Files(_, files) => files.len(),
+        }
+    }
+
+    /// The files in a request for the first images.
+    fn request(&self, images: usize) -> anyhow::Result<Vec<Vec<u8>>> {
+        Ok(match self {
+            Sent::Encoded(package, values) => {
+                let values = Vec::from_iter(values[..images].iter().map(Vec::as_slice));
+                vec![prepare::batch(&values, package, 0..package.format.keep())?]
+            }
+            Sent::Files(_, files) => files[..images].to_vec(),
+        })
+    }
+}
+
+impl Timed {
+    /// Chooses the size of the batches, and warms the net up.
+    pub(super) fn new(net: Net, sent: Sent) -> anyhow::Result<Timed> {
+        let mut timed = Timed { net, sent, batch: 1 };
+        let fitting = BATCH_TIME.div_duration_f64(timed.run()?.min(timed.run()?)) as usize;
+        timed.batch = fitting.clamp(1, BATCH_MAX.min(timed.sent.len()));
+        timed.run()?;
+        Ok(timed)
+    }
+
+    /// The time per image in one batch.
+    fn run(&mut self) -> anyhow::Result<Duration> {
+        let (request, package) = (self.sent.request(self.batch)?, &self.net.package);
+        let (begin, mut all) = (Instant::now(), Vec::new());
+        for file in &request {
+            if let Sent::Files(files, _) = self.sent {
+                for picture in baseline::decode(file, files, package.size, package.channels)? {
+                    all.extend(stored::levels(&picture));
+                }
+            } else {
+                for values in Batch::open(file)?.complete(&[])? {
+                    all.extend(planes::of_values(&values, package).map_err(anyhow::Error::msg)?);
+                }
+            }
+        }
+        self.net.predict(&all)?;
+        Ok(begin.elapsed() / self.batch as u32)
+    }
+}
+
+/// Fills in the times of each. They take turns, so that other work on the machine slows them all alike.
+pub(super) fn in_turns(mut all: Vec<Timed>, mut costs: Vec<&mut Cost>) -> anyhow::Result<()> {
+    for _ in 0..ROUNDS {
+        for (timed, cost) in all.iter_mut().zip(&mut costs) {
+            cost.times_us.push(1e6 * timed.run()?.as_secs_f64());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! Runs the Python code in `worker/export`, for what only PyTorch's and ONNX Runtime's own tools can do. The code is part of this
+//! program, so it works however that was installed.
+
+use anyhow::{Context, bail};
+use imgcalc_program::printable;
+use imgcalc_shared::training::InputShape;
+use std::ffi::OsStr;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+macro_rules! sources {
+    ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../export/", $name)))),*] };
+}
+
+const SOURCES: [(&str, &[u8]); 7] = sources!(
+    "export_net.py",
+    "hub_nets.py",
+    "net_sources.py",
+    "quantise.py",
+    "run.py",
+    "to_onnx.py",
+    "traced_net.py"
+);
+
+/// A TorchScript file of a model on the Hub or in a folder.
+pub(crate) fn convert(model: &Path, side_max: u16) -> anyhow::Result<Vec<u8>> {
+    run(
+        "convert",
+        &[model.as_os_str(), side_max.to_string().as_ref()],
+        &[],
+    )
+}
+
+/// A script as the body of a package, with trained weights or else its own.
+pub(crate) fn export(script: &[u8], weights: Option<&[u8]>, shape: InputShape) -> anyhow::Result<Vec<u8>> {
+    let mut inputs = vec![("script", script)];
+    inputs.extend(weights.map(|weights| ("weights", weights)));
+    run("export", &sides(shape), &inputs).context("the net cannot be exported to ONNX")
+}
+
+/// A body in 8-bit integers, calibrated on these inputs.
+pub(crate) fn quantise(body: &[u8], pictures: &[f32], shape: InputShape) -> anyhow::Result<Vec<u8>> {
+    let pictures = Vec::from_iter(pictures.iter().flat_map(|number| number.to_le_bytes()));
+    run(
+        "quantise",
+        &sides(shape),
+        &[("body", body), ("pictures", &pictures)],
+    )
+    .context("the net cannot be quantised")
+}
+
+/// Fails with advice unless these packages are installed.
+pub(crate) fn need(packages: &[&str]) -> anyhow::Result<()> {
+    run("need", packages, &[]).map(drop)
+}
+
+fn sides(shape: InputShape) -> [String; 3] {
+    [shape.channels, shape.height, shape.width].map(|side| side.to_string())
+}
+
+fn run(verb: &str, arguments: &[impl AsRef<OsStr>], inputs: &[(&str, &[u8])]) -> anyhow::Result<Vec<u8>> {
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let path = |name: &str| folder.path().join(name);
+    for (name, bytes) in SOURCES.iter().chain(inputs) {
+        std::fs::write(path(name), bytes)
+            .with_context(|| format!("cannot write {}", path(name).display()))?;
+    }
+    let python = std::env::var_os("IMGCALC_PYTHON")
+        .filter(|value| !value.is_empty())
+        .unwrap_or("python3".into());
+    let mut child = Command::new(&python)
+        .arg(path("run.py"))
+        .arg(verb)
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .spawn()
+        .with_context(|| {
+            format!(
+                "cannot start {}; set IMGCALC_PYTHON to a Python",
+                python.display()
+            )
+        })?;
+    // Python ends when this pipe is closed, so also if this process is killed.
+    let _alive = child.stdin.take();
+    let status = child.wait()?;
+    if let Ok(why) = std::fs::read_to_string(path("error")) {
+        bail!("{}", printable(&why));
+    }
+    let result = std::fs::read(path("result")).ok().filter(|_| status.success());
+    result.with_context(|| format!("{} ended without a result ({status})", python.display()))
+}
