@@ -3,9 +3,14 @@
 //! All servers run the same untrained net with ONNX Runtime in one thread. The processes of a server share one processor, and the
 //! clients have another one. Each round measures every server, and ratios are medians over the rounds, so other work on
 //! the machine affects all servers alike.
+//!
+//! The section `levers` trains on the dataset in `PHOTOS=folder`, which takes about half an hour on two cores.
 
+mod levers;
 mod load;
 mod net;
+mod open_loop;
+mod rates;
 mod sent;
 mod server;
 
@@ -13,7 +18,7 @@ use anyhow::{Context, ensure};
 use image::ExtendedColorType;
 use image::codecs::jpeg::JpegEncoder;
 use imgcalc_bench::{Bench, Figures, Section, Table, root, short};
-use imgcalc_codec::{Picture, Transform, encoded, place};
+use imgcalc_codec::{Picture, Transform, batch, encoded, place};
 use imgcalc_shared::format::{Format, Size};
 use load::Requests;
 use server::{Kind, Server};
@@ -22,11 +27,14 @@ use std::process::Command;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-const SECTIONS: [Section<Shared>; 4] = [
-    ("latency", latency),
+const SECTIONS: [Section<Shared>; 5] = [
+    ("latency", |bench, shared| {
+        shared.pinned(|| latency(bench, shared))
+    }),
     ("rate", rate),
     ("files", files),
     ("sent", sent::sent),
+    ("levers", levers::levers),
 ];
 
 /// Side length of the images in pixels: Fashion-MNIST is scaled as in the demo.
@@ -39,12 +47,8 @@ const PIXELS: &str = "1x1-b8-k8-q1";
 const QUALITY: u8 = 75;
 /// The maximum batch size of `imgcalc-host`.
 const BATCH: usize = 32;
-/// Lowest and highest rates to try, in requests per second.
-const RATES: [f64; 2] = [50.0, 50_000.0];
-/// Number of rates to try. The result is accurate to 5 %.
-const STEPS: usize = 7;
-/// Share of the answers that must arrive in time.
-const IN_TIME_MIN: f64 = 0.99;
+/// Images in a request with a batch. With more, a single request would take much of the time limit.
+const REQUEST_BATCH: usize = 8;
 const BEST: &str = "best peer";
 /// Two parts of an answer's time that no work on the host's own code can remove.
 const HEALTH: &str = "limit: a health check of imgcalc-host";
@@ -62,26 +66,17 @@ struct Shared {
 enum Sent {
     /// `.ic` files.
     Encoded,
+    /// Several encoded images in each request.
+    Batches,
     /// The integers that an `.ic` file contains, as the net reads them.
     Tensor,
     Jpeg,
 }
 
 fn main() -> anyhow::Result<()> {
-    imgcalc_bench::run(file!(), &SECTIONS, |bench| {
-        bench.note(
-            "All servers run the net with ONNX Runtime in one thread. LitServe and Triton batch waiting requests. mosec waits \
-             at least 1 ms for a batch, so its batching is off for a single client. Triton runs the net in Python, because no \
-             other backend can be installed without a container.",
-        );
-        // The servers share the last processor. Once this process is pinned to the first one, it sees no others.
+    imgcalc_bench::run(file!(), &SECTIONS, |_| {
+        // The servers share the last processor.
         let processor = std::thread::available_parallelism()?.get() - 1;
-        let this = std::process::id().to_string();
-        let pinned = Command::new("taskset")
-            .args(["--cpu-list", "--pid", "0", &this])
-            .output();
-        let pinned = pinned.context("cannot start taskset; install util-linux")?;
-        ensure!(pinned.status.success(), "taskset cannot set the CPU affinity");
         Ok(Shared {
             // This thread also handles the clients' connections.
             runtime: Builder::new_current_thread().enable_all().build()?,
@@ -114,9 +109,22 @@ fn pictures() -> anyhow::Result<Vec<Picture>> {
 }
 
 impl Sent {
-    fn bytes(self, picture: &Picture, format: Format) -> anyhow::Result<Vec<u8>> {
-        let mut bytes = Vec::new();
+    fn bytes(self, pictures: &[Picture], format: Format) -> anyhow::Result<Vec<u8>> {
+        let (picture, mut bytes) = (&pictures[0], Vec::new());
         match self {
+            Sent::Batches => {
+                let mut transform = Transform::new(format.family(), picture.size, picture.channels)?;
+                let values: Vec<Vec<i16>> = pictures
+                    .iter()
+                    .map(|one| transform.values(one, format))
+                    .collect::<Result<_, _>>()?;
+                bytes = batch::encode(
+                    &Vec::from_iter(values.iter().map(Vec::as_slice)),
+                    transform.layout(),
+                    format,
+                    0,
+                )?;
+            }
             Sent::Encoded => bytes = encoded::encode(picture, format)?,
             Sent::Tensor => {
                 let (family, size, channels) = (format.family(), picture.size, picture.channels);
@@ -147,16 +155,44 @@ impl Shared {
         format: &str,
         batch: usize,
     ) -> anyhow::Result<Server> {
-        let name = match kind {
-            Kind::Ours => format!("{}, {format}", kind.name()),
-            _ => kind.name().to_string(),
+        let (what, each) = match sent {
+            Sent::Encoded => (".ic files".into(), 1),
+            Sent::Batches => (format!(".ic batches of {REQUEST_BATCH}"), REQUEST_BATCH),
+            Sent::Tensor => ("tensors".into(), 1),
+            Sent::Jpeg => ("JPEG files".into(), 1),
         };
+        let name = format!("{}, {what}", kind.name());
         let format: Format = format.parse()?;
         let net: PathBuf = bench.folder.join(format!("{format}.onnx"));
         std::fs::write(&net, net::package(&self.pictures[0], format)?)?;
-        let images = self.pictures.iter().map(|picture| sent.bytes(picture, format));
+        let images = self
+            .pictures
+            .chunks(each)
+            .map(|pictures| sent.bytes(pictures, format));
         let images: Vec<Vec<u8>> = images.collect::<anyhow::Result<_>>()?;
-        Server::start(bench, kind, &name, &[&net], batch, &images, self.processor)
+        let mut server = Server::start(bench, kind, &name, &[&net], batch, &images, self.processor)?;
+        server.images = each;
+        Ok(server)
+    }
+
+    /// Runs clients on the first processor, away from the servers.
+    fn pinned<T>(&self, clients: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+        let allow = |last: usize| {
+            let (processors, this) = (format!("0-{last}"), std::process::id().to_string());
+            let set = Command::new("taskset")
+                .args(["--cpu-list", "--pid", &processors, &this])
+                .output();
+            ensure!(
+                set.context("cannot start taskset; install util-linux")?
+                    .status
+                    .success(),
+                "taskset cannot set the CPU affinity"
+            );
+            Ok(())
+        };
+        allow(0)?;
+        let result = clients();
+        allow(self.processor).and(result)
     }
 
     /// Starts all servers with the same net. `imgcalc-host` gets `.ic` files, the peers get tensors.
@@ -176,7 +212,7 @@ impl Shared {
     }
 }
 
-fn latency(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
+fn latency(bench: &Bench, shared: &Shared) -> anyhow::Result<Vec<Table>> {
     let servers = shared.same(bench, 1)?;
     let span = Duration::from_secs(1);
     let mut times = Figures::default();
@@ -223,76 +259,25 @@ fn net_us(metrics: &str) -> anyhow::Result<f64> {
 
 fn rate(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let servers = shared.same(bench, BATCH)?;
-    rates(bench, shared, &servers, "the same input", "≥ 2")
+    shared.pinned(|| rates::compare(bench, &servers, "with the same net and integers", &[2.0, 4.0]))
 }
 
 fn files(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let mut servers = Vec::new();
-    for format in FORMATS {
-        servers.push(shared.start(bench, Kind::Ours, Sent::Encoded, format, BATCH)?);
+    for (sent, format) in [
+        (Sent::Batches, FORMATS[1]),
+        (Sent::Encoded, FORMATS[1]),
+        (Sent::Jpeg, PIXELS),
+    ] {
+        servers.push(shared.start(bench, Kind::Ours, sent, format, BATCH)?);
     }
     for kind in Kind::PEERS {
         servers.push(shared.start(bench, kind, Sent::Jpeg, PIXELS, BATCH)?);
     }
     let servers = shared.ready(servers)?;
-    let title = format!("`.ic` files compared with JPEG files of quality {QUALITY} and a net on pixels");
-    rates(bench, shared, &servers, &title, "≥ 8")
-}
-
-/// Finds the highest rate that each server sustains. Then doubles the load and compares the rate of timely answers with
-/// that highest rate.
-fn rates(
-    bench: &Bench,
-    shared: &Shared,
-    servers: &[Server],
-    title: &str,
-    budget: &str,
-) -> anyhow::Result<Vec<Table>> {
-    let span = Duration::from_secs(bench.quick_or(1, 2));
-    let (mut rates, mut kept) = (Figures::default(), Figures::default());
-    for _ in 0..bench.quick_or(1, 3) {
-        let mut best: f64 = 0.0;
-        for server in servers {
-            let requests = &server.requests;
-            let [mut low, mut high] = RATES;
-            for _ in 0..STEPS {
-                let rate = (low * high).sqrt();
-                let is_met = || -> anyhow::Result<bool> {
-                    Ok(shared.runtime.block_on(requests.in_time(rate, span))? >= IN_TIME_MIN)
-                };
-                // Other work on the machine may spoil one attempt.
-                match is_met()? || is_met()? {
-                    true => low = rate,
-                    false => high = rate,
-                }
-            }
-            let left = shared.runtime.block_on(requests.in_time(2.0 * low, span))?;
-            rates.push(&server.name, low);
-            kept.push(&server.name, 2.0 * left);
-            if !server.is_ours {
-                best = best.max(low);
-            }
-        }
-        rates.push(BEST, best);
-    }
-    let title = format!("Highest rate at which 99 % of the answers arrive within 10 ms: {title}");
-    let head = [
-        "requests per second",
-        "÷ best peer, median of the rounds",
-        "budget",
-        "at twice the rate: timely answers ÷ highest rate",
-        "budget",
-    ];
-    let mut table = Table::new(title, head);
-    for server in servers {
-        let [rate, ratio] = [rates.median(&server.name), rates.ratio(&server.name, BEST)].map(short);
-        let [budget, budget_kept] = if server.is_ours {
-            [budget, "≥ 0.9"]
-        } else {
-            ["–"; 2]
-        };
-        let kept = short(kept.median(&server.name));
-        table.row(&server.name, [&rate, &ratio, budget, &kept, budget_kept]);
-    }
-    Ok(vec![table])
+    let title = format!(
+        "for {} and for JPEG files of quality {QUALITY} with a net on all pixels",
+        FORMATS[1]
+    );
+    shared.pinned(|| rates::compare(bench, &servers, &title, &[]))
 }

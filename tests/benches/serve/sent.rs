@@ -17,6 +17,7 @@ const SPEC: &str = r#"
 space = { samplings = ["1x1"], blocks = [32], keeps = { list = [4, 7, 14] }, quants = [20] }
 buckets = { count = 3, sampled = 3, formats_per_bucket = 1 }
 net = { name = "small_resnet", width = 16, blocks = [1, 1, 1] }
+baselines = { files = [] }
 
 [training]
 preset = "small-images"
@@ -36,7 +37,7 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let folder = fresh(bench.folder.join("sent"))?;
     let images = root().canonicalize()?.join(".deps/fashion-mnist");
     let builds = Builds::prepare(&folder, &images, SIDE)?;
-    let (training, validation) = bench.quick_or((5000, 1000), (20_000, 2000));
+    let (training, validation) = bench.quick_or((5000, 1000), (10_000, 1000));
     let splits = format!("train_images = {training}\nvalidation_images = {validation}\n");
     builds.run("net", &format!("{SPEC}{splits}"))?;
 
@@ -44,7 +45,7 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let out = package.display().to_string();
     let deploy = ["deploy", "net", "--format", FORMAT, "--out", &out, "--json"];
     let (files, jpeg) = files(shared, &folder)?;
-    let image = Sent::Encoded.bytes(&shared.pictures[0], FORMAT.parse()?)?;
+    let image = Sent::Encoded.bytes(&shared.pictures, FORMAT.parse()?)?;
     // Returns the bytes per image, and the output of `imgcalc deploy`.
     let measure = |more: &[&str], packages: &[&Path]| -> anyhow::Result<(f64, Value)> {
         let deployed = builds.json(&[&deploy, more].concat())?;
@@ -85,7 +86,6 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
     ] {
         table.figures(what, &[bytes, bytes / jpeg, bytes / everything, accuracy]);
     }
-    table.row("budget", ["–", "≤ 0.1", "≤ 0.5"]);
     Ok(vec![table])
 }
 

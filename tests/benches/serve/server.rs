@@ -31,6 +31,8 @@ pub struct Server {
     pub name: String,
     pub is_ours: bool,
     pub requests: Requests,
+    /// In each request.
+    pub images: usize,
     process: Child,
     log: PathBuf,
 }
@@ -117,7 +119,7 @@ impl Server {
         images: &[Vec<u8>],
         processor: usize,
     ) -> anyhow::Result<Server> {
-        let folder = fresh(bench.folder.join(name))?;
+        let folder = fresh(bench.folder.join(name.replace([' ', ','], "-")))?;
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let log = folder.join("log");
         let output = File::create(&log)?;
@@ -138,6 +140,7 @@ impl Server {
             name: name.into(),
             is_ours: kind == Kind::Ours,
             requests,
+            images: 1,
             process,
             log,
         })
