@@ -161,6 +161,12 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
         )
     );
     assert_eq!(attempts(&sandbox, "data"), tried);
+    let alone = confirm(&["--formats=1x1-b8-k8-q20", "--trainings=0", "--json"]).json();
+    assert!(
+        alone["rival"].is_null() && alone["difference_low"] == found["difference_low"],
+        "{alone:#}"
+    );
+    confirm(&["--trainings=3"]);
 
     let blind = confirm(&[
         "--measure=balanced",

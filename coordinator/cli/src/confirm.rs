@@ -36,7 +36,8 @@ pub(super) struct Args {
     /// Train each finalist with this many seeds, and include their spread in the bounds [default: 1].
     #[arg(long, value_name = "N")]
     seeds: Option<u16>,
-    /// Budget of the search among formats, and of that among ordinary files, in trainings on images of full size [default: 6].
+    /// Budget of the search among formats, and of that among ordinary files, in trainings on images of full size. With --formats,
+    /// 0 compares only with the reference [default: 6].
     #[arg(long, value_name = "N")]
     trainings: Option<u16>,
     /// Confirm these formats, separated by commas, instead of searching.

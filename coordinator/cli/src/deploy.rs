@@ -169,7 +169,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     if arguments.has_levers() && confirmation.is_none() {
         note!(
-            "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {format}`"
+            "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {format} --trainings 0`"
         );
     }
     let first = shown

@@ -57,7 +57,7 @@ pub struct Confirm {
     pub measure: Measure,
     /// Number of trainings of each finalist and of the reference that are compared.
     pub seeds: u16,
-    /// Budget of each of the two searches, in trainings on images of full size.
+    /// Budget of each of the two searches, in trainings on images of full size. With named formats, 0 leaves ordinary files out.
     pub trainings: u16,
     /// The finalists, if the user has named them. Formats are then not searched.
     pub formats: Vec<Format>,
@@ -89,7 +89,11 @@ impl Confirm {
         let lose = format!("{} %", 100.0 * self.lose);
         ensure(self.lose > 0.0 && self.lose <= 0.5, "lose", lose, allowed)?;
         within("seeds", self.seeds, 1..=paired::SEEDS_MAX)?;
-        within("trainings", self.trainings, 1..=64)?;
+        within(
+            "trainings",
+            self.trainings,
+            u16::from(self.formats.is_empty())..=64,
+        )?;
         let (named, allowed) = (self.formats.len(), format!("name at most {NAMED_MAX}"));
         ensure(named <= NAMED_MAX, "formats", format!("{named} formats"), allowed)?;
         within("images", self.images.total(), 1..=EvaluateTask::IMAGES_MAX)?;

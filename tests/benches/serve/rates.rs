@@ -72,7 +72,7 @@ pub fn compare(
                     100.0 * tally.busy,
                     tally.lag_ms,
                 ];
-                for (column, cell) in OVERLOAD.iter().zip(cells) {
+                for (column, cell) in OVERLOAD.into_iter().zip(cells) {
                     figures.push(&(row(server, multiple) + column), cell);
                 }
             }

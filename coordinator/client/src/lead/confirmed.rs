@@ -295,7 +295,7 @@ fn notes(found: &Confirmation) -> Vec<String> {
         found.link_gbit,
         limits
     );
-    rival
+    [rival.unwrap_or("No other JPEG or WebP files were compared; some may do as well.".into())]
         .into_iter()
         .chain(open)
         .chain([worst, training, times])

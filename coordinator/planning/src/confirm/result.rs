@@ -60,7 +60,7 @@ pub struct Confirmation {
     /// The cheapest format that holds, or else the safest finalist.
     pub format: Contender,
     pub reference: Contender,
-    /// The same among ordinary files; `None` if no net could be trained on any.
+    /// The same among ordinary files; `None` if no net was trained on any.
     pub rival: Option<Contender>,
     /// All finalists: formats and then ordinary files, each with the safest first.
     pub finalists: Vec<Contender>,

@@ -131,6 +131,12 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     fn rivals(&mut self) -> Result<Searched, Lacking> {
+        if self.request.trainings == 0 {
+            return Ok(Searched {
+                finalists: Some(Vec::new()),
+                ..Searched::default()
+            });
+        }
         let (build, field) = (self.draft.build, self.field_of_files()?);
         let is_trained = |files: &_| build.baseline_input(*files) == files.input();
         let free = build.baselines.iter().copied().filter(is_trained);

@@ -11,6 +11,9 @@ use imgcalc_shared::task::EvaluateTask;
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 
+/// The default budget of each search.
+const TRAININGS: u16 = 6;
+
 /// Maximum number of validation images of the searches. Differences are then known to about a quarter of a point.
 const SEARCH_IMAGES_MAX: u32 = 10_000;
 
@@ -95,7 +98,10 @@ impl ConfirmSpec {
             goal: self.goal.unwrap_or(before.goal),
             measure: self.measure.unwrap_or(before.measure),
             seeds: self.seeds.unwrap_or(before.seeds),
-            trainings: self.trainings.unwrap_or(before.trainings),
+            trainings: self
+                .trainings
+                .or(Some(before.trainings).filter(|&budget| budget > 0))
+                .unwrap_or(TRAININGS),
             formats: self.formats.clone(),
             search_images: before.search_images,
             images: before.images,
@@ -112,7 +118,7 @@ fn defaults([search_images, images]: [Subset; 2], measure: Measure, hardware: &s
         goal: Goal::default(),
         measure,
         seeds: 1,
-        trainings: 6,
+        trainings: TRAININGS,
         formats: Vec::new(),
         search_images,
         images,
