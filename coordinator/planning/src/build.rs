@@ -151,6 +151,9 @@ impl Build {
 
     /// Whether a net can be deployed on a format. A net that answers first needs only a prefix of one of the build's.
     pub fn can_deploy(&self, format: Format) -> bool {
+        if self.can_have(format) {
+            return true;
+        }
         let is_prefix = if format.has_table() {
             let mut larger = (format.keep()..=format.family().rings())
                 .filter_map(|keep| format.family().format(keep, format.quant()).ok());
