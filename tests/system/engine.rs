@@ -170,7 +170,7 @@ fn a_script_is_added_and_listed_and_its_weights_fit_other_sizes() {
         sandbox.spec("bad.toml", spec);
         sandbox.ask("none", &["build", "bad.toml"]).refused()
     };
-    let refusal = refused(&with_script("flat"));
+    let refusal = refused(&with_script("flat").keeping(&[2]));
     for part in [
         "space.keeps = 2",
         "1x4x4",
@@ -180,8 +180,9 @@ fn a_script_is_added_and_listed_and_its_weights_fit_other_sizes() {
     ] {
         assert!(refusal.contains(part), "no {part:?} in\n{refusal}");
     }
-    sandbox.spec("flat.toml", &with_script("flat").keeping(&[4]));
-    sandbox.ask("none", &["plan", "flat.toml"]).ok();
+    sandbox.spec("flat.toml", &with_script("flat"));
+    let plan = sandbox.ask("none", &["plan", "flat.toml"]).ok().stdout;
+    assert!(plan.contains("does not take an input of 4x4"), "{plan}");
     let refusal = refused(&with_script("vgg"));
     for part in [
         "net.script = \"vgg\"",

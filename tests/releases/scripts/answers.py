@@ -99,6 +99,9 @@ class Asker(ExitStack):
         if "GET /v2/models/" in question and "outputs" in recorded:
             # Like fields, outputs may be added, because clients find them by name.
             del answer["outputs"][len(recorded["outputs"]) :]
+        if question.endswith("GET /v2"):
+            # Later releases may support more extensions of the protocol.
+            answer["extensions"] = [name for name in answer["extensions"] if name in recorded["extensions"]]
         ensure_kept(recorded, answer, NET_TOLERANCE if " classify " in question else TOLERANCE)
 
 

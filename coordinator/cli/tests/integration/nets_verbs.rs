@@ -144,7 +144,8 @@ fn the_answer_of_a_worker_program_is_printed_and_its_failure_passed_on() {
     );
     assert!(
         printed.starts_with("add-net --base=memory:// --name=n --side-max=256")
-            && printed.ends_with(" -- -odd.pt\n"),
+            && printed.contains(" -- -odd.pt\n")
+            && printed.ends_with("net = { name = \"torchscript\", script = \"n\" }\n"),
         "{printed}"
     );
     let words = [&["nets", "add", "--json"], &words[2..]].concat();
