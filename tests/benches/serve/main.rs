@@ -21,7 +21,7 @@ use imgcalc_bench::{Bench, Figures, Section, Table, root, short};
 use imgcalc_codec::{Picture, Transform, batch, encoded, place};
 use imgcalc_shared::format::{Format, Size};
 use load::Requests;
-use server::{Kind, Server};
+use server::{Kind, Limits, Server};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -45,8 +45,20 @@ const FORMATS: [&str; 2] = ["1x1-b32-k8-q50", "1x1-b32-k14-q20"];
 /// A format whose planes are as large as the image, so its net takes as long as one on pixels.
 const PIXELS: &str = "1x1-b8-k8-q1";
 const QUALITY: u8 = 75;
-/// The maximum batch size of `imgcalc-host`.
-const BATCH: usize = 32;
+/// The batch size is that of `imgcalc-host`.
+const MANY_CLIENTS: Limits = Limits {
+    batch: 32,
+    time: Duration::from_millis(10),
+};
+const ONE_CLIENT: Limits = Limits {
+    batch: 1,
+    ..MANY_CLIENTS
+};
+/// A net on all pixels is slower, and needs a longer limit to gain from batches.
+const ON_PIXELS: Limits = Limits {
+    time: Duration::from_millis(50),
+    ..MANY_CLIENTS
+};
 /// Images in a request with a batch. With more, a single request would take much of the time limit.
 const REQUEST_BATCH: usize = 8;
 const BEST: &str = "best peer";
@@ -146,14 +158,14 @@ impl Sent {
 }
 
 impl Shared {
-    /// Starts a server with a net for this format. `batch` is the maximum batch size for a peer.
+    /// Starts a server with a net for this format.
     fn start(
         &self,
         bench: &Bench,
         kind: Kind,
         sent: Sent,
         format: &str,
-        batch: usize,
+        limits: Limits,
     ) -> anyhow::Result<Server> {
         let (what, each) = match sent {
             Sent::Encoded => (".ic files".into(), 1),
@@ -170,7 +182,7 @@ impl Shared {
             .chunks(each)
             .map(|pictures| sent.bytes(pictures, format));
         let images: Vec<Vec<u8>> = images.collect::<anyhow::Result<_>>()?;
-        let mut server = Server::start(bench, kind, &name, &[&net], batch, &images, self.processor)?;
+        let mut server = Server::start(bench, kind, &name, &[&net], limits, &images, self.processor)?;
         server.images = each;
         Ok(server)
     }
@@ -196,10 +208,10 @@ impl Shared {
     }
 
     /// Starts all servers with the same net. `imgcalc-host` gets `.ic` files, the peers get tensors.
-    fn same(&self, bench: &Bench, batch: usize) -> anyhow::Result<Vec<Server>> {
-        let mut servers = vec![self.start(bench, Kind::Ours, Sent::Encoded, FORMATS[0], batch)?];
+    fn same(&self, bench: &Bench, limits: Limits) -> anyhow::Result<Vec<Server>> {
+        let mut servers = vec![self.start(bench, Kind::Ours, Sent::Encoded, FORMATS[0], limits)?];
         for kind in Kind::PEERS {
-            servers.push(self.start(bench, kind, Sent::Tensor, FORMATS[0], batch)?);
+            servers.push(self.start(bench, kind, Sent::Tensor, FORMATS[0], limits)?);
         }
         self.ready(servers)
     }
@@ -213,7 +225,7 @@ impl Shared {
 }
 
 fn latency(bench: &Bench, shared: &Shared) -> anyhow::Result<Vec<Table>> {
-    let servers = shared.same(bench, 1)?;
+    let servers = shared.same(bench, ONE_CLIENT)?;
     let span = Duration::from_secs(1);
     let mut times = Figures::default();
     let [health, metrics] =
@@ -221,14 +233,18 @@ fn latency(bench: &Bench, shared: &Shared) -> anyhow::Result<Vec<Table>> {
     for _ in 0..bench.quick_or(5, 10) {
         let mut best = f64::INFINITY;
         for server in &servers {
-            let time = shared.runtime.block_on(server.requests.alone(span))?;
+            let time =
+                server.undisturbed(&servers, || shared.runtime.block_on(server.requests.alone(span)))?;
             times.push(&server.name, time);
             if !server.is_ours {
                 best = best.min(time);
             }
         }
         times.push(BEST, best);
-        times.push(HEALTH, shared.runtime.block_on(health.alone(span))?);
+        times.push(
+            HEALTH,
+            servers[0].undisturbed(&servers, || shared.runtime.block_on(health.alone(span)))?,
+        );
         times.push(NET, net_us(&shared.runtime.block_on(metrics.response())?)?);
     }
     let mut table = Table::new("One client: median response time", ["µs", "÷ best peer"]);
@@ -258,8 +274,16 @@ fn net_us(metrics: &str) -> anyhow::Result<f64> {
 }
 
 fn rate(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
-    let servers = shared.same(bench, BATCH)?;
-    shared.pinned(|| rates::compare(bench, &servers, "with the same net and integers", &[2.0, 4.0]))
+    let servers = shared.same(bench, MANY_CLIENTS)?;
+    shared.pinned(|| {
+        rates::compare(
+            bench,
+            &servers,
+            MANY_CLIENTS.time,
+            "with the same net and integers",
+            &[2.0, 4.0],
+        )
+    })
 }
 
 fn files(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
@@ -269,15 +293,15 @@ fn files(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
         (Sent::Encoded, FORMATS[1]),
         (Sent::Jpeg, PIXELS),
     ] {
-        servers.push(shared.start(bench, Kind::Ours, sent, format, BATCH)?);
+        servers.push(shared.start(bench, Kind::Ours, sent, format, ON_PIXELS)?);
     }
     for kind in Kind::PEERS {
-        servers.push(shared.start(bench, kind, Sent::Jpeg, PIXELS, BATCH)?);
+        servers.push(shared.start(bench, kind, Sent::Jpeg, PIXELS, ON_PIXELS)?);
     }
     let servers = shared.ready(servers)?;
     let title = format!(
         "for {} and for JPEG files of quality {QUALITY} with a net on all pixels",
         FORMATS[1]
     );
-    shared.pinned(|| rates::compare(bench, &servers, &title, &[]))
+    shared.pinned(|| rates::compare(bench, &servers, ON_PIXELS.time, &title, &[]))
 }

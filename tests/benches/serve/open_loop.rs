@@ -8,8 +8,6 @@ use mio::{Events, Interest, Poll, Token};
 use std::io::{ErrorKind, Read, Write};
 use std::time::{Duration, Instant};
 
-/// An answer is timely if it arrives at most this long after its request was due.
-const LIMIT: Duration = Duration::from_millis(10);
 const CONNECTIONS: usize = 256;
 /// Time for a server to accept the connections before a run, and the most that it gets for the remaining answers afterwards.
 const SETTLE: Duration = Duration::from_millis(100);
@@ -46,7 +44,8 @@ impl Tally {
     }
 }
 
-pub fn run(requests: &Requests, rate: f64, span: Duration) -> anyhow::Result<Tally> {
+/// An answer is timely if it arrives at most `limit` after its request was due.
+pub fn run(requests: &Requests, rate: f64, span: Duration, limit: Duration) -> anyhow::Result<Tally> {
     let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(32));
     let open = |poll: &Poll, at: usize| -> anyhow::Result<Connection> {
         let stream = std::net::TcpStream::connect(requests.to)?;
@@ -111,7 +110,7 @@ pub fn run(requests: &Requests, rate: f64, span: Duration) -> anyhow::Result<Tal
             match waiting {
                 None => continue,
                 Some(_) if !is_success => tally.refused += one,
-                Some(due) if due.elapsed() > LIMIT => tally.late += one,
+                Some(due) if due.elapsed() > limit => tally.late += one,
                 Some(_) => tally.timely += one,
             }
             free.push(at);

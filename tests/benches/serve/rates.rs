@@ -26,12 +26,15 @@ const OVERLOAD: [&str; 8] = [
     "generator: p99 lag, ms",
 ];
 
-fn peak(requests: &Requests) -> anyhow::Result<f64> {
+/// 0 if the server misses the limit at every rate.
+fn peak(requests: &Requests, limit: Duration) -> anyhow::Result<f64> {
     let [mut low, mut high] = RATES;
     for _ in 0..STEPS {
         let rate = (low * high).sqrt();
-        let is_met =
-            || open_loop::run(requests, rate, SPAN).map(|tally| tally.timely >= TIMELY_MIN * tally.offered());
+        let is_met = || {
+            open_loop::run(requests, rate, SPAN, limit)
+                .map(|tally| tally.timely >= TIMELY_MIN * tally.offered())
+        };
         // Other work on the machine may spoil one attempt.
         if is_met()? || is_met()? {
             low = rate;
@@ -39,13 +42,14 @@ fn peak(requests: &Requests) -> anyhow::Result<f64> {
             high = rate;
         }
     }
-    Ok(low)
+    Ok(if low > RATES[0] { low } else { 0.0 })
 }
 
 /// Finds each server's peak, and then offers it these multiples of that.
 pub fn compare(
     bench: &Bench,
     servers: &[Server],
+    limit: Duration,
     title: &str,
     multiples: &[f64],
 ) -> anyhow::Result<Vec<Table>> {
@@ -54,14 +58,16 @@ pub fn compare(
     for _ in 0..bench.quick_or(1, 3) {
         let mut best: f64 = 0.0;
         for server in servers {
-            let peak = peak(&server.requests)?;
+            let peak = server.undisturbed(servers, || peak(&server.requests, limit))?;
             bench.progress(&format!("{}: {peak:.0} requests per second", server.name));
             figures.push(&server.name, peak * server.images as f64);
             if !server.is_ours {
                 best = best.max(peak);
             }
-            for &multiple in multiples {
-                let tally = open_loop::run(&server.requests, multiple * peak, 2 * SPAN)?;
+            for &multiple in multiples.iter().filter(|_| peak > 0.0) {
+                let tally = server.undisturbed(servers, || {
+                    open_loop::run(&server.requests, multiple * peak, 2 * SPAN, limit)
+                })?;
                 let cells = [
                     tally.offered(),
                     tally.timely,
@@ -79,7 +85,10 @@ pub fn compare(
         }
         figures.push(BEST, best);
     }
-    let title = format!("Peak: the highest rate at which 99 % of the answers arrive within 10 ms, {title}");
+    let title = format!(
+        "Peak: the highest rate at which 99 % of the answers arrive within {} ms, {title}",
+        limit.as_millis()
+    );
     let mut peaks = Table::new(title, ["images per second", "÷ best peer"]);
     for Server { name, .. } in servers {
         peaks.figures(name, &[figures.median(name), figures.ratio(name, BEST)]);
@@ -93,6 +102,7 @@ pub fn compare(
     );
     for name in servers
         .iter()
+        .filter(|server| figures.median(&server.name) > 0.0)
         .flat_map(|server| multiples.iter().map(|&multiple| row(server, multiple)))
     {
         overload.figures(
@@ -101,7 +111,8 @@ pub fn compare(
         );
     }
     let health = Requests::page(servers[0].requests.to, "/v2/health/live");
-    let tally = open_loop::run(&health, 4.0 * figures.median(&servers[0].name), 2 * SPAN)?;
+    let rate = 4.0 * figures.median(&servers[0].name).max(RATES[0]);
+    let tally = servers[0].undisturbed(servers, || open_loop::run(&health, rate, 2 * SPAN, limit))?;
     overload.figures(
         "the generator against a health check",
         &[

@@ -1,7 +1,7 @@
 //! How much do clients send? For most images, the host needs only the lowest frequencies.
 
 use crate::server::{Kind, Server};
-use crate::{QUALITY, SIDE, Sent, Shared};
+use crate::{ONE_CLIENT, QUALITY, SIDE, Sent, Shared};
 use anyhow::Context;
 use image::codecs::jpeg::JpegEncoder;
 use image::{ExtendedColorType, ImageFormat};
@@ -55,7 +55,7 @@ pub fn sent(bench: &Bench, shared: &mut Shared) -> anyhow::Result<Vec<Table>> {
             Kind::Ours,
             "sent-host",
             packages,
-            1,
+            ONE_CLIENT,
             images,
             shared.processor,
         )?;

@@ -26,6 +26,14 @@ pub enum Kind {
     Triton,
 }
 
+#[derive(Clone, Copy)]
+pub struct Limits {
+    /// The maximum batch size of a peer.
+    pub batch: usize,
+    /// An answer that takes longer is no longer needed.
+    pub time: Duration,
+}
+
 /// A running server, stopped when dropped.
 pub struct Server {
     pub name: String,
@@ -49,8 +57,8 @@ impl Kind {
         }
     }
 
-    /// The command that serves nets. Peers serve only one, and `batch` is their maximum batch size.
-    fn command(self, nets: &[&Path], port: u16, batch: usize, processor: usize) -> anyhow::Result<Command> {
+    /// The command that serves nets. Peers serve only one.
+    fn command(self, nets: &[&Path], port: u16, limits: Limits, processor: usize) -> anyhow::Result<Command> {
         let mut command = Command::new("taskset");
         command.args(["--cpu-list", &processor.to_string()]);
         let deps = root().canonicalize()?.join(".deps");
@@ -68,7 +76,8 @@ impl Kind {
         let here = root().canonicalize()?.join("tests/benches/serve/servers");
         let script = format!("{}_server.py", self.name().to_lowercase());
         command.arg("python3").arg(here.join(script)).args(nets);
-        command.args([port.to_string(), batch.to_string()]);
+        command.args([port.to_string(), limits.batch.to_string()]);
+        command.env("LIMIT_MS", limits.time.as_millis().to_string());
         command.env("PYTHONPATH", std::env::join_paths([&packages, &here])?);
         command.env("PYTHONDONTWRITEBYTECODE", "1");
         // Where mosec looks for its program.
@@ -77,16 +86,20 @@ impl Kind {
     }
 
     /// A request with one image.
-    fn request(self, image: &[u8]) -> Vec<u8> {
+    fn request(self, image: &[u8], limit: Duration) -> Vec<u8> {
         let (path, head, body) = match self {
             Kind::LitServe => ("/predict", String::new(), image.to_vec()),
             Kind::Mosec => ("/inference", String::new(), image.to_vec()),
             Kind::Ours => {
                 let body = [&(image.len() as u32).to_le_bytes(), image].concat();
-                ("/v2/models/net/infer", tensor("BYTES", &[1], body.len()), body)
+                (
+                    "/v2/models/net/infer",
+                    tensor("BYTES", &[1], body.len(), limit),
+                    body,
+                )
             }
             Kind::Triton => {
-                let head = tensor("UINT8", &[1, image.len()], image.len());
+                let head = tensor("UINT8", &[1, image.len()], image.len(), limit);
                 ("/v2/models/net/infer", head, image.to_vec())
             }
         };
@@ -100,12 +113,12 @@ impl Kind {
     }
 }
 
-/// The header that precedes a binary tensor in the Open Inference Protocol. Answers that take over 10 ms are not needed.
-fn tensor(datatype: &str, shape: &[usize], bytes: usize) -> String {
+/// The header that precedes a binary tensor in the Open Inference Protocol.
+fn tensor(datatype: &str, shape: &[usize], bytes: usize, limit: Duration) -> String {
     let input = json!({
         "name": "image", "datatype": datatype, "shape": shape, "parameters": { "binary_data_size": bytes },
     });
-    json!({ "inputs": [input], "parameters": { "timeout": 10_000, "binary_data_output": true } }).to_string()
+    json!({ "inputs": [input], "parameters": { "timeout": limit.as_micros() as u64, "binary_data_output": true } }).to_string()
 }
 
 impl Server {
@@ -115,7 +128,7 @@ impl Server {
         kind: Kind,
         name: &str,
         nets: &[&Path],
-        batch: usize,
+        limits: Limits,
         images: &[Vec<u8>],
         processor: usize,
     ) -> anyhow::Result<Server> {
@@ -124,7 +137,7 @@ impl Server {
         let log = folder.join("log");
         let output = File::create(&log)?;
         let process = kind
-            .command(nets, port, batch, processor)?
+            .command(nets, port, limits, processor)?
             .current_dir(&folder)
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
@@ -134,7 +147,10 @@ impl Server {
             .context("cannot start taskset")?;
         let requests = Requests {
             to: SocketAddr::from(([127, 0, 0, 1], port)),
-            bytes: images.iter().map(|image| kind.request(image)).collect(),
+            bytes: images
+                .iter()
+                .map(|image| kind.request(image, limits.time))
+                .collect(),
         };
         Ok(Server {
             name: name.into(),
@@ -160,6 +176,15 @@ impl Server {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Ok(())
+    }
+
+    /// Takes a measurement while the other servers are frozen, because some use the processor even without requests.
+    pub fn undisturbed<T>(&self, all: &[Server], measure: impl FnOnce() -> T) -> T {
+        let others = || all.iter().filter(|other| other.name != self.name);
+        others().for_each(|other| other.signal(Signal::STOP));
+        let measured = measure();
+        others().for_each(|other| other.signal(Signal::CONT));
+        measured
     }
 
     fn signal(&self, signal: Signal) {

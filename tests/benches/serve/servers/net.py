@@ -1,11 +1,13 @@
 """The net that all servers run, with ONNX Runtime in one thread."""
 
+import os
+
 import numpy as np
 import onnxruntime
 import simplejpeg
 
 # An answer that takes longer is no longer needed. Every server but Triton applies this limit.
-LIMIT_MS = 10
+LIMIT_MS = int(os.environ["LIMIT_MS"])
 
 
 class Net:
