@@ -83,6 +83,8 @@ class Conversion(unittest.TestCase):
                 graph = script.inlined_graph
                 constants = {str(node.output().type()) for node in graph.findAllNodes("prim::Constant")}
                 self.assertTrue("int" in constants and constants.isdisjoint({"Device", "Tensor"}), constants)
+                if rate := {"vit": 5e-5, "dinov2": 1e-5}.get(name):
+                    self.assertEqual(script.imgcalc_learning_rate(), rate)
                 if name in FROM_TRANSFORMERS:
                     self.assertEqual(script.imgcalc_normalisation(), [0.5] * 3 + [0.25] * 3)
 

@@ -19,6 +19,8 @@ VERSION = 2
 TOLERANCE = 1e-4
 # Nets without batch normalisation, such as ViT and ConvNeXt, forget what they have learned at the usual rate.
 GENTLE_LEARNING_RATE = 5e-5
+# DINOv2 does so even at that rate. It is known by its LayerScale modules, in timm as in transformers.
+GENTLEST_LEARNING_RATE = 1e-5
 
 
 class Passes(torch.nn.Module):  # type: ignore[misc]
@@ -86,7 +88,9 @@ def converted(net: HubNet, side_max: int) -> bytes:
     if names and net.channels == 3:
         script.define(f"def imgcalc_head(self) -> str:\n    return {' '.join(names)!r}\n")
     if not any(isinstance(part, torch.nn.BatchNorm2d) for part in net.module.modules()):
-        script.define(f"def imgcalc_learning_rate(self) -> float:\n    return {GENTLE_LEARNING_RATE}\n")
+        is_scaled = any(type(part).__name__.endswith("LayerScale") for part in net.module.modules())
+        rate = GENTLEST_LEARNING_RATE if is_scaled else GENTLE_LEARNING_RATE
+        script.define(f"def imgcalc_learning_rate(self) -> float:\n    return {rate}\n")
     return bytes(export_net.without_paths(export_net.saved(export_net.with_normalisation(script, net.normalisation))))
 
 
