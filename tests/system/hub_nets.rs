@@ -77,20 +77,13 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
     .ok();
 
     for kind in KINDS {
-        let added = imgcalc(&[
-            "nets",
-            "add",
-            &format!("models/{kind}"),
-            "--base=base",
-            "--side-max=32",
-        ])
-        .ok();
+        let added = imgcalc(&["nets", "add", &format!("models/{kind}"), "--base=base"]).ok();
         assert!(!added.stderr.contains("warning"), "{added:?}");
         let is_transformer = ["vit", "dinov2"].contains(&kind);
         assert!(
             added
                 .stdout
-                .contains(if is_transformer { "8, 16, 24, 32" } else { "1-32" }),
+                .contains(if is_transformer { "8, 16, 24, 32" } else { "1-256" }),
             "{added:?}"
         );
         // A keep of 5 gives pictures of 20×20, which patches of 8 do not tile.

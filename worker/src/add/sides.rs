@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 const CHANNELS: [u16; 2] = [3, 1];
 /// Interval between progress messages.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
+/// A net from the Hub that takes this many sides in a row is likely to take all larger ones, as none has a larger stride.
+const RUN: u16 = 64;
 
 /// The images that a script accepts, and its number of classes.
 pub(super) struct Found {
@@ -22,7 +24,7 @@ pub(super) struct Found {
 }
 
 /// Tries square images of every side length up to `side_max`, smallest first, until the time budget is used up. The
-/// first accepted image determines the channels and classes.
+/// first accepted image determines the channels and classes. After [`RUN`] sides of a net from the Hub, only the largest is tried.
 pub(super) fn find(
     script: &ScriptCheck,
     channels: Option<u16>,
@@ -61,6 +63,15 @@ pub(super) fn find(
             }
         }
         tried = side;
+        if let Some(Found { channels, sides, .. }) = &mut found
+            && let Some(run) = sides.last_mut()
+            && (run.last, run.last - run.first + 1) == (side, RUN)
+            && script.adapts()
+            && script.classes(square(*channels, side_max)).is_ok()
+        {
+            (run.last, tried) = (side_max, side_max);
+            break;
+        }
         if reported.elapsed() >= REPORT_EVERY {
             reported = Instant::now();
             let _ = writeln!(
