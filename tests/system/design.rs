@@ -150,6 +150,32 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         |more: &[&str]| sandbox.imgcalc(&[&["decode", "small.ic", "--out=small.png"], more].concat());
     assert!(decode(&[]).refused().contains("only with the codebook"));
     decode(&["--codebook=my-photos.onnx"]).ok();
+
+    // A prefix of a table can answer first, although the design has not scored it.
+    let finest = killed["design"]["tables"][0].as_str().unwrap();
+    let more = [
+        "--incremental",
+        "--first-keep=1",
+        "--lose=30%",
+        "--out=both.onnx",
+        "--json",
+    ];
+    let both = sandbox
+        .ask(
+            "data",
+            &[&["deploy", "my-photos", "--format", finest][..], &more].concat(),
+        )
+        .json();
+    assert!(
+        text(&both["incremental"]["first"]["package"], "format").contains("-k1-"),
+        "{both:#}"
+    );
+    let (_host, address) = host(&sandbox, &["both.onnx", "both.first.onnx"]);
+    let answers = sandbox
+        .imgcalc(&["classify", "--host", &address, "--json", "my photos/red/1.png"])
+        .json();
+    assert_eq!(answers[0]["class"], "red");
+    sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok();
 }
 
 #[test]
