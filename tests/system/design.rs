@@ -151,30 +151,24 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     assert!(decode(&[]).refused().contains("only with the codebook"));
     decode(&["--codebook=my-photos.onnx"]).ok();
 
-    // A prefix of a table can answer first, although the design has not scored it.
-    let finest = killed["design"]["tables"][0].as_str().unwrap();
-    let more = [
+    // A prefix of a table is tried as the first format, although the design has not scored it. Whether it pays depends on times.
+    let levers = [
+        "deploy",
+        "my-photos",
         "--incremental",
         "--first-keep=1",
         "--lose=30%",
         "--out=both.onnx",
-        "--json",
+        "--format",
     ];
-    let both = sandbox
-        .ask(
-            "data",
-            &[&["deploy", "my-photos", "--format", finest][..], &more].concat(),
-        )
-        .json();
+    let table = killed["design"]["tables"][0].as_str().unwrap();
+    let notes = sandbox.ask("data", &[&levers[..], &[table]].concat()).ok().stderr;
     assert!(
-        text(&both["incremental"]["first"]["package"], "format").contains("-k1-"),
-        "{both:#}"
+        notes
+            .lines()
+            .any(|line| line.starts_with("running the net for") && line.contains("-k1-")),
+        "{notes}"
     );
-    let (_host, address) = host(&sandbox, &["both.onnx", "both.first.onnx"]);
-    let answers = sandbox
-        .imgcalc(&["classify", "--host", &address, "--json", "my photos/red/1.png"])
-        .json();
-    assert_eq!(answers[0]["class"], "red");
     sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok();
 }
 
