@@ -38,11 +38,11 @@ const PEERS: [&str; 6] = [
 const SIZES: [u32; 2] = [112, 224];
 /// Seconds that the S3 server waits before a response.
 const DELAY: f64 = 0.1;
-/// Seconds of one measurement. With two datasets there are over 400, which take about a quarter of an hour.
+/// Seconds of one measurement. With two datasets there are over 700, which take about 25 minutes.
 const FOLDER_SECONDS: f64 = 0.5;
 const STORE_SECONDS: f64 = 0.8;
-/// The figures for a folder on one core are the medians of this many measurements.
-const REPEATS: usize = 3;
+/// The figures for a folder on one core are the medians of this many measurements. A shared core can be a third slower for seconds.
+const REPEATS: usize = 7;
 /// Ours decodes thousands of images ahead, which would distort a short measurement.
 const OURS_LONGER: f64 = 4.0;
 
