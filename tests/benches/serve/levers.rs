@@ -3,8 +3,14 @@
 use crate::Shared;
 use anyhow::Context;
 use imgcalc_bench::{Bench, Table, root, setting, short};
+use imgcalc_tests::answers::list;
 use imgcalc_tests::builds::Builds;
 use serde_json::Value;
+
+/// Whether a row loses at most the one point that the spec allows; `None` if it was not compared.
+fn holds(row: &Value) -> Option<bool> {
+    Some(row["difference_low"].as_f64()? > -0.01)
+}
 
 pub fn levers(bench: &Bench, _: &mut Shared) -> anyhow::Result<Vec<Table>> {
     let photos = setting("PHOTOS")
@@ -25,14 +31,22 @@ pub fn levers(bench: &Bench, _: &mut Shared) -> anyhow::Result<Vec<Table>> {
         ])?;
     }
     let build = builds.run("levers", include_str!("levers.toml"))?;
-    let deployed: Value = builds.json(&[
-        "deploy",
-        &build,
-        "--incremental",
-        "--precision=int8",
-        &out,
-        "--json",
-    ])?;
+    let deploy =
+        |levers: &[&str]| builds.json::<Value>(&[&["deploy", &build, &out, "--json"], levers].concat());
+    let rows_of = |deployed: &Value| list(&deployed["levers"]);
+    // With so loose a limit, int8 is measured even if it loses too much. It is then left out of the deployment.
+    let mut rows = rows_of(&deploy(&["--precision=int8", "--lose=50%"])?);
+    let precision = if rows.last().and_then(holds) == Some(true) {
+        "int8"
+    } else {
+        "float32"
+    };
+    let deployed = deploy(&["--incremental", "--precision", precision])?;
+    rows.extend(
+        rows_of(&deployed)
+            .into_iter()
+            .filter(|row| row["incremental"] == true),
+    );
 
     let first = &deployed["incremental"];
     let title = format!(
@@ -51,9 +65,10 @@ pub fn levers(bench: &Bench, _: &mut Shared) -> anyhow::Result<Vec<Table>> {
         "accuracy, %",
         "difference, points",
         "at worst",
+        "holds",
     ];
     let mut table = Table::new(title, head);
-    for row in deployed["levers"].as_array().context("there are no levers")? {
+    for row in &rows {
         let [input, precision] = ["input", "precision"].map(|field| row[field].as_str().unwrap_or_default());
         let incremental = if row["incremental"] == true {
             ", incremental"
@@ -69,6 +84,7 @@ pub fn levers(bench: &Bench, _: &mut Shared) -> anyhow::Result<Vec<Table>> {
             costs
                 .into_iter()
                 .chain(shares)
+                .chain([holds(row).map(|holds| if holds { "yes" } else { "no" }.into())])
                 .map(|cell| cell.unwrap_or("–".into())),
         );
     }
