@@ -1,10 +1,12 @@
 """Tests bases in an object store, which must return the same data as those on disk."""
 
+import multiprocessing
 import os
 import pickle
 import signal
 import socket
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import numpy as np
 import pytest
@@ -43,6 +45,24 @@ def test_a_forked_process_can_continue_to_read(url):
             finally:
                 os._exit(status)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
+
+
+def test_the_parents_waiting_threads_do_not_disturb_a_forked_process(url):
+    # Each connection has idle threads. A child lacks them, and reuses their stacks for its own.
+    bases = [imgcalc.open_base(url) for _ in range(16)]
+    key = next(iter(bases[0].list("columns")))
+    expected = bytes(bases[0].get_range(key, 0, 100))
+
+    def read():
+        signal.alarm(100)
+        with ThreadPoolExecutor(4) as threads:
+            assert set(threads.map(lambda base: bytes(base.get_range(key, 0, 100)), bases[:2] * 6)) == {expected}
+
+    for _ in range(5):
+        child = multiprocessing.get_context("fork").Process(target=read)
+        child.start()
+        child.join()
+        assert child.exitcode == 0
 
 
 def sum_of_last_image(ds):
