@@ -158,10 +158,21 @@ pub(super) fn read(segment: &[u8], position: Position) -> Result<Seen, Fault> {
     ))
 }
 
+/// The length of a segment without the zeros at its end, which are most of a new one.
+pub(super) fn written_bytes(mut segment: &[u8]) -> usize {
+    while let Some(before) = segment.strip_suffix(&[0; 512]) {
+        segment = before;
+    }
+    segment
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |last| last + 1)
+}
+
 /// Finds the header of a batch with a higher number than `number`, at or after position `from`. If there is
 /// one, a batch before it is missing.
 pub(super) fn find_later(segment: &[u8], sequence: u64, from: u64, number: u64) -> Option<u64> {
-    let written = segment.iter().rposition(|byte| *byte != 0)? as u64;
+    let written = written_bytes(segment) as u64;
     (from.next_multiple_of(8)..written).step_by(8).find(|at| {
         let rest = &segment[*at as usize..];
         rest.starts_with(&MAGIC)

@@ -219,10 +219,7 @@ impl Segment {
                 "the batch at byte {intact_to} is missing, but there is a later one at byte {later}"
             ));
         }
-        let written = file
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .map_or(0, |last| last + 1);
+        let written = batch::written_bytes(file);
         segment.tail = file[mark.offset as usize..intact_to as usize].to_vec();
         segment.tail.resize(
             written
