@@ -48,7 +48,7 @@ demo: build set-up-fashion-mnist
 
 # Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
 build-tests: setup-test
-	@echo "On two cores, the first compilation takes about 12 minutes, and the tests then run for about 24. test-all adds 8."
+	@echo "On two cores, the first compilation takes 10 to 20 minutes, and the tests then run for 20 to 35. test-all adds 8."
 	cargo build --workspace --lib --bins --tests
 	@cluster/setup/python-package.sh
 

@@ -30,7 +30,9 @@ fn epochs(sandbox: &Sandbox, base: &str) -> Epochs {
 fn undisturbed(sandbox: &Sandbox) -> Outcome {
     sandbox.import_fashion("base", IMAGES);
     // The other tests that kill processes train on coefficients.
-    let long = Spec::long().with("training.input", "picture");
+    let long = Spec::long()
+        .with("training.input", "picture")
+        .with("training.epochs", LONG_EPOCHS_TRANSFER);
     profile::made_up(sandbox, &long, "profile");
     let spec = sandbox.spec("calm.toml", &long);
     sandbox.built("calm", &spec, &["--profile", "profile"]);

@@ -179,8 +179,10 @@ fn refuses(sandbox: &Sandbox, before: &[Value]) {
 fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
-    profile::made_up(&sandbox, &Spec::long(), "profile");
-    let spec = sandbox.spec("calm.toml", &Spec::long());
+    // No training from scratch is interrupted.
+    let long = Spec::long().with("training.epochs", 2);
+    profile::made_up(&sandbox, &long, "profile");
+    let spec = sandbox.spec("calm.toml", &long);
     let recorded = ["--profile", "profile"];
     let most = u64::from(LONG_EPOCHS_TRANSFER);
 
@@ -200,7 +202,7 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
 
     // Then, a finished build is refined in the same way, and the refinement is killed partway through.
     sandbox.import_fashion("base-again", IMAGES);
-    sandbox.spec("spec.toml", &Spec::long().with("base", "base-again"));
+    sandbox.spec("spec.toml", &long.with("base", "base-again"));
     sandbox.built("data", "spec.toml", &recorded);
     assert_eq!(
         self::id(&sandbox, "data"),

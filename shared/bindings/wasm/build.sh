@@ -17,6 +17,7 @@ if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
     export PATH="$toolchain/bin:$PATH"
 fi
 profile=${2:-wasm}
+export CARGO_PROFILE_DEV_OPT_LEVEL=0
 # A folder of its own, because the toolchain may be another one.
 built=$root/target/wasm-build
 cargo build --quiet --locked --manifest-path "$here/Cargo.toml" --profile "$profile" --target $target --target-dir "$built"

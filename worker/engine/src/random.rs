@@ -107,9 +107,12 @@ fn ln(x: f64) -> f64 {
         (mantissa, exponent)
     };
     let s = (mantissa - 1.0) / (mantissa + 1.0);
-    let series = (0..TERMS)
-        .rev()
-        .fold(0.0, |sum, term| sum * s * s + 1.0 / f64::from(2 * term + 1));
+    // An iterator would be slow in unoptimised builds, whose tests draw hundreds of millions of weights.
+    let (mut series, mut term) = (0.0, TERMS);
+    while term > 0 {
+        term -= 1;
+        series = series * s * s + 1.0 / f64::from(2 * term + 1);
+    }
     exponent * std::f64::consts::LN_2 + 2.0 * s * series
 }
 
