@@ -4,14 +4,21 @@
 //! remote base are retried within [`Limits`]; all other errors are returned immediately.
 
 mod again;
+pub mod attempts;
 mod azure;
+pub(crate) mod cache;
 mod conditions;
 mod contact;
 mod credentials;
+pub mod earlier;
 mod errors;
 mod explain;
 mod google;
+pub mod hub;
 mod limits;
+mod meter;
+pub mod nets;
+pub(crate) mod object_version;
 mod open;
 mod program;
 mod proxy;
@@ -23,16 +30,17 @@ mod seen;
 mod settings;
 mod sweep;
 mod transfer;
+pub(crate) mod unreadable;
 
-use super::cache::Cache;
-use super::meter::Meter;
 use bytes::Bytes;
+use cache::Cache;
 use futures::TryStreamExt;
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::location::Cloud;
 use imgcalc_shared::task::Failure;
+use meter::Meter;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode, PutOptions};

@@ -1,8 +1,12 @@
 //! Loads datasets from a base and publishes them there.
 
+pub mod append;
+pub mod columns;
+pub mod pixels;
+pub mod sizes;
+
 use super::base::Base;
-use super::pixels;
-use super::unreadable::{self, Refusal, check_replaceable};
+use crate::base::unreadable::{self, Refusal, check_replaceable};
 use bytes::Bytes;
 use imgcalc_codec::Picture;
 use imgcalc_shared::dataset::{
@@ -47,7 +51,7 @@ pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
     }
     let digest = open_name(&base.get(&key)?)
         .map_err(|error| unreadable::failure(format!("the name {key} in {}", base.url()), "is", &error))?;
-    let explained = |failure| crate::earlier::explained(base, &manifest_key(&digest), failure);
+    let explained = |failure| crate::base::earlier::explained(base, &manifest_key(&digest), failure);
     let manifest = load_manifest(base, &digest).map_err(explained)?;
     Ok(Manifest {
         name: name.to_string(),
@@ -64,7 +68,7 @@ pub fn find(base: &Base, name: Option<&str>) -> Result<Manifest, Failure> {
         );
     }
     let mut names = names(base)?;
-    names.retain(|name| !crate::append::is_appended(name));
+    names.retain(|name| !append::is_appended(name));
     match &names[..] {
         [only] => load_by_name(base, only),
         _ => Err(Failure::bad_data(format!(

@@ -37,8 +37,9 @@ mod unread;
 mod weigh;
 mod writer;
 
-use crate::sizes::ColumnsSizes;
-use crate::{Base, Observer, append, columns, dataset};
+use crate::dataset::sizes::ColumnsSizes;
+use crate::dataset::{append, columns};
+use crate::{Base, Observer, dataset};
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, is_name};
 use imgcalc_shared::fit::Fit;

@@ -20,7 +20,8 @@ pub use epoch::Epoch;
 pub use objects::Objects;
 pub use order::{Share, Shuffle};
 
-use crate::{Base, append, columns, dataset};
+use crate::dataset::{append, columns};
+use crate::{Base, dataset};
 use imgcalc_codec::Layout;
 use imgcalc_codec::sparse::{Canvas, Packing, Renderer};
 use imgcalc_shared::dataset::{Manifest, Subset};

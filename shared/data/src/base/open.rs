@@ -4,7 +4,7 @@ use super::credentials::Renew;
 use super::limits::Limits;
 use super::remote::{Connection, Target};
 use super::settings::Setting;
-use crate::local_files::create_folder;
+use crate::files::local_files::create_folder;
 use imgcalc_program::arguments;
 use imgcalc_shared::location::{Cloud, Location};
 use imgcalc_shared::task::Failure;

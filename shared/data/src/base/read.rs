@@ -3,8 +3,8 @@
 use super::reason::Reason;
 use super::seen::SeenObjects;
 use super::{Base, path, transfer};
-use crate::cache::{Cache, Name};
-use crate::object_version::ObjectVersion;
+use crate::base::cache::{Cache, Name};
+use crate::base::object_version::ObjectVersion;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use imgcalc_shared::dataset::ObjectRef;

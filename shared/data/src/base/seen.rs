@@ -1,6 +1,6 @@
 //! Remembers objects that were looked up, so that the next read of each takes a single request.
 
-use crate::object_version::ObjectVersion;
+use crate::base::object_version::ObjectVersion;
 use bytes::Bytes;
 use imgcalc_codec::column::Footer;
 use std::collections::HashMap;

@@ -2,8 +2,8 @@
 //! partly written object.
 
 use super::limits::Limits;
-use crate::meter::Meter;
-use crate::object_version::ObjectVersion;
+use crate::base::meter::Meter;
+use crate::base::object_version::ObjectVersion;
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;

@@ -13,7 +13,7 @@ use super::names::{folder_of, in_order, joined, last, split_in, without_extensio
 use super::note::{Findings, shown};
 use super::scan::{Entry, Scan};
 use super::source::{Candidate, Files, Part, Pixels, Shape, Source};
-use crate::image_file;
+use crate::files::image_file;
 use anyhow::{bail, ensure};
 use boxes::{Object, Rules};
 use fields::{Annotation, Category, Image};

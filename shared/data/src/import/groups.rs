@@ -4,7 +4,7 @@ use super::CONTENT;
 use super::loaded::Remarks;
 use super::record::{LeftOut, Record, Records};
 use crate::Base;
-use crate::pixels::{self, Image};
+use crate::dataset::pixels::{self, Image};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;

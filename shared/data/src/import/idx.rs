@@ -16,7 +16,7 @@ use super::loaded::Loaded;
 use super::note::Findings;
 use super::scan::changed;
 use super::source::{Candidate, Part, Pixels, Shape, Source};
-use crate::local_files::entries;
+use crate::files::local_files::entries;
 use anyhow::{Context, bail, ensure};
 use files::Files;
 use imgcalc_codec::Picture;

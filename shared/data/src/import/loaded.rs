@@ -1,8 +1,8 @@
 //! An image as loaded from the source of an import.
 
 use super::source::Shape;
-use crate::image_file;
-use crate::pixels::Image;
+use crate::dataset::pixels::Image;
+use crate::files::image_file;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};

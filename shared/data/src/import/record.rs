@@ -9,7 +9,8 @@
 use super::loaded::Remarks;
 use super::source::{Part, Shape, Source};
 use super::{CONTENT, Options};
-use crate::{Base, unreadable};
+use crate::Base;
+use crate::base::unreadable;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;

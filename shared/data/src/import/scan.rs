@@ -7,7 +7,7 @@ use super::blob::{Blob, Place, Store};
 use super::containers;
 use super::names::{ends_in, last, without_extension};
 use super::source::Part;
-use crate::image_file;
+use crate::files::image_file;
 use anyhow::ensure;
 use imgcalc_program::printable;
 use imgcalc_shared::dataset::Skipped;

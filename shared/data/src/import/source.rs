@@ -5,7 +5,7 @@ use super::blob::{Blob, Place, Store};
 use super::loaded::Loaded;
 use super::note::Findings;
 use super::scan::Scan;
-use crate::image_file;
+use crate::files::image_file;
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
@@ -144,7 +144,7 @@ impl Source {
     pub(super) fn shape(&self, options: &Options) -> anyhow::Result<Shape> {
         let size = options.size.unwrap_or(self.size);
         let channels = if options.grey.unwrap_or(self.grey) { 1 } else { 3 };
-        crate::columns::check(&options.columns, size, channels)?;
+        crate::dataset::columns::check(&options.columns, size, channels)?;
         let has_border = |own: &Size| *own != size && own.height <= size.height && own.width <= size.width;
         let border = self.pixels.own_size().filter(has_border).map(Fit::Inset);
         Ok(Shape {

@@ -3,7 +3,8 @@
 use super::plan::Plan;
 use super::source::{Part, Source};
 use super::{Options, loaded, open_source};
-use crate::{Base, Observer, image_file};
+use crate::files::image_file;
+use crate::{Base, Observer};
 use imgcalc_shared::dataset::{Note, Skipped, Splits};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;

@@ -7,7 +7,8 @@ use super::plan::Plan;
 use super::record::{LeftOut, Record, Records};
 use super::source::{Part, Shape, Source};
 use super::{CONTENT, Options};
-use crate::{Base, files, image_file};
+use crate::files::image_file;
+use crate::{Base, files};
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::{
     Annotations, Manifest, Note, ObjectRef, Skipped, Splits, seal_image_names, seal_instances,

@@ -3,7 +3,7 @@
 use super::names::{ends_in, last};
 use super::note::Notes;
 use super::scan::TEXTS;
-use crate::image_file;
+use crate::files::image_file;
 
 const WRITE: &str = "write their images to a folder for each class, or to tar shards";
 

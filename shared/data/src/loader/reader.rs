@@ -1,8 +1,9 @@
 //! Reads and decodes row groups in the background, each in a thread of its own.
 
 use super::{Group, Part, Settings};
-use crate::columns::{self, Gates};
-use crate::{Base, unreadable};
+use crate::Base;
+use crate::base::unreadable;
+use crate::dataset::columns::{self, Gates};
 use imgcalc_codec::column::{Footer, SparseDecoding};
 use imgcalc_codec::sparse::Entries;
 use imgcalc_shared::format::Format;

@@ -1,5 +1,6 @@
 use crate::import::{Options, import};
-use crate::{Base, dataset, verify};
+use crate::upkeep::verify::verify;
+use crate::{Base, dataset};
 use image::codecs::png::PngEncoder;
 use image::{ExtendedColorType, ImageEncoder};
 use imgcalc_shared::dataset::{Manifest, Truth};

@@ -2,7 +2,7 @@
 
 use super::spool::Room;
 use super::{Member, Opener, SMALL_BYTES_MAX};
-use crate::image_file;
+use crate::files::image_file;
 use crate::import::blob::{Blob, Place};
 use crate::import::names::ends_in;
 use anyhow::{Context, ensure};

@@ -1,6 +1,6 @@
 //! Finds the files of a dataset by their names, such as `emnist-letters-train-images-idx3-ubyte.gz`.
 
-use crate::local_files::entries;
+use crate::files::local_files::entries;
 use anyhow::{Context, bail, ensure};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Lists a folder or a file on this machine.
 
 use super::{Entry, Scan, is_clutter};
+use crate::files::local_files::entries;
 use crate::import::blob::{Blob, Place};
-use crate::local_files::entries;
 use anyhow::{Context, ensure};
 use imgcalc_program::{printable, printable_path};
 use std::fs::Metadata;

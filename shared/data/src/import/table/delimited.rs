@@ -2,7 +2,7 @@
 
 use super::Cells;
 use super::columns::is_known_heading;
-use crate::image_file;
+use crate::files::image_file;
 use crate::import::index::{Index, Match, Scope};
 use crate::import::names::{ends_in, is_number, plain};
 use csv::{ReaderBuilder, StringRecord, Trim};

@@ -2,7 +2,7 @@
 
 use super::columns::is_class_heading;
 use super::{Cells, Table};
-use crate::image_file;
+use crate::files::image_file;
 use crate::import::Labels;
 use crate::import::index::{Index, Match, Scope};
 use crate::import::names::{ends_in, is_number, split_of, without_zero_fraction};
