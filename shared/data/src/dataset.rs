@@ -18,6 +18,9 @@ use imgcalc_shared::task::Failure;
 use rayon::prelude::*;
 use std::ops::Range;
 
+/// Key prefix for pixels, labels and kept files. The rest of each key is the digest.
+pub const CONTENT: &str = "datasets/objects";
+
 pub fn load_manifest(base: &Base, digest: &Digest) -> Result<Manifest, Failure> {
     let key = manifest_key(digest);
     let refused =

@@ -2,6 +2,17 @@
 //!
 //! The data path: object store → verified ranges → decoded integers. This crate knows nothing about training.
 //!
+//! Each part uses only those on its own line and below:
+//!
+//! ```text
+//! upkeep             verify, inspect, statistics, space
+//! loader, import     columns to batches; samples to a dataset
+//! labels             folders, tables and annotations to a list of samples
+//! sources            the files in folders, stores and containers
+//! dataset            its record, pixels and columns
+//! files, base        ordinary image files; stores, credentials and the cache
+//! ```
+//!
 //! Everything that is read is checked: a damaged or missing object results in a
 //! [`imgcalc_shared::task::Failure`] that names it.
 
@@ -10,8 +21,10 @@ pub mod dataset;
 pub mod files;
 pub mod import;
 mod in_order;
+mod labels;
 pub mod loader;
 mod observer;
+mod sources;
 mod upkeep;
 
 pub use base::cache::{Cache, CacheError};

@@ -3,8 +3,8 @@
 //! An import reads every file once, to decode it. To find copies without reading everything a second time,
 //! files are compared by length, then by a few bytes, and only those that still match are read in full.
 
-use super::source::{Part, Source};
 use crate::observer::{Observer, Step};
+use crate::sources::source::{Part, Source};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::Failure;
 use rayon::ThreadPool;

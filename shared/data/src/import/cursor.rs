@@ -1,7 +1,7 @@
 //! The position of an import in its plan.
 
 use super::plan::Plan;
-use super::source::{Part, Source};
+use crate::sources::source::{Part, Source};
 use imgcalc_shared::dataset::Splits;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

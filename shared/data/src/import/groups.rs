@@ -1,10 +1,10 @@
 //! Compresses and writes a row group while the next one is being decoded.
 
-use super::CONTENT;
-use super::loaded::Remarks;
 use super::record::{LeftOut, Record, Records};
 use crate::Base;
+use crate::dataset::CONTENT;
 use crate::dataset::pixels::{self, Image};
+use crate::sources::loaded::Remarks;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;

@@ -1,11 +1,11 @@
 //! Decides which candidates an import uses, and which split each goes to.
 
-use super::Options;
 use super::copies::{self, Id};
-use super::note::note;
-use super::source::{Part, Source};
-use super::split::{Group, divide, shares};
 use crate::Observer;
+use crate::sources::note::note;
+use crate::sources::options::Options;
+use crate::sources::source::{Part, Source};
+use crate::sources::split::{Group, divide, shares};
 use anyhow::ensure;
 use imgcalc_shared::dataset::{Note, class_sizes};
 use imgcalc_shared::digest::Digest;

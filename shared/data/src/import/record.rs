@@ -6,11 +6,12 @@
 //! one after the source has changed. The records are deleted when the dataset is complete. Each record is
 //! checked, and everything from the first invalid one on is imported again. A record from a newer release stops the import.
 
-use super::loaded::Remarks;
-use super::source::{Part, Shape, Source};
-use super::{CONTENT, Options};
 use crate::Base;
 use crate::base::unreadable;
+use crate::dataset::CONTENT;
+use crate::sources::loaded::Remarks;
+use crate::sources::options::Options;
+use crate::sources::source::{Part, Shape, Source};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;

@@ -1,9 +1,11 @@
 //! Shows how a source is understood, without writing anything.
 
+use super::open_source;
 use super::plan::Plan;
-use super::source::{Part, Source};
-use super::{Options, loaded, open_source};
 use crate::files::image_file;
+use crate::sources::loaded;
+use crate::sources::options::Options;
+use crate::sources::source::{Part, Source};
 use crate::{Base, Observer};
 use imgcalc_shared::dataset::{Note, Skipped, Splits};
 use imgcalc_shared::fit::Fit;

@@ -1,13 +1,14 @@
 //! Takes or leaves out each candidate, and keeps track of the result.
 
 use super::cursor::PlanCursor;
-use super::loaded::Remarks;
-use super::note::note;
 use super::plan::Plan;
 use super::record::{LeftOut, Record, Records};
-use super::source::{Part, Shape, Source};
-use super::{CONTENT, Options};
+use crate::dataset::CONTENT;
 use crate::files::image_file;
+use crate::sources::loaded::Remarks;
+use crate::sources::note::note;
+use crate::sources::options::Options;
+use crate::sources::source::{Part, Shape, Source};
 use crate::{Base, files};
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::{

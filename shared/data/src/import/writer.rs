@@ -3,17 +3,17 @@
 //! Memory holds at most two row groups (one being filled, one being compressed and written), [`AHEAD_BYTES_MAX`]
 //! of further decoded images, and the images that the cores are decoding.
 
-use super::Options;
 use super::groups::{Group, GroupWriter, Target};
-use super::loaded::Remarks;
 use super::plan::Plan;
 use super::record::Records;
-use super::source::{Shape, Source};
 use super::taker::Taker;
 use crate::Base;
 use crate::dataset::pixels::{self, Image};
 use crate::in_order::in_order_on;
 use crate::observer::{Observer, Step};
+use crate::sources::loaded::Remarks;
+use crate::sources::options::Options;
+use crate::sources::source::{Shape, Source};
 use anyhow::ensure;
 use imgcalc_shared::dataset::{Manifest, ObjectRef, ROW_GROUP_IMAGES};
 use rayon::ThreadPool;

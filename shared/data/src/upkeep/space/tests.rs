@@ -10,7 +10,7 @@ use imgcalc_shared::format::Size;
 
 /// A dataset of one image. Datasets with the same `pixels` share the object that holds them.
 fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
-    let content = |bytes: Vec<u8>| -> ObjectRef { base.put_content(crate::import::CONTENT, bytes).unwrap() };
+    let content = |bytes: Vec<u8>| -> ObjectRef { base.put_content(crate::dataset::CONTENT, bytes).unwrap() };
     let mut manifest = Manifest {
         name: name.into(),
         digest: Digest::of(b""),
@@ -88,7 +88,7 @@ fn a_replaced_dataset_is_unused_once_no_build_of_any_ledger_uses_it() {
     assert_ne!(first, second);
     let only_first = BTreeSet::from([
         manifest_key(&first),
-        format!("{}/{}", crate::import::CONTENT, Digest::of(&[1; 10])),
+        format!("{}/{}", crate::dataset::CONTENT, Digest::of(&[1; 10])),
         column::key(&first, "1x1-b8-k2-q50".parse().unwrap(), 0),
     ]);
     assert_eq!(unused(&base, &old(None)), only_first, "labels are shared");
@@ -168,7 +168,7 @@ fn only_own_attempts_without_a_use_are_unused() {
         key(removed, 105, "weights-x.safetensors"),
         format!("{SCRATCH}/1"),
         "datasets/imports/x/rg-00000".into(),
-        format!("{}/x", crate::import::CONTENT),
+        format!("{}/x", crate::dataset::CONTENT),
         format!("nets/{}.pt", Digest::of(b"")),
     ];
     for key in kept.iter().chain(&freed) {

@@ -1,0 +1,88 @@
+//! Finds out what kind of source an import has, and lists its samples.
+
+use super::samples;
+use crate::Observer;
+use crate::sources::classes::check_class;
+use crate::sources::containers::{self, Spool};
+use crate::sources::note::Findings;
+use crate::sources::options::Options;
+use crate::sources::scan::Scan;
+use crate::sources::source::{Source, readers};
+use crate::sources::{idx, unread};
+use anyhow::{Context, bail, ensure};
+use std::path::PathBuf;
+
+/// Containers are tried although this many images lie beside them, such as the pictures of a README.
+const LOOSE_MAX: usize = 100;
+
+/// `base` is the folder of the base, if it has one. A dry run does not keep all images of compressed containers.
+pub(crate) fn open_source(
+    options: &Options,
+    base: Option<PathBuf>,
+    is_dry: bool,
+    observer: &dyn Observer,
+) -> anyhow::Result<Source> {
+    ensure!(
+        options.limit != Some(0),
+        "a limit of 0 leaves no images; use at least 1"
+    );
+    let shown = crate::base::without_secret_in_url(&imgcalc_program::printable_path(&options.source));
+    let source = open(options, base, is_dry, observer).with_context(|| format!("cannot import {shown}"))?;
+    source.classes.iter().try_for_each(|class| check_class(class))?;
+    Ok(source)
+}
+
+fn open(
+    options: &Options,
+    base: Option<PathBuf>,
+    is_dry: bool,
+    observer: &dyn Observer,
+) -> anyhow::Result<Source> {
+    let labels = &options.labels;
+    if options.source.is_dir()
+        && let Some(source) = idx::open(&options.source, options)?
+    {
+        ensure!(
+            !labels.names_a_table() && labels.class_level.is_none(),
+            "it holds IDX files, whose labels are in neither tables nor folders"
+        );
+        return Ok(source);
+    }
+    if let Some(prefix) = &options.prefix {
+        bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
+    }
+    let mut scan = Scan::of(&options.source, base.as_deref())?;
+    let (spool, readers) = (Spool::new(base, is_dry), readers(scan.store.is_some())?);
+    let list = |scan: Scan, rows, mut findings: Findings| {
+        unread::note(&scan.others, &mut findings.notes);
+        let store = Scan {
+            store: scan.store.clone(),
+            ..Scan::default()
+        };
+        let source = readers.install(|| samples::open(scan, rows, &spool, options, &mut findings));
+        store.check_store()?;
+        match source {
+            Ok(source) => Ok(Source { findings, ..source }),
+            Err(error) => Err(findings.explain(error)),
+        }
+    };
+    if scan.containers.is_empty() || scan.images.len() > LOOSE_MAX {
+        return list(scan, Vec::new(), Findings::default());
+    }
+    let loose = match list(scan.clone(), Vec::new(), Findings::default()) {
+        Ok(source) => return Ok(source),
+        Err(error) => error,
+    };
+    let (mut findings, beside) = (Findings::default(), std::mem::take(&mut scan.images));
+    let rows = containers::open(&mut scan, &spool, options, observer, &mut findings)?;
+    if scan.images.is_empty() {
+        scan.images = beside;
+    } else if scan.images.len() < beside.len() {
+        return Err(loose);
+    } else {
+        beside
+            .into_iter()
+            .for_each(|image| scan.skip(image.name, "it lies beside the containers, which hold the images"));
+    }
+    list(scan, rows, findings)
+}

@@ -1,0 +1,322 @@
+//! Turns the files of a source into one list of samples. Their classes and splits come from folders, from tables, or from both.
+
+use super::index::{Index, Match};
+use super::layout::{self, Layout};
+use super::table::{Listing, Table, take_sidecars};
+use super::weigh::{Meaning, weigh};
+use super::{coco, doubts};
+use crate::sources::containers::{Rows, Spool};
+use crate::sources::names::{components, ends_in, folder_of, in_order, is_number, look_alikes};
+use crate::sources::note::{Findings, listed};
+use crate::sources::options::{Labels, Options};
+use crate::sources::scan::{Entry, Scan};
+use crate::sources::source::{Candidate, Files, Part, Source};
+use anyhow::{bail, ensure};
+use imgcalc_shared::dataset::{CLASSES_MAX, Skipped};
+use imgcalc_shared::digest::Digest;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+/// Maximum number of files that are tried as tables. Tiny ImageNet has one in each class folder.
+const TABLES_MAX: usize = 10_000;
+
+/// `rows` are those of the Parquet files whose images are in the scan.
+pub(super) fn open(
+    mut scan: Scan,
+    rows: Vec<(Entry, usize, Rows)>,
+    spool: &Spool,
+    options: &Options,
+    findings: &mut Findings,
+) -> anyhow::Result<Source> {
+    let choice = &options.labels;
+    let positions = leave_out_masks(&mut scan, choice, findings);
+    let (rows, plain): (Vec<_>, Vec<_>) = rows.into_iter().partition(|(.., rows)| rows.has_images);
+    scan.texts.extend(plain.into_iter().map(|(file, ..)| file));
+    let (parquet, unopened) = std::mem::take(&mut scan.containers)
+        .into_iter()
+        .partition(|file| ends_in(&file.name, &["parquet", "pq"]));
+    scan.containers = unopened;
+    scan.texts.extend::<Vec<Entry>>(parquet);
+    let names = scan.containers.iter().map(|file| &file.name);
+    findings.warnings.add_all(
+        "archives that are not read, because images lie beside them; import one by its own path",
+        names,
+    );
+    ensure!(
+        !scan.images.is_empty(),
+        "it holds no images: neither image files, nor zip, tar or Parquet files with images, nor IDX files"
+    );
+    let mut tables = Table::of_rows(rows, |image| positions[image]);
+    if choice.files.is_empty() {
+        tables.extend(take_sidecars(&mut scan, choice, findings)?);
+    } else {
+        tables.clear();
+        choose_texts(&mut scan, choice)?;
+    }
+    let layout = layout::of_images(&scan.images, choice.class_level);
+    let parts = Vec::from_iter(
+        layout
+            .roles
+            .iter()
+            .map(|role| role.part.filter(|_| layout.is_divided)),
+    );
+    let index = std::cell::LazyCell::new(|| Index::new(&scan.images, &parts));
+    if choice.class_level.is_none()
+        && choice.columns().next().is_none()
+        && let Some(source) = coco::open(&scan, &|| &*index, options, findings)?
+    {
+        return Ok(source);
+    }
+    let listing = if tables.is_empty() && scan.texts.is_empty() && choice.columns().next().is_none() {
+        Listing::empty(scan.images.len())
+    } else {
+        listing(&scan, tables, &index, &layout, spool, choice, findings)?
+    };
+    let meanings = weigh(&scan, &layout, &listing, options, findings)?;
+    source(&scan, &layout, &listing, meanings, options, findings)
+}
+
+/// Returns the new position of each image.
+fn leave_out_masks(scan: &mut Scan, choice: &Labels, findings: &mut Findings) -> Vec<Match> {
+    let is_decided = choice.class_level.is_some() || choice.file_column.is_some();
+    let folders = BTreeSet::from_iter(
+        scan.images
+            .iter()
+            .map(|image| folder_of(image.path()))
+            .filter(|_| !is_decided),
+    );
+    let masks = Vec::from_iter(
+        doubts::mask_folders(folders.into_iter())
+            .into_iter()
+            .map(|folder| format!("{folder}/")),
+    );
+    findings.warnings.add_all(
+        "folders that look like masks or annotations and are left out; --class-level keeps them",
+        &masks,
+    );
+    let (masks, mut positions) = (HashSet::<String>::from_iter(masks), Vec::new());
+    for image in std::mem::take(&mut scan.images) {
+        let path = image.path();
+        if !masks.is_empty()
+            && path
+                .match_indices('/')
+                .any(|(end, _)| masks.contains(&path[..=end]))
+        {
+            positions.push(Match::Missing);
+            scan.skip(image.name, "it is in a folder of masks or annotations");
+        } else {
+            positions.push(Match::Image(scan.images.len() as u32));
+            scan.images.push(image);
+        }
+    }
+    positions
+}
+
+/// Keeps only the texts that `--labels` names: by their path in the source, or else by their path on this machine.
+fn choose_texts(scan: &mut Scan, choice: &Labels) -> anyhow::Result<()> {
+    let all = std::mem::take(&mut scan.texts);
+    for path in &choice.files {
+        let name = imgcalc_program::printable_path(path);
+        let same = |text: &&Entry| {
+            [&*text.name, text.path()]
+                .map(components)
+                .contains(&components(&name))
+        };
+        let ends_so = |text: &&Entry| components(text.path()).ends_with(&components(&name));
+        let exact = all.iter().find(same).cloned().or_else(|| Scan::file(path, &all));
+        let found = exact.map_or_else(
+            || Vec::from_iter(all.iter().filter(ends_so).cloned()),
+            |text| vec![text],
+        );
+        let known = if all.is_empty() {
+            "none".into()
+        } else {
+            listed(all.iter().map(|text| &text.name))
+        };
+        ensure!(
+            !found.is_empty(),
+            "--labels: there is no {name}, in the source or on this machine; the tables in the source are {known}"
+        );
+        scan.texts.extend(found);
+    }
+    Ok(())
+}
+
+/// Reads the tables. If the folders give classes and no option asks for a table, what is wrong with one is only a warning.
+fn listing(
+    scan: &Scan,
+    mut tables: Vec<Table>,
+    index: &Index<'_>,
+    layout: &Layout,
+    spool: &Spool,
+    choice: &Labels,
+    findings: &mut Findings,
+) -> anyhow::Result<Listing> {
+    const UNUSED: &str = "files that may hold labels and are not used; --labels chooses one";
+    let mut refused = Vec::new();
+    for (number, file) in scan.texts.iter().enumerate() {
+        // Competitions include a table that shows how to submit results. Its classes are made up.
+        let is_sample = choice.files.is_empty() && file.name.to_lowercase().contains("submission");
+        let is_prose = ["readme", "license", "licence"].iter().any(|word| {
+            crate::sources::names::plain(crate::sources::names::last(&file.name)).starts_with(word)
+        });
+        if is_prose && choice.files.is_empty() {
+            continue;
+        }
+        let table = if is_sample || number >= TABLES_MAX {
+            Ok(None)
+        } else {
+            Table::read(file, index, choice, spool, findings)
+        };
+        match table {
+            Ok(Some(table)) => tables.push(table),
+            Ok(None) if choice.files.is_empty() => findings.notes.add(UNUSED, &file.name),
+            Ok(None) => bail!(
+                "{} names none of the images, such as {}; if it should, choose its column with --file-column",
+                file.name,
+                index.name(0)
+            ),
+            Err(error) if choice.files.is_empty() => refused.push(format!("{error:#}")),
+            Err(error) => return Err(error),
+        }
+    }
+    let known = layout.classes();
+    let listing = Listing::of(
+        tables,
+        index,
+        scan.images.len(),
+        choice,
+        &BTreeSet::from_iter(known.keys().copied()),
+        findings,
+    );
+    let mut listing = match listing {
+        Err(error)
+            if known.len() > 1 && doubts::about_folders(&known).is_none() && !choice.names_a_table() =>
+        {
+            refused.push(format!("{error:#}"));
+            Listing::empty(scan.images.len())
+        }
+        Err(error) => {
+            findings.warnings.add_all("tables that are not used", refused);
+            return Err(error);
+        }
+        Ok(listing) => listing,
+    };
+    refused.append(&mut listing.reasons);
+    listing.reasons = refused;
+    Ok(listing)
+}
+
+fn source(
+    scan: &Scan,
+    layout: &Layout,
+    listing: &Listing,
+    meanings: Vec<Meaning<'_>>,
+    options: &Options,
+    findings: &mut Findings,
+) -> anyhow::Result<Source> {
+    let used = BTreeSet::from_iter(meanings.iter().flatten().map(|(_, class)| *class));
+    ensure!(
+        used.len() <= CLASSES_MAX,
+        "it has {} classes, but at most {CLASSES_MAX} are allowed",
+        used.len()
+    );
+    let mut classes = in_order(used);
+    let order = HashMap::<&str, usize>::from_iter(
+        listing
+            .order
+            .iter()
+            .map(String::as_str)
+            .zip(0..)
+            .collect::<Vec<_>>()
+            .into_iter()
+            .rev(),
+    );
+    classes.sort_by_key(|class| order.get(class).copied().unwrap_or(usize::MAX));
+    let labels = BTreeMap::from_iter(classes.iter().copied().zip(0_u16..));
+    let classes = named(&classes, &options.classes)?;
+    findings
+        .notes
+        .add_all("classes whose names look alike", look_alikes(&classes));
+
+    let mut skipped = scan.skipped.clone();
+    let class_folders = HashSet::<&str>::from_iter(
+        scan.images
+            .iter()
+            .zip(&layout.roles)
+            .filter(|(_, role)| role.class.is_some())
+            .map(|(image, _)| folder_of(image.path())),
+    );
+    let is_table = |name: &String| {
+        listing.of_classes.contains(name)
+            || listing.of_splits.contains(name)
+            || ends_in(name, &["csv", "tsv"])
+    };
+    let texts = scan
+        .texts
+        .iter()
+        .map(|text| &text.name)
+        .filter(|name| !is_table(name));
+    for name in scan
+        .others
+        .iter()
+        .chain(texts)
+        .filter(|name| class_folders.contains(folder_of(name)))
+    {
+        skipped.push(Skipped {
+            name: name.clone(),
+            reason: "it is not an image".into(),
+        });
+    }
+    let mut digest = Digest::of_value(&("folder", &classes));
+    let (mut candidates, mut files) = <([Vec<Candidate>; 3], Files)>::default();
+    for ((image, meaning), listed) in scan.images.iter().zip(meanings).zip(&listing.images) {
+        let (name, bytes, group) = (image.name.clone(), image.blob.bytes, listed.group);
+        match meaning {
+            Ok((part, class)) => {
+                let label = labels[class];
+                digest = Digest::of(
+                    format!(
+                        "{digest} {part:?} {label} {group:?} {bytes} {} {name}",
+                        image.changed
+                    )
+                    .as_bytes(),
+                );
+                candidates[part as usize].push(Candidate {
+                    name,
+                    label,
+                    bytes,
+                    group,
+                });
+                files.0[part as usize].push(image.blob.clone());
+            }
+            Err(reason) => skipped.push(Skipped { name, reason }),
+        }
+    }
+    ensure!(
+        !candidates[Part::Main as usize].is_empty() || options.continues.is_some(),
+        "it holds images to validate or test on, but none to train on"
+    );
+    Ok(Source {
+        groups: listing.groups.clone(),
+        ..Source::of_files(scan, classes, candidates, Box::new(files), skipped, digest)
+    })
+}
+
+/// The names that `--classes` gives to classes that are numbers. These may start at 0 or at 1.
+fn named(classes: &[&str], given: &[String]) -> anyhow::Result<Vec<String>> {
+    if given.is_empty() {
+        return Ok(classes.iter().map(|class| class.to_string()).collect());
+    }
+    let numbers: Option<Vec<usize>> = classes
+        .iter()
+        .map(|class| class.parse().ok().filter(|_| is_number(class)))
+        .collect();
+    let Some(numbers) = numbers else {
+        bail!(
+            "--classes names classes that are numbers, but these have names: {}",
+            listed(classes)
+        );
+    };
+    let names = crate::sources::classes::class_names(given, numbers.iter().copied())?;
+    Ok(numbers.into_iter().map(|number| names[number].clone()).collect())
+}

@@ -1,0 +1,330 @@
+//! Reads Parquet files. On the Hugging Face Hub, an image is a group of `bytes` and `path`, and the names of the classes are in
+//! the file's metadata.
+
+use super::Opener;
+use super::spool::Room;
+use crate::sources::blob::{Blob, Place, Reader};
+use crate::sources::cells::Cells;
+use crate::sources::names::{last, plain};
+use crate::sources::note::listed;
+use anyhow::{Context, anyhow, bail, ensure};
+use bytes::Bytes;
+use csv::StringRecord;
+use imgcalc_program::printable;
+use parquet::basic::{Compression, ConvertedType, Type};
+use parquet::column::reader::{ColumnReader, ColumnReaderImpl};
+use parquet::data_type::DataType;
+use parquet::file::reader::{ChunkReader, FileReader, Length, SerializedFileReader};
+use parquet::schema::types::ColumnDescriptor;
+use std::io::{Seek, SeekFrom};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+/// Number of rows that are decoded at a time.
+const BATCH_ROWS: usize = 16;
+/// Memory that an empty row takes.
+const ROW_BYTES: u64 = 128;
+/// Longer cells are cut, because no class or path is that long.
+const CELL_BYTES_MAX: usize = 4096;
+
+/// The contents of a Parquet file.
+pub(crate) struct Rows {
+    /// The name and the image of each row; empty if the file holds no images.
+    pub(crate) images: Vec<(String, Blob)>,
+    pub(crate) has_images: bool,
+    /// The other columns.
+    pub(crate) cells: Cells,
+}
+
+pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: &mut Room) -> anyhow::Result<Rows> {
+    guarded(|| {
+        let file = File::open(blob)?;
+        opener.go_on(file.rows())?;
+        let mut cells = file.cells(room)?;
+        let mut images = Vec::new();
+        if let Some(column) = file.image_column(opener.options.labels.file_column.as_deref())? {
+            file.images(column, opener, room, &mut images)?;
+            ensure!(images.len() == cells.rows.len(), "its columns differ in length");
+            let path = cells
+                .headings
+                .iter()
+                .position(|heading| *heading == file.heading(column) + ".path");
+            for ((name, _), row) in images.iter_mut().zip(&cells.rows) {
+                let file = path.map_or(String::new(), |path| row[path].replace('\\', "/"));
+                *name = format!("{name} {}", printable(last(&file))).trim_end().into();
+            }
+            cells.files = path;
+        }
+        // Without any bytes, the paths name files beside this one.
+        let has_images = images
+            .iter()
+            .any(|(_, blob)| blob.bytes > 0 || matches!(blob.place, Place::Unread));
+        images.retain(|_| has_images);
+        Ok(Rows {
+            images,
+            has_images,
+            cells,
+        })
+    })
+}
+
+/// The cells of a Parquet file that holds no images; `None` if it does.
+pub(crate) fn table_of(blob: &Blob, spool: &super::Spool) -> anyhow::Result<Option<Cells>> {
+    guarded(|| {
+        let file = File::open(&Arc::new(blob.clone()))?;
+        ensure!(
+            file.rows() <= crate::sources::scan::FILES_MAX,
+            "it has too many rows"
+        );
+        if file.columns().any(|(_, column)| is_binary(column)) {
+            return Ok(None);
+        }
+        file.cells(&mut spool.room(blob.bytes)).map(Some)
+    })
+}
+
+/// The library panics on some damaged files.
+fn guarded<T>(read: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    catch_unwind(AssertUnwindSafe(read)).unwrap_or_else(|_| Err(anyhow!("it is damaged")))
+}
+
+struct File(SerializedFileReader<Chunks>);
+
+impl File {
+    fn open(blob: &Arc<Blob>) -> anyhow::Result<File> {
+        let file = SerializedFileReader::new(Chunks(blob.clone())).context("it is damaged or truncated")?;
+        for column in file
+            .metadata()
+            .row_groups()
+            .iter()
+            .flat_map(|group| group.columns())
+        {
+            use Compression::{GZIP, SNAPPY, UNCOMPRESSED, ZSTD};
+            ensure!(
+                matches!(column.compression(), UNCOMPRESSED | SNAPPY | GZIP(_) | ZSTD(_)),
+                "it is compressed with {}; write it again with Snappy or Zstandard",
+                column.compression()
+            );
+        }
+        Ok(File(file))
+    }
+
+    fn rows(&self) -> usize {
+        let groups = self.0.metadata().row_groups().iter();
+        groups.fold(0, |sum, group| sum.saturating_add(group.num_rows() as usize))
+    }
+
+    fn columns(&self) -> impl Iterator<Item = (usize, &ColumnDescriptor)> {
+        let schema = self.0.metadata().file_metadata().schema_descr();
+        schema.columns().iter().map(|column| &**column).enumerate()
+    }
+
+    fn column(&self, number: usize) -> Arc<ColumnDescriptor> {
+        self.0.metadata().file_metadata().schema_descr().column(number)
+    }
+
+    /// The path of a column, without the levels that only make it a list or an image.
+    fn heading(&self, number: usize) -> String {
+        let column = self.column(number);
+        let is_own = |(at, part): &(usize, &String)| {
+            *at == 0 || !["list", "element", "item", "bytes"].contains(&&***part)
+        };
+        let parts = column.path().parts().iter().enumerate().filter(is_own);
+        Vec::from_iter(parts.map(|(_, part)| &**part)).join(".")
+    }
+
+    fn image_column(&self, chosen: Option<&str>) -> anyhow::Result<Option<usize>> {
+        let binary = self.columns().filter(|(_, column)| is_binary(column));
+        let all = Vec::from_iter(binary.map(|(number, _)| (number, self.heading(number))));
+        let named = |names: &[&str]| all.iter().find(|(_, heading)| names.contains(&&*plain(heading)));
+        let found = match (chosen, &all[..]) {
+            (_, []) => return Ok(None),
+            (Some(chosen), _) => named(&[&plain(chosen)]),
+            (None, [only]) => Some(only),
+            (None, _) => named(&["image", "img", "jpg", "png"]),
+        };
+        let headings = listed(all.iter().map(|(_, heading)| heading));
+        let (number, _) = found
+            .with_context(|| format!("its columns of files are {headings}; choose one with --file-column"))?;
+        ensure!(
+            self.column(*number).max_rep_level() == 0,
+            "each of its rows holds a list of images, not one image"
+        );
+        Ok(Some(*number))
+    }
+
+    fn images(
+        &self,
+        number: usize,
+        opener: &Opener<'_>,
+        room: &mut Room,
+        images: &mut Vec<(String, Blob)>,
+    ) -> anyhow::Result<()> {
+        for group in 0..self.0.num_row_groups() {
+            opener.go_on(images.len())?;
+            let group = self.0.get_row_group(group)?;
+            let mut push = |blob: Blob| images.push((format!("row {}", images.len()), blob));
+            if !opener.spool.wants_images() {
+                let rows = group.metadata().num_rows().max(0) as u64;
+                let bytes = group.metadata().column(number).compressed_size().max(0) as u64 / rows.max(1);
+                (0..rows).for_each(|_| {
+                    push(Blob {
+                        place: Place::Unread,
+                        bytes,
+                    })
+                });
+                continue;
+            }
+            let ColumnReader::ByteArrayColumnReader(reader) = group.get_column_reader(number)? else {
+                bail!("it is damaged");
+            };
+            each_row(reader, &self.column(number), |values| {
+                let mut file = values.first().map_or(&[][..], |value| value.data());
+                let bytes = file.len() as u64;
+                push(opener.spool.keep(&mut file, bytes, room)?);
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn cells(&self, room: &mut Room) -> anyhow::Result<Cells> {
+        let is_plain = |column: &ColumnDescriptor| {
+            !is_binary(column) && !matches!(column.physical_type(), Type::INT96 | Type::FIXED_LEN_BYTE_ARRAY)
+        };
+        let numbers = Vec::from_iter(
+            self.columns()
+                .filter(|(_, column)| is_plain(column))
+                .map(|(number, _)| number),
+        );
+        let mut cells = Cells::headed(numbers.iter().map(|&number| self.heading(number)).collect());
+        for group in 0..self.0.num_row_groups() {
+            let group = self.0.get_row_group(group)?;
+            room.take((group.metadata().num_rows() as u64).saturating_mul(ROW_BYTES))?;
+            let mut rows = vec![StringRecord::new(); group.metadata().num_rows() as usize];
+            for &number in &numbers {
+                let (mut rest, column) = (rows.iter_mut(), &self.column(number));
+                let mut push = |values: Vec<String>| {
+                    let cell = values.join("|");
+                    room.take(cell.len() as u64 + 8)?;
+                    let row = rest.next().context("its columns differ in length")?;
+                    row.push_field(cell[..cell.floor_char_boundary(CELL_BYTES_MAX)].trim());
+                    Ok(())
+                };
+                match group.get_column_reader(number)? {
+                    ColumnReader::BoolColumnReader(reader) => {
+                        each_row(reader, column, |row| push(texts(row)))
+                    }
+                    ColumnReader::Int32ColumnReader(reader) => {
+                        each_row(reader, column, |row| push(texts(row)))
+                    }
+                    ColumnReader::Int64ColumnReader(reader) => {
+                        each_row(reader, column, |row| push(texts(row)))
+                    }
+                    ColumnReader::FloatColumnReader(reader) => {
+                        each_row(reader, column, |row| push(texts(row)))
+                    }
+                    ColumnReader::DoubleColumnReader(reader) => {
+                        each_row(reader, column, |row| push(texts(row)))
+                    }
+                    ColumnReader::ByteArrayColumnReader(reader) => each_row(reader, column, |row| {
+                        push(
+                            row.iter()
+                                .map(|text| String::from_utf8_lossy(text.data()).into())
+                                .collect(),
+                        )
+                    }),
+                    _ => bail!("it is damaged"),
+                }?;
+                ensure!(rest.next().is_none(), "its columns differ in length");
+            }
+            cells.rows.extend(rows);
+        }
+        cells.class_names = cells
+            .headings
+            .iter()
+            .map(|heading| self.class_names(heading))
+            .collect();
+        Ok(cells)
+    }
+
+    fn class_names(&self, heading: &str) -> Option<Vec<String>> {
+        let metadata = self.0.metadata().file_metadata().key_value_metadata()?;
+        let text = metadata
+            .iter()
+            .find(|pair| pair.key == "huggingface")?
+            .value
+            .as_ref()?;
+        let metadata: serde_json::Value = serde_json::from_str(text).ok()?;
+        let feature = &metadata["info"]["features"][heading];
+        let names = [
+            &feature["names"],
+            &feature["feature"]["names"],
+            &feature[0]["names"],
+        ];
+        names
+            .into_iter()
+            .find_map(|names| serde_json::from_value(names.clone()).ok())
+    }
+}
+
+fn is_binary(column: &ColumnDescriptor) -> bool {
+    column.physical_type() == Type::BYTE_ARRAY
+        && column.converted_type() == ConvertedType::NONE
+        && column.logical_type_ref().is_none()
+}
+
+fn texts<T: ToString>(values: &[T]) -> Vec<String> {
+    values.iter().map(T::to_string).collect()
+}
+
+/// Calls `take` with the values of each row: none for an empty cell, and several for a list.
+fn each_row<T: DataType>(
+    mut reader: ColumnReaderImpl<T>,
+    column: &ColumnDescriptor,
+    mut take: impl FnMut(&[T::T]) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    loop {
+        let (mut defined, mut repeated, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        let (_, _, levels) =
+            reader.read_records(BATCH_ROWS, Some(&mut defined), Some(&mut repeated), &mut values)?;
+        if levels == 0 {
+            return Ok(());
+        }
+        let (mut start, mut end) = (0, 0);
+        for level in 0..levels {
+            end += usize::from(
+                defined
+                    .get(level)
+                    .is_none_or(|&depth| depth == column.max_def_level()),
+            );
+            if repeated.get(level + 1).is_none_or(|&depth| depth == 0) {
+                take(&values[start..end])?;
+                start = end;
+            }
+        }
+    }
+}
+
+struct Chunks(Arc<Blob>);
+
+impl Length for Chunks {
+    fn len(&self) -> u64 {
+        self.0.bytes
+    }
+}
+
+impl ChunkReader for Chunks {
+    type T = Reader;
+
+    /// The library reads only headers this way.
+    fn get_read(&self, start: u64) -> parquet::errors::Result<Reader> {
+        let mut reader = self.0.reader().in_small_blocks();
+        reader.seek(SeekFrom::Start(start))?;
+        Ok(reader)
+    }
+
+    fn get_bytes(&self, start: u64, length: usize) -> parquet::errors::Result<Bytes> {
+        Ok(self.0.part(start..start.saturating_add(length as u64))?.into())
+    }
+}

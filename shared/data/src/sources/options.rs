@@ -1,0 +1,93 @@
+//! What the user says about a source, and about the dataset that it becomes.
+
+use super::split::Split;
+use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::{Format, Size};
+use std::path::PathBuf;
+
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// A folder, a zip, tar or Parquet file, or the URL of either in an object store.
+    pub source: PathBuf,
+    /// Name of the dataset. If the name already exists, it is reassigned to the new dataset.
+    pub name: String,
+    /// Defaults to 256x256 for files, and for IDX to their own size rounded up to a multiple of 8.
+    pub size: Option<Size>,
+    /// By default, images are stretched, except that smaller IDX images get a border.
+    pub fit: Option<Fit>,
+    pub labels: Labels,
+    /// Whether to store only luma. Defaults to true for IDX and to false for files.
+    pub grey: Option<bool>,
+    /// Applies only to the splits that the source lacks.
+    pub split: Split,
+    /// Determines the order of the images, and hence which split each one goes to.
+    pub seed: u64,
+    /// Maximum number of images to import. It applies separately to the source's own
+    /// validation and test images.
+    pub limit: Option<u32>,
+    /// Names for classes that are numbers, lowest label first. Defaults to the labels as digits.
+    pub classes: Vec<String>,
+    /// File name prefix of the IDX dataset to import, if a folder holds several.
+    pub prefix: Option<String>,
+    /// Columns to make after the import.
+    pub columns: Vec<Format>,
+    /// Whether an unusable image fails the import instead of being left out.
+    pub refuse_bad: bool,
+    /// The dataset that the images are appended to; see [`Options::appending_to`].
+    pub continues: Option<Manifest>,
+}
+
+impl Options {
+    /// The options for images that continue a dataset. They get its shape, and those of no split are for training.
+    pub fn appending_to(self, dataset: Manifest) -> Options {
+        Options {
+            size: Some(dataset.size),
+            fit: Some(dataset.fit),
+            grey: Some(dataset.channels == 1),
+            split: Split {
+                train: 100,
+                validation: 0,
+                test: 0,
+            },
+            continues: Some(dataset),
+            ..self
+        }
+    }
+}
+
+/// Where the classes, splits and groups of a source are. Whatever is not given is worked out from the source. A column is named by
+/// its heading, or by its number from 1.
+#[derive(Clone, Debug, Default)]
+pub struct Labels {
+    /// The tables or COCO files to read, in the source or on this machine.
+    pub files: Vec<PathBuf>,
+    pub file_column: Option<String>,
+    /// One column with classes, or one for each class.
+    pub label_columns: Vec<String>,
+    /// `none` stands for no column.
+    pub split_column: Option<String>,
+    /// The values that mean training, validation and testing.
+    pub split_values: Vec<String>,
+    pub group_column: Option<String>,
+    /// The level of the class folders, from 1.
+    pub class_level: Option<u8>,
+    /// Whether COCO files give two corners of each box, instead of one corner and the sides.
+    pub corner_boxes: Option<bool>,
+}
+
+impl Labels {
+    /// The columns of classes, splits and groups that are named.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = &str> {
+        let splits = self.split_column.iter().filter(|name| *name != "none");
+        self.label_columns
+            .iter()
+            .chain(splits)
+            .chain(&self.group_column)
+            .map(String::as_str)
+    }
+
+    pub(crate) fn names_a_table(&self) -> bool {
+        !self.files.is_empty() || self.columns().next().is_some() || self.file_column.is_some()
+    }
+}

@@ -1,0 +1,182 @@
+//! Lists the files of a source, and sorts them by kind. Links are followed, and hidden files are ignored.
+
+mod disk;
+mod store;
+
+use super::blob::{Blob, Place, Store};
+use super::names::{ends_in, last, without_extension};
+use super::source::Part;
+use crate::files::image_file;
+use anyhow::ensure;
+use imgcalc_program::printable;
+use imgcalc_shared::dataset::Skipped;
+use std::path::Path;
+use std::sync::Arc;
+
+pub(crate) use disk::changed;
+
+/// Maximum number of files in a source, including the members and rows of its containers.
+pub(crate) const FILES_MAX: usize = 50_000_000;
+
+/// Extensions of the files that hold other files.
+pub(crate) const CONTAINERS: [&str; 8] = ["zip", "tar", "tgz", "tar.gz", "tar.zst", "tzst", "parquet", "pq"];
+
+/// Extensions of the files that may hold labels.
+pub(crate) const TEXTS: [&str; 14] = [
+    "csv", "tsv", "tab", "txt", "lst", "list", "json", "jsonl", "ndjson", "cls", "csv.gz", "tsv.gz",
+    "jsonl.gz", "txt.gz",
+];
+
+/// Files and folders that operating systems and other programs leave alongside images, in lower case.
+const CLUTTER: [&str; 8] = [
+    "__macosx",
+    "@eadir",
+    "#recycle",
+    "$recycle.bin",
+    "system volume information",
+    "lost+found",
+    "thumbs.db",
+    "desktop.ini",
+];
+
+/// A file of a source, or of one of its containers.
+#[derive(Clone)]
+pub(crate) struct Entry {
+    /// Its path below the source, which may lead through a container.
+    pub(crate) name: String,
+    /// Its path if all containers were unpacked, where that differs.
+    pub(crate) unpacked: Option<String>,
+    /// The split that the name of its container stands for.
+    pub(crate) part: Option<Part>,
+    pub(crate) blob: Blob,
+    /// Differs after the file has been changed.
+    pub(crate) changed: i128,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Scan {
+    /// Files that may be images, folder by folder.
+    pub(crate) images: Vec<Entry>,
+    /// Files that may hold labels.
+    pub(crate) texts: Vec<Entry>,
+    /// Zip, tar and Parquet files that have not been opened.
+    pub(crate) containers: Vec<Entry>,
+    /// Paths of all other files.
+    pub(crate) others: Vec<String>,
+    /// Names of the topmost folders without images.
+    pub(crate) empty: Vec<String>,
+    /// Files and links that cannot be used, with the reasons.
+    pub(crate) skipped: Vec<Skipped>,
+    /// Names that contain backslashes.
+    pub(crate) backslashes: Vec<String>,
+    /// Whether the source is one file, whose name then says nothing about its contents.
+    pub(crate) is_file: bool,
+    pub(crate) store: Option<Arc<Store>>,
+}
+
+impl Entry {
+    pub(crate) fn new(name: String, blob: Blob, changed: i128) -> Entry {
+        Entry {
+            name,
+            unpacked: None,
+            part: None,
+            blob,
+            changed,
+        }
+    }
+
+    pub(crate) fn path(&self) -> &str {
+        self.unpacked.as_ref().unwrap_or(&self.name)
+    }
+}
+
+impl Scan {
+    /// Lists a folder, a file, or a place in an object store. Bases are passed over, and so is the folder `written`.
+    pub(crate) fn of(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+        match source
+            .to_str()
+            .filter(|text| text.contains("://") && !source.exists())
+        {
+            Some(url) => store::list(url),
+            None => disk::list(source, written),
+        }
+    }
+
+    /// A file on this machine, under the name that it has among `known` if it is one of them.
+    pub(crate) fn file(path: &Path, known: &[Entry]) -> Option<Entry> {
+        let (metadata, whole) = (std::fs::metadata(path).ok()?, path.canonicalize().ok()?);
+        let is_it = |entry: &&Entry| matches!(&entry.blob.place, Place::File(own) if own.canonicalize().is_ok_and(|own| own == whole));
+        let name = printable(path.file_name()?.as_encoded_bytes());
+        let outside = metadata
+            .is_file()
+            .then(|| disk::entry(name, path.into(), &metadata));
+        known.iter().find(is_it).cloned().or(outside)
+    }
+
+    pub(crate) fn add(&mut self, entry: Entry) -> anyhow::Result<()> {
+        ensure!(
+            self.images.len() + self.texts.len() + self.others.len() + self.skipped.len() < FILES_MAX,
+            "it holds more than {FILES_MAX} files; import a part of it"
+        );
+        let is_text = ends_in(&entry.name, &TEXTS);
+        if ends_in(&entry.name, &CONTAINERS) {
+            self.containers.push(entry);
+        } else if is_text {
+            self.texts.push(entry);
+        } else if !may_be_image(&entry) {
+            self.others.push(entry.path().into());
+        } else if entry.blob.bytes == 0 {
+            self.skip(entry.name, "it is empty");
+        } else {
+            self.images.push(entry);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn skip(&mut self, name: String, reason: impl Into<String>) {
+        let reason = reason.into();
+        self.skipped.push(Skipped { name, reason });
+    }
+
+    /// The name of a file with this path. A backslash in its last component separates folders: Windows creates archives
+    /// that way, and some programs then unpack `cat\1.jpg` as a single file name.
+    pub(crate) fn name_of(&mut self, path: &[u8]) -> String {
+        let start = path
+            .iter()
+            .rposition(|&byte| byte == b'/')
+            .map_or(0, |slash| slash + 1);
+        let (folder, file) = path.split_at(start);
+        if file.contains(&b'\\') {
+            self.backslashes.push(printable(file));
+        }
+        let slashes = file.iter().map(|&byte| if byte == b'\\' { b'/' } else { byte });
+        printable(Vec::from_iter(folder.iter().copied().chain(slashes)))
+    }
+
+    /// Fails if the object store of the source has failed.
+    pub(crate) fn check_store(&self) -> anyhow::Result<()> {
+        let outage = self.store.as_ref().and_then(|store| store.outage.get());
+        outage.map_or(Ok(()), |failure| Err(failure.clone().into()))
+    }
+}
+
+/// Whether a component of a path is hidden, or was left by an operating system.
+pub(crate) fn is_clutter(name: &str) -> bool {
+    name.starts_with('.') || CLUTTER.iter().any(|clutter| clutter.eq_ignore_ascii_case(name))
+}
+
+/// Whether a file is named like an image or starts like one. If such a file is unusable, the decoder reports why.
+fn may_be_image(entry: &Entry) -> bool {
+    if ends_in(&entry.name, &image_file::EXTENSIONS) {
+        return true;
+    }
+    // Each look into a store takes a request.
+    let file = last(&entry.name);
+    if entry.blob.is_remote() && without_extension(file) != file {
+        return false;
+    }
+    !entry
+        .blob
+        .start(32)
+        .is_ok_and(|start| image::guess_format(&start).is_err())
+}

@@ -1,0 +1,137 @@
+//! Lists a folder or a file on this machine.
+
+use super::{Entry, Scan, is_clutter};
+use crate::files::local_files::entries;
+use crate::sources::blob::{Blob, Place};
+use anyhow::{Context, ensure};
+use imgcalc_program::{printable, printable_path};
+use std::fs::Metadata;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// Maximum number of folders. Links can make a small tree look endless.
+const FOLDERS_MAX: usize = 1_000_000;
+
+/// Identifies a file or folder, whatever path leads to it.
+type FileId = (u64, u64);
+
+struct Walk<'a> {
+    root: &'a Path,
+    /// The base that the import writes to.
+    written: Option<FileId>,
+    /// The folders from the root down to the current one.
+    above: Vec<FileId>,
+    folders: usize,
+    scan: Scan,
+}
+
+pub(super) fn list(root: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+    let metadata = std::fs::metadata(root).context("it cannot be read")?;
+    if !metadata.is_dir() {
+        ensure!(metadata.is_file(), "it is neither a folder nor a regular file");
+        let name = printable(root.file_name().unwrap_or_default().as_encoded_bytes());
+        let containers = vec![entry(name, root.into(), &metadata)];
+        return Ok(Scan {
+            containers,
+            is_file: true,
+            ..Scan::default()
+        });
+    }
+    let written = written.and_then(|path| std::fs::metadata(path).ok());
+    let mut walk = Walk {
+        root,
+        written: written.as_ref().map(file_id),
+        above: vec![file_id(&metadata)],
+        folders: 0,
+        scan: Scan::default(),
+    };
+    walk.enter(root)?;
+    Ok(walk.scan)
+}
+
+impl Walk<'_> {
+    fn enter(&mut self, folder: &Path) -> anyhow::Result<()> {
+        self.folders += 1;
+        ensure!(
+            self.folders <= FOLDERS_MAX,
+            "it holds more than {FOLDERS_MAX} folders, counting those that links lead to"
+        );
+        let filled = |scan: &Scan| scan.images.len() + scan.containers.len();
+        let (before, empty) = (filled(&self.scan), self.scan.empty.len());
+        for found in entries(folder)? {
+            let path = found.path();
+            if is_clutter(&found.file_name().to_string_lossy()) {
+                continue;
+            }
+            match std::fs::metadata(&path) {
+                Ok(metadata) if metadata.is_dir() => {
+                    let file_id = file_id(&metadata);
+                    if self.above.contains(&file_id) {
+                        self.skip(&path, "it is a link to a folder that holds it".into());
+                    } else if self.written != Some(file_id) && !is_base(&path) {
+                        self.above.push(file_id);
+                        self.enter(&path)?;
+                        self.above.pop();
+                    }
+                }
+                Ok(metadata) if metadata.is_file() => {
+                    let name = self
+                        .scan
+                        .name_of(below(self.root, &path).as_os_str().as_encoded_bytes());
+                    self.scan.add(entry(name, path, &metadata))?;
+                }
+                // Reading a pipe or a device would block forever.
+                Ok(_) => self.skip(&path, "it is not a regular file".into()),
+                Err(error) => self.skip(&path, why_unreadable(&path, &error)),
+            }
+        }
+        if filled(&self.scan) == before && folder != self.root {
+            self.scan.empty.truncate(empty);
+            self.scan.empty.push(printable_path(below(self.root, folder)));
+        }
+        Ok(())
+    }
+
+    fn skip(&mut self, path: &Path, reason: String) {
+        self.scan.skip(printable_path(below(self.root, path)), reason);
+    }
+}
+
+fn below<'a>(root: &Path, path: &'a Path) -> &'a Path {
+    path.strip_prefix(root).unwrap_or(path)
+}
+
+pub(super) fn entry(name: String, path: PathBuf, metadata: &Metadata) -> Entry {
+    let blob = Blob {
+        place: Place::File(path),
+        bytes: metadata.len(),
+    };
+    Entry::new(name, blob, changed(metadata))
+}
+
+/// Whether a folder is a base, whatever its name.
+fn is_base(folder: &Path) -> bool {
+    let datasets = folder.join("datasets");
+    datasets.join("objects").is_dir() || datasets.join("names").is_dir()
+}
+
+fn why_unreadable(path: &Path, error: &std::io::Error) -> String {
+    let Ok(target) = std::fs::read_link(path) else {
+        return error.to_string();
+    };
+    let target = printable_path(&target);
+    match error.kind() {
+        ErrorKind::NotFound => format!("it is a link to {target}, which does not exist"),
+        _ => format!("it is a link to {target}: {error}"),
+    }
+}
+
+fn file_id(metadata: &Metadata) -> FileId {
+    (metadata.dev(), metadata.ino())
+}
+
+/// Modification time of a file, in nanoseconds since 1970.
+pub(crate) fn changed(metadata: &Metadata) -> i128 {
+    i128::from(metadata.mtime()) * 1_000_000_000 + i128::from(metadata.mtime_nsec())
+}

@@ -1,0 +1,60 @@
+//! Reads text files in the encodings that spreadsheets and editors save.
+
+use super::names::ends_in;
+use super::note::Findings;
+use super::scan::Entry;
+use anyhow::{Context, anyhow, ensure};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use std::io::Read;
+
+pub(crate) fn read(file: &Entry, bytes_max: u64) -> anyhow::Result<(String, &'static Encoding)> {
+    let name = &file.name;
+    let mut bytes = file
+        .blob
+        .read(bytes_max)
+        .map_err(|why| anyhow!("{name} cannot be read: {why}"))?;
+    if ends_in(name, &["gz"]) {
+        let packed = std::mem::take(&mut bytes);
+        let mut stream = flate2::read::MultiGzDecoder::new(&packed[..]).take(bytes_max + 1);
+        stream
+            .read_to_end(&mut bytes)
+            .with_context(|| format!("{name} is damaged"))?;
+        ensure!(
+            bytes.len() as u64 <= bytes_max,
+            "{name} unpacks to more than the {bytes_max} bytes allowed"
+        );
+    }
+    ensure!(
+        !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"\xD0\xCF\x11\xE0"),
+        "{name} is a spreadsheet or an archive, whatever its name says; save it as CSV"
+    );
+    ensure!(
+        !bytes.starts_with(b"\xFF\xFE\0\0") && !bytes.starts_with(b"\0\0\xFE\xFF"),
+        "{name} is UTF-32; save it as UTF-8"
+    );
+    let encoding = match (Encoding::for_bom(&bytes), &bytes[..]) {
+        (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
+        (None, [0, 1..=255, 0, ..]) => UTF_16BE,
+        (Some((encoding, _)), _) => encoding,
+        (None, _) => match String::from_utf8(bytes) {
+            Ok(text) => return Ok((text, UTF_8)),
+            Err(error) => return Ok((WINDOWS_1252.decode(error.as_bytes()).0.into(), WINDOWS_1252)),
+        },
+    };
+    let (text, _, is_damaged) = encoding.decode(&bytes);
+    ensure!(
+        !is_damaged,
+        "{name} starts like {}, but is not valid; save it as UTF-8",
+        encoding.name()
+    );
+    Ok((text.into(), encoding))
+}
+
+/// Bytes do not show which legacy encoding they are in.
+pub(crate) fn note_guess(name: &str, encoding: &'static Encoding, findings: &mut Findings) {
+    if encoding == WINDOWS_1252 {
+        let what =
+            "files that are not UTF-8 and were read as Windows-1252; if names look wrong, save them as UTF-8";
+        findings.warnings.add(what, name);
+    }
+}
