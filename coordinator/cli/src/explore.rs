@@ -6,9 +6,10 @@ use anyhow::bail;
 use comfy_table::Table;
 use imgcalc_client::candidate;
 use imgcalc_client::limits::{LimitArgs, why_none_fits};
+use imgcalc_client::table::costs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
-use imgcalc_planning::explore::{Answer, Baseline, BucketFacts, Candidate, Query};
+use imgcalc_planning::explore::{Answer, BucketFacts, Candidate, Query};
 use imgcalc_program::{note, printable};
 
 /// Number of formats in a table, unless the user asks for another.
@@ -54,9 +55,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 
     let has_top5 = candidate::shows_top5(&view.build);
     if arguments.baselines {
-        return arguments
-            .output
-            .print(&answer.baselines, |all| baselines(all, has_top5));
+        return arguments.output.print(&answer.baselines, |_| {
+            output::render(&costs::baselines(&answer, has_top5))
+        });
     }
 
     let query = arguments.limits.query(&answer)?;
@@ -86,9 +87,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     found.truncate(arguments.limit.unwrap_or(usize::MAX));
     let values: Vec<_> = found.iter().map(|found| candidate::value(found)).collect();
-    arguments
-        .output
-        .print(&values, |_| table(&found, answer.measure(), has_top5))?;
+    arguments.output.print(&values, |_| {
+        output::render(&costs::formats(&answer, &found, has_top5))
+    })?;
     if found.len() < all && arguments.limit.is_none() {
         note!("`--limit {all}` also lists the other {}", all - found.len());
     }
@@ -173,57 +174,4 @@ fn buckets(facts: &[BucketFacts]) -> Table {
     };
     let headings = ">bucket | >from | >to | >formats | >trained | >in round | >refined in | >best measured | >interpolated";
     output::table(headings, facts.iter().enumerate().map(row))
-}
-
-fn baselines(all: &[Baseline], has_top5: bool) -> Table {
-    let row = |baseline: &Baseline| {
-        let parts = baseline.parts;
-        let cells = [
-            baseline.files.to_string(),
-            percent(baseline.accuracy),
-            units::measured(baseline.time_us, baseline.doubtful),
-            units::time(baseline.time_us_p95),
-            units::time(parts.read_us),
-            units::time(parts.decode_us),
-            units::time(parts.transfer_us),
-            units::time(parts.execute_us),
-            units::bytes(baseline.bytes),
-            baseline.energy_uj.map_or("not measured".into(), units::energy),
-        ];
-        cells
-            .into_iter()
-            .chain(has_top5.then(|| percent(baseline.top5_accuracy)))
-    };
-    let headings =
-        "files | >accuracy | >time | >p95 | >read | >decode | >transfer | >execute | >bytes | >energy";
-    let top5 = if has_top5 { " | >top-5" } else { "" };
-    output::table(&format!("{headings}{top5}"), all.iter().map(row))
-}
-
-fn table(found: &[&Candidate], measure: &str, has_top5: bool) -> Table {
-    let has_energy = found.iter().any(|candidate| candidate.energy_uj.is_some());
-    let row = |candidate: &&Candidate| {
-        let [accuracy, interval, known_by] = candidate::accuracy(candidate);
-        let energy = candidate.energy_uj.map_or("-".into(), units::energy);
-        let cells = [
-            candidate.format.to_string(),
-            accuracy,
-            interval,
-            known_by,
-            candidate.bucket.to_string(),
-            units::measured(candidate.time_us, candidate.doubtful),
-            units::time(candidate.time_us_p95),
-            units::time(candidate.latency_us),
-            units::bytes(candidate.bytes),
-            units::bytes(candidate.image_bytes),
-        ];
-        let top5 = has_top5.then(|| percent(candidate.top5_accuracy));
-        cells.into_iter().chain(has_energy.then_some(energy)).chain(top5)
-    };
-    let headings = format!(
-        "format | >{measure} | >95 % | basis | >bucket | >time | >p95 | >one image | >bytes | >as a file"
-    );
-    let energy = if has_energy { " | >energy" } else { "" };
-    let top5 = if has_top5 { " | >top-5" } else { "" };
-    output::table(&format!("{headings}{energy}{top5}"), found.iter().map(row))
 }

@@ -3,6 +3,7 @@
 use super::output;
 use super::trials::hours_words;
 use anyhow::Context;
+use imgcalc_client::table::nets;
 use imgcalc_client::units::{self, percent};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::{NetCandidate, NetSearchFacts, NetStatus};
@@ -34,26 +35,9 @@ pub(super) fn text(build: &Build, plan: &Plan) -> String {
         let by_status = facts.status(a).cmp(&facts.status(b));
         by_status.then(time(a).total_cmp(&time(b)))
     });
-    let ranked = facts
-        .ranked()
-        .into_iter()
-        .map(|(at, candidate, _)| (at, candidate));
-    let order: Vec<(usize, &NetCandidate)> = ranked.chain(rest).collect();
-    let row = |(at, candidate): &(usize, &NetCandidate)| {
-        [
-            at.to_string(),
-            facts.status(candidate).to_string(),
-            percent(candidate.accuracy),
-            candidate
-                .time_us
-                .map_or("-".into(), |time| units::measured(time, candidate.doubtful)),
-            units::count(candidate.parameters),
-            units::count(candidate.flops),
-            candidate.words(),
-        ]
-    };
-    let headings = ">net | state | >accuracy | >time | >parameters | >operations | description";
-    let table = output::first_rows(headings, order.iter().map(row));
+    let ranked = facts.ranked().into_iter().map(|(at, ..)| at);
+    let order = ranked.chain(rest.into_iter().map(|(at, _)| at));
+    let table = output::first_rows(nets::list(facts, order).without(&["why it was trained"]));
     output::sections([output::facts(summary), table])
 }
 

@@ -4,6 +4,7 @@
 //! through [`printable`] first.
 
 use comfy_table::{CellAlignment, ContentArrangement, Row, Table, presets};
+use imgcalc_client::table::Table as AnswerTable;
 use imgcalc_program::{note, printable, printable_json, printable_lines};
 use serde::Serialize;
 use std::fmt::Display;
@@ -102,13 +103,19 @@ pub(super) fn table<R: Into<Row>>(headings: &str, rows: impl IntoIterator<Item =
     plain(table)
 }
 
+/// Lays out one of the tables that the report and the page show too.
+pub(super) fn render(cells: &AnswerTable) -> Table {
+    table(&cells.heads.join(" | "), &cells.rows)
+}
+
 /// Maximum number of rows of a long list that `status` shows.
 const ROWS_MAX: usize = 20;
 
 /// A table of the first rows of a long list, followed by the number of rows left out.
-pub(super) fn first_rows<R: Into<Row>>(headings: &str, rows: impl ExactSizeIterator<Item = R>) -> String {
-    let more = rows.len().saturating_sub(ROWS_MAX);
-    let table = table(headings, rows.take(ROWS_MAX));
+pub(super) fn first_rows(mut cells: AnswerTable) -> String {
+    let more = cells.rows.len().saturating_sub(ROWS_MAX);
+    cells.rows.truncate(ROWS_MAX);
+    let table = render(&cells);
     match more {
         0 => table.to_string(),
         more => format!("{table}\nand {more} more: --json lists them all, and `imgcalc report` plots them"),

@@ -5,12 +5,13 @@ use super::{explore, lead, net_search, report, sensitivity};
 use anyhow::{bail, ensure};
 use imgcalc_client::candidate;
 use imgcalc_client::lead::Lead;
+use imgcalc_client::table::budgets;
 use imgcalc_client::target::Target;
-use imgcalc_client::units::{self, percent};
+use imgcalc_client::units::percent;
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Build, BuildId};
-use imgcalc_planning::explore::{Answer, Baseline, Recommendation};
+use imgcalc_planning::explore::{Answer, Recommendation};
 use imgcalc_planning::plan::Plan;
 use imgcalc_program::note;
 use serde_json::{Value, json};
@@ -135,15 +136,7 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
 
 fn text(view: &BuildView, answer: &Answer) -> String {
     let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
-    let reference = answer.reference();
-    let recommendations = recommendations.iter().map(|one| row(one, reference));
-    let baselines = answer.baselines.iter();
-    let baselines = baselines.map(|baseline| baseline_row(baseline, reference));
-    let measure = answer.measure();
-    let headings = format!(
-        "within | format | >{measure} | >95 % | basis | >time | >bytes | >as a file | >faster | >smaller | >as a file"
-    );
-    let table = output::table(&headings, recommendations.chain(baselines));
+    let table = output::render(&budgets::estimates(answer, &recommendations));
     let caption =
         "Estimates for other budgets. Bytes are per image in a dataset, and ratios are against JPEG.";
     let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
@@ -195,60 +188,4 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
         "for other budgets: imgcalc explore {build} {} --time \"2x fastest\"",
         target.flag()
     );
-}
-
-fn row(recommendation: &Recommendation, reference: Option<&Baseline>) -> Vec<String> {
-    let within = match (recommendation.query.time_us, recommendation.query.bytes) {
-        (Some(time), _) => units::budget(time, recommendation.time),
-        (_, Some(bytes)) => units::bytes(bytes),
-        _ => "any".into(),
-    };
-    let Some(best) = recommendation.best else {
-        return vec![within, "nothing fits".into()];
-    };
-    let [time, space, file] = ratios(reference, best.time_us, [best.bytes, best.image_bytes]);
-    let [accuracy, interval, known_by] = candidate::accuracy(best);
-    vec![
-        within,
-        best.format.to_string(),
-        accuracy,
-        interval,
-        known_by,
-        units::measured(best.time_us, best.doubtful),
-        units::bytes(best.bytes),
-        units::bytes(best.image_bytes),
-        time,
-        space,
-        file,
-    ]
-}
-
-/// How many times faster something is than the reference, and how many times smaller in a dataset and as a file.
-fn ratios(reference: Option<&Baseline>, time_us: f64, [bytes, file_bytes]: [f64; 2]) -> [String; 3] {
-    let ratios = reference.map(|jpeg| {
-        [
-            jpeg.time_us / time_us,
-            jpeg.bytes / bytes,
-            jpeg.bytes / file_bytes,
-        ]
-    });
-    ratios.map_or(["-"; 3].map(String::from), |ratios| {
-        ratios.map(|ratio| format!("{ratio:.1}×"))
-    })
-}
-
-fn baseline_row(baseline: &Baseline, reference: Option<&Baseline>) -> Vec<String> {
-    let [time, space, _] = ratios(reference, baseline.time_us, [baseline.bytes; 2]);
-    vec![
-        "baseline".into(),
-        baseline.files.to_string(),
-        percent(baseline.accuracy),
-        "-".into(),
-        baseline.accuracy.map_or("-", |_| "measured").into(),
-        units::measured(baseline.time_us, baseline.doubtful),
-        units::bytes(baseline.bytes),
-        String::new(),
-        time,
-        space,
-    ]
 }

@@ -1,6 +1,7 @@
 //! A search over hyper-parameters, as shown by `status` and `explain`.
 
 use super::output;
+use imgcalc_client::table::trials::{list, sparkline};
 use imgcalc_client::units::{self, percent};
 use imgcalc_planning::explore::{SearchFacts, TrialFacts, TrialStatus};
 use imgcalc_planning::plan::Plan;
@@ -36,18 +37,7 @@ pub(super) fn text(plan: &Plan) -> String {
     let mut trials: Vec<&TrialFacts> = facts.trials.iter().collect();
     let accuracy = |trial: &TrialFacts| trial.accuracy.unwrap_or(-1.0);
     trials.sort_by(|a, b| order(a).cmp(&order(b)).then(accuracy(b).total_cmp(&accuracy(a))));
-    let rows = trials.iter().map(|trial| {
-        [
-            trial.trial.0.to_string(),
-            trial.status.to_string(),
-            format!("{}/{}", trial.epochs, trial.until),
-            percent(trial.accuracy),
-            sparkline(trial),
-            trial.point.to_string(),
-        ]
-    });
-    let headings = ">trial | state | >epochs | >accuracy | curve | hyper-parameters";
-    let table = output::first_rows(headings, rows);
+    let table = output::first_rows(list(trials.into_iter()));
     output::sections([output::facts(summary), table])
 }
 
@@ -97,25 +87,6 @@ fn rung_words(facts: &SearchFacts) -> Option<String> {
     Some(format!("rungs: {}", rungs.join(", ")))
 }
 
-/// A learning curve in a few characters, scaled from its lowest to its highest accuracy.
-fn sparkline(trial: &TrialFacts) -> String {
-    const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-    const WIDTH: usize = 12;
-    let curve: Vec<f64> = trial.curve.iter().map(|point| point.accuracy).collect();
-    let every = curve.len().div_ceil(WIDTH).max(1);
-    let shown: Vec<f64> = curve
-        .chunks(every)
-        .filter_map(|chunk| chunk.last().copied())
-        .collect();
-    let low = shown.iter().copied().fold(f64::INFINITY, f64::min);
-    let high = shown.iter().copied().fold(f64::NEG_INFINITY, f64::max);
-    let bar = |value: f64| match high > low {
-        true => BARS[((value - low) / (high - low) * 7.0).round() as usize],
-        false => BARS[0],
-    };
-    shown.into_iter().map(bar).collect()
-}
-
 /// State, epochs, accuracy and learning curve of a trial.
 pub(super) fn standing_words(facts: &TrialFacts) -> String {
     let accuracy = match facts.accuracy {
@@ -129,39 +100,4 @@ pub(super) fn standing_words(facts: &TrialFacts) -> String {
         facts.until,
         sparkline(facts)
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use imgcalc_planning::search::{Point, TrialId};
-    use imgcalc_shared::task::EpochPoint;
-
-    #[test]
-    fn a_curve_is_scaled_to_its_range() {
-        let curve = |accuracies: &[f64]| TrialFacts {
-            trial: TrialId(0),
-            point: Point(Default::default()),
-            bracket: None,
-            status: TrialStatus::Done,
-            epochs: 0,
-            until: 0,
-            accuracy: None,
-            copied: Vec::new(),
-            curve: (1..)
-                .zip(accuracies)
-                .map(|(epoch, &accuracy)| EpochPoint {
-                    epoch,
-                    loss: 1.0,
-                    accuracy,
-                })
-                .collect(),
-            tasks: Vec::new(),
-        };
-        assert_eq!(sparkline(&curve(&[])), "");
-        assert_eq!(sparkline(&curve(&[0.5])), "▁");
-        assert_eq!(sparkline(&curve(&[0.1, 0.8, 0.5])), "▁█▅");
-        let many: Vec<f64> = (0..240).map(f64::from).collect();
-        assert_eq!(sparkline(&curve(&many)).chars().count(), 12);
-    }
 }

@@ -1,6 +1,6 @@
 //! A format with its cost and accuracy, as several subcommands show it.
 
-use crate::units::percent;
+use crate::units::{self, percent};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::explore::Candidate;
 use imgcalc_shared::detection::MeanPrecision;
@@ -70,10 +70,7 @@ pub fn value(candidate: &Candidate) -> CandidateRow {
 
 /// Accuracy, 95 % interval, and whether the accuracy was measured or predicted.
 pub fn accuracy(candidate: &Candidate) -> [String; 3] {
-    let interval = match (candidate.accuracy_low, candidate.accuracy_high) {
-        (Some(low), Some(high)) => format!("{:.1}–{:.1}", 100.0 * low, 100.0 * high),
-        _ => "-".into(),
-    };
+    let interval = units::interval(candidate.accuracy_low, candidate.accuracy_high);
     [percent(candidate.accuracy), interval, basis(candidate).into()]
 }
 

@@ -4,7 +4,7 @@
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
 //!   [`control`], [`refinement`], [`confirm`], [`classes`], [`earlier_class`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
-//!   [`lead`], [`units`].
+//!   [`lead`], [`table`], [`units`].
 //!
 //! Nothing here writes to stdout.
 
@@ -32,5 +32,6 @@ pub mod source;
 pub mod spec_file;
 pub mod status;
 pub mod submit;
+pub mod table;
 pub mod target;
 pub mod units;

@@ -157,6 +157,16 @@ pub fn percent(share: Option<f64>) -> String {
         .map_or("-".into(), |share| format!("{:.1} %", 100.0 * share))
 }
 
+/// Formats an interval of shares as percentages.
+pub fn interval(low: Option<f64>, high: Option<f64>) -> String {
+    match (low, high) {
+        (Some(low), Some(high)) if low.is_finite() && high.is_finite() => {
+            format!("{:.1}–{:.1} %", low * 100.0, high * 100.0)
+        }
+        _ => NONE.to_string(),
+    }
+}
+
 /// Formats a time in milliseconds since 1970.
 pub fn date(at_ms: u64) -> String {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string()

@@ -4,7 +4,7 @@ import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
 import { Lead } from './lead.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
-import { Action, bytes, Empty, energy, filesName, interval, percent, Table, time, Trouble } from './parts.js';
+import { Action, bytes, Empty, filesName, interval, percent, Table, time, Trouble } from './parts.js';
 import { Chart, Scatter } from './plot.js';
 import { html, useCallback, useMemo, useState } from './vendor.js';
 
@@ -68,15 +68,6 @@ function Sentence({ formats, at, reference }) {
     ${' '}<b>${compared(own.time, reference.time_us, 'faster', 'slower')}</b> and <b>${compared(own.bytes, reference.bytes, 'smaller', 'larger')}</b>
     ${' '}than ${filesName(reference.files)}${reference.accuracy == null ? '' : ` (accuracy ${percent(reference.accuracy)})`}.` : '.'}
   </p>`;
-}
-
-/** The accuracy and costs of every baseline. */
-function Baselines({ baselines }) {
-  const hasEnergy = baselines.some(one => one.energy_uj != null);
-  const row = one => [filesName(one.files), percent(one.accuracy), time(one.time_us) + (one.doubtful ? '?' : ''), bytes(one.bytes)]
-    .concat(hasEnergy ? [one.energy_uj == null ? '–' : energy(one.energy_uj)] : []);
-  const heads = ['files', '>accuracy', '>time', '>bytes'].concat(hasEnergy ? ['>energy'] : []);
-  return html`<${Table} caption="Baselines" shown heads=${heads} rows=${baselines.map(row)} />`;
 }
 
 /** One image shown three ways: the original, in a given format, and as JPEG. */
@@ -214,7 +205,7 @@ export function Explore({ id, build, reload, query }) {
     <section>
       <h2>What the best formats have in common</h2>
       <${Best} data=${best} pick=${pick} ranges=${ranges} setRanges=${select} />
-      ${data.baselines.length > 0 && html`<${Baselines} baselines=${data.baselines} />`}
+      ${data.baselines.length > 0 && html`<${Table} caption="Baselines" shown ...${data.baseline_table} />`}
       <p class="quiet">Times were measured on ${data.hardware}, in batches of ${data.batch}.
         ${!hasLimit('energy') && ' Energy was not measured, because the workers could not read their energy counters.'}
         ${formats.doubtful.includes(true) && ' A question mark means that other work was running, so the time may be too long.'}

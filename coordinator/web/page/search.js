@@ -2,7 +2,7 @@
 
 import { post } from './api.js';
 import { Parallel, selects, useAxes, written } from './parallel.js';
-import { Action, Empty, percent, Table, time } from './parts.js';
+import { Action, Empty, percent, Table } from './parts.js';
 import { Curves, DRAWN, Key } from './plot.js';
 import { html, useState } from './vendor.js';
 
@@ -26,11 +26,10 @@ function Extend({ id, what, limit, now, reload }) {
 
 function Trials({ search }) {
   const [picked, setPicked] = useState(null);
-  const more = [['state', row => row.status], ['>epochs', row => row.epochs]];
   return html`<section><h2>Hyper-parameters, on ${search.format}</h2>
     <p class="quiet">${search.count.toLocaleString()} trials, ${search.epochs_spent.toLocaleString()} epochs${search.is_over ? ', complete' : ''}.</p>
     ${search.rungs.length > 0 && html`<${Rungs} rungs=${search.rungs} picked=${picked} />`}
-    <${Compared} rows=${search.rows} count=${search.count} name=${row => `trial ${row.trial}`} more=${more} picked=${picked} setPicked=${setPicked} /></section>`;
+    <${Compared} rows=${search.rows} count=${search.count} table=${search.table} picked=${picked} setPicked=${setPicked} /></section>`;
 }
 
 /** For each rung, the trials that reached it, best first, with their accuracy there and whether they continued. */
@@ -55,14 +54,13 @@ function Rungs({ rungs, picked }) {
 
 function Nets({ nets }) {
   const [picked, setPicked] = useState(null);
-  const more = [['>time', row => (row.time_us == null ? '–' : time(row.time_us))], ['>parameters', row => row.parameters.toLocaleString()]];
   return html`<section><h2>Nets, on ${nets.format}</h2>
     <p class="quiet">${nets.measured.toLocaleString()} of ${nets.count.toLocaleString()} measured, ${nets.fit.toLocaleString()} fast enough${nets.is_over ? ', complete' : ''}.</p>
-    <${Compared} rows=${nets.rows} count=${nets.count} name=${row => `net ${row.number}`} more=${more} picked=${picked} setPicked=${setPicked} /></section>`;
+    <${Compared} rows=${nets.rows} count=${nets.count} table=${nets.table} picked=${picked} setPicked=${setPicked} /></section>`;
 }
 
-/** Curves, parallel coordinates and a table of the same rows, which are sorted by accuracy. */
-function Compared({ rows, count, name, more, picked, setPicked }) {
+/** Curves, parallel coordinates and a table of the same rows, which are sorted by accuracy. `table` has their cells, the name first. */
+function Compared({ rows, count, table, picked, setPicked }) {
   const [ranges, setRanges] = useState({});
   const names = [...new Set(rows.flatMap(row => Object.keys(row.point)))];
   const axes = useAxes(() => [
@@ -74,16 +72,16 @@ function Compared({ rows, count, name, more, picked, setPicked }) {
   const isSelected = selects(axes, ranges);
   const selected = rows.map((_, at) => at).filter(isSelected);
   const trained = selected.filter(at => rows[at].curve.length > 0).slice(0, DRAWN);
-  const lines = trained.map((row, at) => ({ at, title: name(rows[row]), points: rows[row].curve.map(point => [point.epoch, point.accuracy]) }));
-  const heads = ['name', ...names, ...more.map(([head]) => head), '>accuracy'];
+  const lines = trained.map((row, at) => ({ at, title: table.rows[row][0], points: rows[row].curve.map(point => [point.epoch, point.accuracy]) }));
+  const heads = [table.heads[0], ...names, ...table.heads.slice(1)];
   const cells = at => {
     const row = rows[at];
+    const [title, ...results] = table.rows[at];
     const line = trained.indexOf(at);
     return [
-      html`${line >= 0 && html`<${Key} at=${line} />`}<button type="button" class="link" aria-pressed=${at === chosen} onClick=${() => setPicked(row.number)}>${name(row)}</button>`,
+      html`${line >= 0 && html`<${Key} at=${line} />`}<button type="button" class="link" aria-pressed=${at === chosen} onClick=${() => setPicked(row.number)}>${title}</button>`,
       ...names.map(name => (name in row.point ? written(row.point[name]) : '–')),
-      ...more.map(([, of]) => of(row)),
-      percent(row.accuracy),
+      ...results,
     ];
   };
   const caption = selected.length < rows.length

@@ -47,7 +47,7 @@ use imgcalc_planning::explore::{Answer, BytesRead, Recommendation};
 use imgcalc_shared::task::{Codec, Encoding, Files};
 use scatter::CostAxis;
 pub(crate) use style::page_css;
-use text::{bytes, count, escape, number, percent, ratio};
+use text::{bytes, count, escape, number, percent};
 
 /// What a report shows in addition to the answer.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -108,7 +108,7 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
         bytes_read::tables(&facts.bytes),
         bars::figure(answer, &front),
         tables::baselines(answer, facts.has_top5),
-        tables::front(&front, facts.has_top5),
+        tables::front(answer, &front, facts.has_top5),
         tables::missing(&answer.missing),
     ];
     format!(
@@ -243,9 +243,4 @@ fn files_name(files: Files) -> String {
         1 => codec,
         divisor => format!("{codec}, {multiplier}/{divisor}"),
     }
-}
-
-/// The factor by which a format is cheaper than the baseline, as text.
-fn less(baseline: Option<f64>, own: f64) -> String {
-    baseline.map_or("–".to_string(), |baseline| ratio(baseline / own))
 }

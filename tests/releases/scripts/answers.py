@@ -20,6 +20,7 @@ VARYING = {
     " df": ("data_dir.bytes", "data_dir.parts"),
     " status stopped": ("seconds_left",),
     " /api/overview": ("place",),
+    "/ranked": ("baseline_table",),
     " /v2": ("version",),
 }
 # Processors differ in the last digits of a prediction, and sooner in those of a net's output.

@@ -4,8 +4,9 @@ mod course;
 
 use super::plot::{Area, Axis, Mark, Plot, Side, figure};
 use super::scale::Scale;
-use super::tables::table;
-use super::text::{count, escape, measured, percent, time, trimmed};
+use super::tables::render;
+use super::text::{count, escape, percent, time, trimmed};
+use imgcalc_client::table::nets;
 use imgcalc_planning::explore::{Answer, Candidate, NetCandidate, NetSearchFacts, NetStatus};
 use imgcalc_planning::spec::net_table;
 use std::collections::BTreeSet;
@@ -200,45 +201,11 @@ fn own<'a>(answer: &'a Answer, facts: &NetSearchFacts) -> Option<(&'a Candidate,
 
 /// A table of all trained nets.
 fn trained(facts: &NetSearchFacts) -> String {
-    let tested = facts
-        .candidates
-        .iter()
-        .any(|candidate| candidate.test_accuracy.is_some());
-    let row = |(rank, (at, candidate, accuracy)): (usize, (usize, &NetCandidate, f64))| {
-        let why = candidate
-            .reason
-            .as_ref()
-            .map_or(String::new(), |reason| reason.to_string());
-        let mut cells = vec![
-            rank.to_string(),
-            format!("net {at}"),
-            format!("<code>{}</code>", escape(&candidate.words())),
-            escape(&why),
-            count(candidate.parameters),
-            count(candidate.flops),
-            candidate
-                .time_us
-                .map_or("–".to_string(), |us| measured(us, candidate.doubtful)),
-            percent(accuracy),
-        ];
-        cells.extend(tested.then(|| candidate.test_accuracy.map_or("–".to_string(), percent)));
-        cells
-    };
-    let mut heads = vec![
-        "rank",
-        "net",
-        "description",
-        "why it was trained",
-        "parameters",
-        "operations",
-        "time",
-        "accuracy",
-    ];
-    heads.extend(tested.then_some("on test images"));
-    let rows = (1..).zip(facts.ranked()).map(row);
-    let note = "Stages are written as width, depth, kernel and, for blocks that expand, the expansion factor. Operations are counted per image \
-                in this format.";
-    table("Trained nets", &heads, 4, rows, note)
+    let ranked = facts.ranked().into_iter().map(|(at, ..)| at);
+    let cells = nets::list(facts, ranked).without(&["state"]);
+    let note = "Best first. Stages are written as width, depth, kernel and, for blocks that expand, the expansion factor. Operations are \
+                counted per image in this format.";
+    render("Trained nets", &cells, note)
 }
 
 /// A candidate in one line, for its tooltip.

@@ -3,9 +3,10 @@
 use super::plot::{Area, Mark, Plot, figure as section, nothing};
 use super::scale::Scale;
 use super::tables;
-use super::text::{bytes, escape, percent, ratio, time};
+use super::text::{escape, percent};
+use imgcalc_client::table::sensitivity;
 use imgcalc_planning::explore::Answer;
-use imgcalc_planning::sensitivity::{Estimate, PrimitiveFacts, SensitivityFacts};
+use imgcalc_planning::sensitivity::{Estimate, SensitivityFacts};
 
 const HEADING: &str = "What matters in a format";
 const ROW: f64 = 30.0;
@@ -45,7 +46,7 @@ pub(super) fn figures(answer: &Answer) -> String {
                 .join("\n")
         ),
     };
-    section(HEADING, &legend, &drawing(facts), &caption) + &levels(&facts.primitives) + &space
+    section(HEADING, &legend, &drawing(facts), &caption) + &numbers(facts) + &space
 }
 
 fn drawing(facts: &SensitivityFacts) -> String {
@@ -97,31 +98,9 @@ fn drawing(facts: &SensitivityFacts) -> String {
     plot.finish()
 }
 
-fn levels(primitives: &[PrimitiveFacts]) -> String {
-    let rows = primitives.iter().flat_map(|facts| {
-        facts.levels.iter().map(|level| {
-            vec![
-                facts.primitive.words().to_string(),
-                escape(&level.level),
-                percent(level.accuracy.value),
-                super::text::interval(level.accuracy.low, level.accuracy.high),
-                time(level.time_us),
-                bytes(level.bytes),
-            ]
-        })
-    });
-    let heads = ["primitive", "level", "accuracy", "95 % interval", "time", "bytes"];
-    let factors: Vec<String> = primitives
-        .iter()
-        .map(|facts| {
-            let [time, bytes] = [&facts.time, &facts.bytes].map(|effect| ratio(effect.size.value));
-            format!("{} {time} and {bytes}", facts.primitive.words())
-        })
-        .collect();
-    let note = format!(
-        "Means over all levels of the other primitives. Ratio of the costliest level to the cheapest, for time and \
-         for bytes: {}.",
-        factors.join(", ")
-    );
-    tables::table("Levels of each primitive", &heads, 2, rows, &note)
+fn numbers(facts: &SensitivityFacts) -> String {
+    let note = "On time and on bytes: the ratio of the costliest level to the cheapest.";
+    let effects = tables::render("Effects of each primitive", &sensitivity::effects(facts), note);
+    let note = "Means over all levels of the other primitives.";
+    effects + &tables::render("Levels of each primitive", &sensitivity::levels(facts), note)
 }

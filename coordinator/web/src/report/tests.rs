@@ -70,8 +70,9 @@ fn energy_and_top5_accuracy_are_shown_only_where_they_apply() {
         .unwrap()
         .plan
         .answer(&build);
-    let tables =
-        |answer: &Answer, top5| tables::front(&answer.front(), top5) + &tables::baselines(answer, top5);
+    let tables = |answer: &Answer, top5| {
+        tables::front(answer, &answer.front(), top5) + &tables::baselines(answer, top5)
+    };
     let without = tables(&answer, false);
     assert!(
         without.contains("Energy was not measured") && !without.contains("top-5"),
@@ -361,6 +362,7 @@ fn a_sensitivity_analysis_is_drawn_with_the_space_that_it_recommends() {
     for part in [
         "What matters in a format",
         "kept share and quantisation",
+        "Effects of each primitive",
         "Levels of each primitive",
         "<pre>[space]\n",
     ] {

@@ -1,7 +1,7 @@
 //! Formats numbers with units, and escapes external text for the page. Numbers that are not finite become a dash.
 
 use imgcalc_client::units::NONE;
-pub(crate) use imgcalc_client::units::{bytes, duration, energy, grouped as count, measured, time};
+pub(crate) use imgcalc_client::units::{bytes, duration, grouped as count, interval, time};
 
 /// Escapes text for an element or a quoted attribute. Line breaks and tabs become spaces. Other control
 /// characters, which XML forbids, become U+FFFD.
@@ -28,16 +28,6 @@ pub(super) fn percent(share: f64) -> String {
         format!("{:.1} %", share * 100.0)
     } else {
         NONE.to_string()
-    }
-}
-
-/// Formats an interval of shares as percentages.
-pub(super) fn interval(low: Option<f64>, high: Option<f64>) -> String {
-    match (low, high) {
-        (Some(low), Some(high)) if low.is_finite() && high.is_finite() => {
-            format!("{:.1}–{:.1} %", low * 100.0, high * 100.0)
-        }
-        _ => NONE.to_string(),
     }
 }
 

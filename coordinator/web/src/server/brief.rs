@@ -4,6 +4,7 @@ use super::gateway::{Found, Seen};
 use super::reply::{Answer, fields, json};
 use imgcalc_client::progress;
 use imgcalc_client::status::Headline;
+use imgcalc_client::table::{self, Table};
 use imgcalc_planning::explore::{NetSearchFacts, Scored, SearchFacts, TrialStatus};
 use imgcalc_planning::plan::Stage;
 use imgcalc_planning::search::{Budget, TrialId};
@@ -56,6 +57,8 @@ struct NetSearch {
     fit: usize,
     count: usize,
     rows: Vec<Row>,
+    /// The same rows as text.
+    table: Table,
 }
 
 #[derive(Serialize)]
@@ -65,6 +68,8 @@ struct TrialSearch {
     epochs_spent: u64,
     count: usize,
     rows: Vec<Row>,
+    /// The same rows as text.
+    table: Table,
     rungs: Vec<Rung>,
 }
 
@@ -137,24 +142,30 @@ fn stages(seen: &Seen) -> Vec<StageProgress> {
 }
 
 fn nets(nets: &NetSearchFacts) -> NetSearch {
+    let rows = best(&nets.candidates, |net| net.accuracy);
+    let cells = table::nets::list(nets, rows.iter().map(|row| row.number));
     NetSearch {
         format: nets.format,
         is_over: nets.is_over,
         measured: nets.measured,
         fit: nets.fit,
         count: nets.candidates.len(),
-        rows: best(&nets.candidates, |net| net.accuracy),
+        rows,
+        table: cells.without(&["description", "why it was trained"]),
     }
 }
 
 fn search(search: &SearchFacts) -> TrialSearch {
+    let rows = best(&search.trials, |trial| trial.accuracy);
+    let cells = table::trials::list(rows.iter().map(|row| &search.trials[row.number]));
     let levels = search.levels().into_iter().flatten();
     TrialSearch {
         format: search.format,
         is_over: search.is_over,
         epochs_spent: search.epochs_spent,
         count: search.trials.len(),
-        rows: best(&search.trials, |trial| trial.accuracy),
+        rows,
+        table: cells.without(&["curve", "hyper-parameters"]),
         rungs: levels.map(|epoch| rung(search, epoch)).collect(),
     }
 }

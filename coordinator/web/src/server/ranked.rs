@@ -5,6 +5,7 @@
 
 use super::gateway::Found;
 use super::reply::{Answer, json};
+use imgcalc_client::table::{Table, costs};
 use imgcalc_planning::explore::{Baseline, Candidate, Query};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Files;
@@ -18,6 +19,7 @@ struct Ranked<'a> {
     hardware: &'a str,
     batch: u32,
     baselines: &'a [Baseline],
+    baseline_table: Table,
     reference: Option<Files>,
     formats: Columns,
 }
@@ -46,6 +48,7 @@ pub(super) async fn get(Found(seen): Found) -> Answer {
         hardware: &answer.hardware,
         batch: answer.batch,
         baselines: &answer.baselines,
+        baseline_table: costs::baselines(answer, false).without(&costs::TIME_PARTS),
         reference: answer.reference().map(|reference| reference.files),
         formats: columns(&answer.within(Query::default())),
     })
