@@ -68,8 +68,9 @@ test: build-tests
 test-all: test setup-test-all
 	$(TESTS) --profile extended
 
-release-fixture: build
-	python3 -B tests/releases/scripts/record.py target/release
+release-fixture: python-release set-up-pytorch-cpu set-up-pretrained
+	PYTHONPATH="$(CURDIR)/.deps/pretrained:$(CURDIR)/.deps/onnxruntime:$(CURDIR)/.deps/python-release" \
+		.deps/pytorch-cpu/bin/python3 -B tests/releases/scripts/record.py target/release
 
 faults: build-tests
 	IMGCALC_FAULT_ROUNDS=$(or $(ROUNDS),10) $(NEXTEST) --profile long --no-capture extended::faults::

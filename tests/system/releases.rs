@@ -8,26 +8,75 @@ use serde_json::json;
 use std::process::Command;
 use std::time::Duration;
 
-/// Time limit for the checks of all releases together.
+/// Time limit for one part of all releases together.
 const PATIENCE: Duration = Duration::from_secs(1800);
 
-fn check(sandbox: &Sandbox, arguments: &[&str]) -> ProgramOutput {
-    let imgcalc = programs::program("imgcalc");
+fn plain_python() -> Command {
     let mut python = Command::new("python3");
+    python.arg("-B");
     python
-        .arg("-B")
+}
+
+/// A Python with PyTorch, ONNX and the package `imgcalc`. It caches its bytecode in `target`.
+fn full_python() -> Command {
+    let variables = programs::python_with_nets();
+    let [(_, interpreter), (_, packages), _] = &variables;
+    let packages = format!("{packages}:{}", root().join(".deps/python-package").display());
+    let mut python = Command::new(interpreter);
+    python
+        .envs(variables)
+        .env("PYTHONPATH", packages)
+        .env("OMP_NUM_THREADS", "1");
+    python
+}
+
+fn check(sandbox: &Sandbox, mut python: Command, arguments: &[&str]) -> ProgramOutput {
+    let imgcalc = programs::program("imgcalc");
+    python
         .arg(root().join("tests/releases/scripts/check.py"))
         .arg(imgcalc.parent().expect("the program is in a folder"))
         .env("TMPDIR", sandbox.path(""));
     programs::start(&mut sandbox.marked(python, arguments)).finish(PATIENCE)
 }
 
-#[test]
-fn the_promises_of_every_release_hold() {
+/// Checks one part of every release. The output must contain `summaries`, which shows that nothing was left out.
+fn assert_part_holds(python: Command, part: &str, summaries: &[&str]) {
     let sandbox = Sandbox::new();
-    let printed = check(&sandbox, &[]).ok().stdout;
-    assert!(printed.contains("af1066c7: "), "{printed}");
+    let printed = check(&sandbox, python, &["--only", part]).ok().stdout;
+    for summary in summaries {
+        assert!(printed.contains(summary), "no {summary:?} in\n{printed}");
+    }
     sandbox.assert_nothing_runs("the check");
+}
+
+#[test]
+fn released_answers_stay_the_same() {
+    assert_part_holds(plain_python(), "answers", &["af1066c7: ", "e82cca72: "]);
+}
+
+#[test]
+fn released_names_still_work() {
+    assert_part_holds(plain_python(), "surface", &["af1066c7: ", "e82cca72: "]);
+}
+
+#[test]
+fn released_builds_can_be_continued() {
+    assert_part_holds(plain_python(), "work", &["af1066c7: ", "e82cca72: "]);
+}
+
+#[test]
+fn released_designs_codebooks_and_sources_still_work() {
+    assert_part_holds(plain_python(), "design", &["e82cca72: 14 of 14 "]);
+}
+
+#[test]
+fn released_hub_nets_are_served_trained_and_exported() {
+    assert_part_holds(full_python(), "hub", &["e82cca72: 3 of 3 "]);
+}
+
+#[test]
+fn python_reads_released_files_columns_and_loader_states() {
+    assert_part_holds(full_python(), "python", &["e82cca72: 5 of 5 "]);
 }
 
 #[test]
@@ -71,7 +120,11 @@ fn a_changed_answer_and_a_name_that_is_gone_are_found() {
     std::fs::write(release.join("answers.jsonl"), answers.join("\n")).unwrap();
     std::fs::write(release.join("surface.txt"), gone.join("\n")).unwrap();
 
-    let output = check(&sandbox, &["changed", "--only=answers", "--only=surface"]);
+    let output = check(
+        &sandbox,
+        plain_python(),
+        &["changed", "--only=answers", "--only=surface"],
+    );
     let changed = [
         format!("[0].bytes is {bytes} instead of {}", bytes + 1),
         "[0].gone is gone".into(),

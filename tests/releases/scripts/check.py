@@ -7,21 +7,21 @@ import argparse
 import itertools
 import json
 import shutil
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+import extra
 import surface
 import work
-from answers import Asker
-from programs import NAMES, Broken, Programs, ensure
+from answers import Asker, ensure_kept
+from programs import NAMES, Broken, Programs, ensure, extract
 
 RELEASES = Path(__file__).resolve().parents[1]
 CHECKOUT = RELEASES.parents[1]
-PARTS = ("answers", "surface", "work")
+PARTS = ("answers", "surface", "work", *extra.PARTS)
 
 
 class Tally:
@@ -40,8 +40,7 @@ class Tally:
 
 def unpack(release: Path, folder: Path, root: Path) -> Programs:
     """Unpacks a fixture into `root`, for the programs in `folder`."""
-    root.mkdir()
-    subprocess.run(["tar", "--no-same-owner", "-xzf", release / "fixture.tar.gz", "-C", root], check=True)
+    extract(release / "fixture.tar.gz", root)
     programs = Programs(folder, root)
     # A copied directory never deletes earlier weights, so `gc` could not fail. In one that has just been stamped, the files count
     # as an original.
@@ -63,25 +62,42 @@ def check_answers(release: Path, programs: Programs, tally: Tally) -> None:
                 asker.check(question, answer)
 
 
-def check_surface(release: Path, programs: Programs, source: Path, tally: Tally) -> None:
+def check_surface(release: Path, programs: Programs, source: Path, tally: Tally, offered: set[str]) -> None:
+    """`offered` collects the lines that hold. Releases share most lines, and each needs only one try."""
     lines = (line.split(" ", 1) for line in (release / "surface.txt").read_text().splitlines())
     for kind, group in itertools.groupby(lines, lambda line: line[0]):
         with tally.promise(kind), ExitStack() as servers:
             _, has = surface.open_kind(kind, programs, source, servers)
             for _, name in group:
                 with tally.promise(f"{kind} {name}"):
-                    ensure(has(name), "it is gone")
+                    ensure(f"{kind} {name}" in offered or has(name), "it is gone")
+                    offered.add(f"{kind} {name}")
 
 
-def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...] = PARTS) -> bool:
+def check_extra(part: str, programs: Programs, tally: Tally) -> None:
+    expected = json.loads((programs.root / extra.EXPECTED).read_text())
+    unchecked = expected.keys() - {extra.name(probe) for probes in extra.PARTS.values() for probe in probes}
+    ensure(not unchecked, f"extra.PARTS has no probes for the recorded results {sorted(unchecked)}")
+    for probe, tolerance in extra.PARTS[part].items():
+        # A probe may be newer than the release.
+        if (name := extra.name(probe)) in expected:
+            with tally.promise(name):
+                ensure_kept(expected[name], extra.result(probe, programs), tolerance)
+
+
+def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...], offered: set[str]) -> bool:
     """Whether the programs in `folder` keep all promises. If not, the unpacked files are left for inspection."""
     tally, temporary = Tally(), Path(tempfile.mkdtemp(prefix="imgcalc-release-"))
     for part in parts:
+        if part in extra.PARTS:
+            if (release / extra.ARCHIVE).is_file():
+                check_extra(part, extra.unpack(release, part, folder, temporary / part), tally)
+            continue
         programs = unpack(release, folder, temporary / part)
         if part == "answers":
             check_answers(release, programs, tally)
         elif part == "surface":
-            check_surface(release, programs, source, tally)
+            check_surface(release, programs, source, tally, offered)
         else:
             for step in work.STEPS:
                 with tally.promise(step.__name__.replace("_", " ")):
@@ -92,6 +108,15 @@ def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...] = PA
     else:
         shutil.rmtree(temporary)
     return not tally.broken
+
+
+def possible_parts(releases: list[Path]) -> Iterator[str]:
+    """The parts that this Python can check. Says which others it leaves out."""
+    for part in PARTS:
+        if not (missing := extra.missing_packages(part)):
+            yield part
+        elif any((release / extra.ARCHIVE).is_file() for release in releases):
+            print(f"the part {part} is left out, because this Python lacks {' and '.join(missing)}")
 
 
 def programs_folder(text: str) -> Path:
@@ -115,8 +140,9 @@ def main() -> int:
     parser.add_argument("--only", choices=PARTS, action="append", help="check only this part; may be repeated")
     arguments = parser.parse_args()
     releases = arguments.releases or sorted(file.parent for file in RELEASES.glob("*/surface.txt"))
-    parts = tuple(part for part in PARTS if part in (arguments.only or PARTS))
-    held = [check(release, arguments.programs, arguments.source, parts) for release in releases]
+    parts = tuple(dict.fromkeys(arguments.only or possible_parts(releases)))
+    offered: set[str] = set()
+    held = [check(release, arguments.programs, arguments.source, parts, offered) for release in releases]
     return 0 if held and all(held) else 1
 
 

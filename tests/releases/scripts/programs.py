@@ -32,6 +32,12 @@ def ensure(holds: object, otherwise: str) -> None:
         raise Broken(otherwise)
 
 
+def extract(archive: Path, root: Path, *members: str) -> None:
+    """Unpacks an archive, or only these members, into a new folder."""
+    root.mkdir()
+    subprocess.run(["tar", "--no-same-owner", "-xzf", archive, "-C", root, *members], check=True)
+
+
 def wait_for(what: str, process: subprocess.Popen[bytes], look: Callable[[], Found | None]) -> Found:
     """Looks until something is found, but only while the process runs."""
     deadline = time.monotonic() + PATIENCE_SECONDS

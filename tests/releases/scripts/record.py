@@ -10,12 +10,14 @@ import tempfile
 from pathlib import Path
 
 import contents
+import extra
+import extra_contents
 import surface
 from answers import Asker, questions
-from check import CHECKOUT, RELEASES, check, programs_folder, unpack
-from programs import Broken, Programs, ensure
+from check import CHECKOUT, PARTS, RELEASES, check, programs_folder, unpack
+from programs import Broken, Programs, ensure, extract
 
-ARCHIVE_BYTES_MAX = 600_000
+ARCHIVE_BYTES_MAX = {"fixture.tar.gz": 600_000, extra.ARCHIVE: 1_200_000}
 # `df` and `gc` treat recent files differently, so all files are old from the start.
 MODIFIED_SECONDS = 1_600_000_000
 
@@ -39,7 +41,23 @@ def pack(root: Path, archive: Path, forbidden: list[Path]) -> None:
         for entry in sorted(root.iterdir()):
             packed.add(entry, entry.name, filter=anonymous)
     size = archive.stat().st_size
-    ensure(size <= ARCHIVE_BYTES_MAX, f"the archive has {size} bytes; at most {ARCHIVE_BYTES_MAX}: shrink the builds in specs.py")
+    limit = ARCHIVE_BYTES_MAX[archive.name]
+    ensure(size <= limit, f"{archive.name} has {size} bytes; at most {limit}: shrink its builds or datasets")
+
+
+def record_extra(release: Path, folder: Path, temporary: Path) -> None:
+    written = temporary / "extra"
+    forbidden = [temporary, CHECKOUT, folder.resolve()]
+    extract(extra_contents.INPUTS_ARCHIVE, written, *extra_contents.INPUTS)
+    extra_contents.write(extra.programs_in(folder, written))
+    # The probes change their files, so they run on unpacked copies, as in a check.
+    pack(written, release / extra.ARCHIVE, forbidden)
+    expected = {}
+    for part, probes in extra.PARTS.items():
+        programs = extra.unpack(release, part, folder, temporary / part)
+        expected |= {extra.name(probe): extra.result(probe, programs) for probe in probes}
+    (written / extra.EXPECTED).write_text(json.dumps(expected))
+    pack(written, release / extra.ARCHIVE, forbidden)
 
 
 def record(folder: Path, commit: str, temporary: Path) -> Path:
@@ -47,6 +65,8 @@ def record(folder: Path, commit: str, temporary: Path) -> Path:
     ensure(not (RELEASES / name).exists(), f"{RELEASES / name} exists; a release is recorded only once")
     changed = git("diff", "--name-only", commit, "--", ".", ":!tests", ":!Makefile", ":!.config")
     ensure(not changed, f"these files differ from {name}; commit them first:\n{changed}")
+    missing = sorted({package for part in PARTS for package in extra.missing_packages(part)})
+    ensure(not missing, f"this Python lacks {', '.join(missing)}; use `make release-fixture`")
     release, written = temporary / name, temporary / "written"
     release.mkdir()
     written.mkdir()
@@ -62,7 +82,10 @@ def record(folder: Path, commit: str, temporary: Path) -> Path:
     (release / "answers.jsonl").write_text("\n".join(answers) + "\n")
     (release / "surface.txt").write_text("\n".join(surface.record(programs, CHECKOUT)) + "\n")
 
-    ensure(check(release, folder, CHECKOUT), "the programs fail the check of their own fixture")
+    print("recording a design, a Hub net and the loader", flush=True)
+    record_extra(release, folder, temporary)
+
+    ensure(check(release, folder, CHECKOUT, PARTS, set()), "the programs fail the check of their own fixture")
     return Path(shutil.move(release, RELEASES / name))
 
 
