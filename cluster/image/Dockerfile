@@ -4,6 +4,7 @@
 # With `--build-arg INDEX=https://download.pytorch.org/whl/cpu` it leaves out the libraries for GPUs, which take 5 GB.
 # With `--build-arg INDEX=https://download.pytorch.org/whl/cu126` it runs on drivers before 580, and on a V100 or P100.
 # With `--build-arg RUNTIME=onnxruntime-gpu` the host can serve on a GPU too, with the default INDEX.
+# With `--build-arg IMGCALC_COMMIT=$(git rev-parse --short=8 HEAD)` the programs name their commit; the build sees no .git.
 
 FROM python:3.11-slim-bookworm AS torch
 ARG INDEX=https://pypi.org/simple
@@ -21,6 +22,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends g++ make
 ENV IMGCALC_TORCH=/usr/local/lib/python3.11/site-packages/torch
 WORKDIR /source
 COPY . .
+ARG IMGCALC_COMMIT=""
 RUN make build
 
 FROM torch

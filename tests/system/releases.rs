@@ -80,6 +80,17 @@ fn python_reads_released_files_columns_and_loader_states() {
 }
 
 #[test]
+fn every_program_names_its_version_and_commit() {
+    for name in ["imgcalc", "imgcalc-worker", "imgcalc-host"] {
+        let printed = programs::run(Command::new(programs::program(name)).arg("--version"))
+            .ok()
+            .stdout;
+        let start = format!("{name} {} (commit ", env!("CARGO_PKG_VERSION"));
+        assert!(printed.starts_with(&start), "{printed}");
+    }
+}
+
+#[test]
 fn a_changed_answer_and_a_name_that_is_gone_are_found() {
     let sandbox = Sandbox::new();
     releases::unpack("af1066c7", &sandbox.path(""));

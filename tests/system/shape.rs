@@ -8,10 +8,11 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 19] = [
+const ARROWS: [(&str, &str); 20] = [
     ("shared", ""),
     ("shared/codec", "shared"),
     ("shared/program", "shared"),
+    ("shared/version", ""),
     ("shared/data", "shared codec program"),
     ("shared/bindings/c", "shared codec"),
     ("shared/bindings/python", "shared codec data"),
@@ -30,11 +31,11 @@ const ARROWS: [(&str, &str); 19] = [
     ),
     (
         "coordinator/cli",
-        "shared codec program data proto cluster planning coordinator client web",
+        "shared codec program data proto cluster planning coordinator client web version",
     ),
     ("worker/engine", "shared codec"),
-    ("worker", "shared codec program data proto engine host"),
-    ("worker/host", "shared codec program proto"),
+    ("worker", "shared codec program data proto engine host version"),
+    ("worker/host", "shared codec program proto version"),
     ("tests", "shared codec proto planning cluster"),
     ("tests/bench", ""),
 ];

@@ -27,7 +27,7 @@ const TOOLS: [&str; 6] = ["data", "nets", "weights", "encode", "decode", "inspec
 /// Runs the tasks assigned by Image Calculator's coordinators: columns, profiles and trainings.
 #[derive(Debug, Parser)]
 #[command(
-    version,
+    version = imgcalc_version::VERSION,
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true
 )]

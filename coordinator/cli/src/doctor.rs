@@ -76,11 +76,7 @@ pub(super) async fn run(arguments: Args, target: anyhow::Result<Target>) -> anyh
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     report.add(
         "imgcalc",
-        Ok(format!(
-            "{} on Linux {}",
-            env!("CARGO_PKG_VERSION"),
-            kernel.trim()
-        )),
+        Ok(format!("{} on Linux {}", imgcalc_version::VERSION, kernel.trim())),
     );
     if let Ok(driver) = std::fs::read_to_string("/proc/driver/nvidia/version") {
         report.add("driver", Ok(driver.lines().next().unwrap_or_default().into()));

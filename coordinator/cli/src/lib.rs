@@ -64,7 +64,8 @@ use tokio::task::block_in_place;
 
 /// Finds the storage format that gives an image-AI task the best accuracy for its inference time and size.
 #[derive(Debug, Parser)]
-#[command(name = "imgcalc", version, arg_required_else_help = true, help_template = help::template())]
+#[command(name = "imgcalc", version = imgcalc_version::VERSION)]
+#[command(arg_required_else_help = true, help_template = help::template())]
 pub struct Cli {
     #[command(flatten)]
     target: TargetArgs,

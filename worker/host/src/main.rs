@@ -28,7 +28,7 @@ const LAST_REQUESTS: Duration = Duration::from_secs(30);
 ///
 /// For a quick test: curl --data-binary @photo.jpg http://127.0.0.1:8000/v2/models/NAME/classify
 #[derive(Debug, Parser)]
-#[command(name = "imgcalc-host", version)]
+#[command(name = "imgcalc-host", version = imgcalc_version::VERSION)]
 struct Cli {
     /// Packages written by `imgcalc deploy`. Each is served under the name of its build. A package that is replaced is
     /// reloaded without interruption.
