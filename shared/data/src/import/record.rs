@@ -25,6 +25,8 @@ const WHAT: &str = "imgcalc-import";
 const VERSION: u32 = 1;
 /// Names the order of the images. Row groups that were written in another order cannot be continued.
 const ORDER: &str = "interleaved";
+/// The first release that decodes and scales as this one does. Its row groups can be continued.
+const DECODERS: &str = "0.1.0";
 /// Maximum size of a record, in bytes: enough for a row group's worth of left-out images with their reasons.
 const RECORD_BYTES_MAX: u64 = 256 << 20;
 
@@ -60,9 +62,8 @@ pub(super) struct Records {
 impl Records {
     /// The records for this source and these options.
     pub(super) fn of(source: &Source, shape: Shape, row_group: u32, options: &Options) -> Records {
-        let program = env!("CARGO_PKG_VERSION");
         let inputs = (
-            program,
+            DECODERS,
             source.listing,
             shape.size,
             shape.fit,
