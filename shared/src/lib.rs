@@ -23,6 +23,7 @@ pub mod detection;
 
 pub mod dataset;
 
+pub mod random;
 pub mod training;
 
 pub mod net;

@@ -20,9 +20,9 @@ mod tests;
 
 use crate::data::{Blocks, Planes, check_shape};
 use crate::measure::times;
-use crate::random::Random;
 use crate::{EngineError, device};
 use draw::{Draw, Ranges};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{Augment, Grid, InputShape};
 use std::time::Duration;
 use tch::{Device, Kind, Tensor};

@@ -18,7 +18,6 @@ mod net;
 mod optimizer;
 mod package;
 mod proxies;
-mod random;
 mod schedule;
 mod shared_net;
 mod steps;

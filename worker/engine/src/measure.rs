@@ -2,9 +2,9 @@
 
 use crate::data::{Blocks, Input, Standardisation, upload};
 use crate::net::{Definition, Network, Pass};
-use crate::random::Random;
 use crate::transfer::upload_slice;
 use crate::{EngineError, device};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Representation};
 use std::time::{Duration, Instant};
 use tch::{Kind, Tensor};

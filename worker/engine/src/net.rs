@@ -14,10 +14,10 @@ mod trial;
 
 use crate::EngineError;
 use crate::detector::Detector;
-use crate::random::Random;
 pub use definition::Definition;
 pub(crate) use graph::{Graph, Pass};
 use imgcalc_shared::net::{self, Layer, Role, Variable};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Net};
 use script::Script;
 use std::cell::Cell;
@@ -263,7 +263,7 @@ pub(crate) fn seeded(variable: &Variable, seed: u64) -> Vec<f32> {
     match variable.role {
         Role::Constant(value) | Role::Buffer(value) => vec![value; len],
         Role::Uniform(bound) => (0..len).map(|_| random.symmetric(bound) as f32).collect(),
-        Role::Normal(deviation) => (0..len).map(|_| (random.normal() * deviation) as f32).collect(),
+        Role::Normal(deviation) => random.normals(len, deviation),
     }
 }
 

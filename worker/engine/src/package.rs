@@ -99,10 +99,10 @@ mod tests {
     use super::*;
     use crate::data::Standardisation;
     use crate::net::Network;
-    use crate::random::Random;
     use crate::weights;
     use imgcalc_shared::digest::Digest;
     use imgcalc_shared::format::Size;
+    use imgcalc_shared::random::Random;
     use imgcalc_shared::task::TaskId;
     use imgcalc_shared::training::{Normalisation, Representation};
     use std::path::Path;

@@ -7,8 +7,8 @@ pub use table::TableLearner;
 use crate::data::{Blocks, Input, Planes, Standardisation};
 use crate::evaluate::{ALL, for_each_batch};
 use crate::net::{Definition, Network, Pass};
-use crate::random::Random;
 use crate::{EngineError, device, weights};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Representation};
 use tch::{Device, Kind, Tensor};
 

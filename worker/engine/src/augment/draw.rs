@@ -1,6 +1,6 @@
 //! Random draws for each image, made on the CPU.
 
-use crate::random::Random;
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{Augment, Grid};
 
 /// Distance from black to white in pixel values.

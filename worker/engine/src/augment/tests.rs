@@ -4,7 +4,7 @@ use super::draw::{Draw, Ranges, Window};
 use super::{Augmenter, Layout, augment_times};
 use crate::EngineError;
 use crate::data::{Blocks, Planes};
-use crate::random::Random;
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{Augment, Grid, InputShape};
 use std::collections::BTreeSet;
 use tch::{Device, Kind, Tensor};

@@ -9,7 +9,7 @@
 //! The order depends only on the seed, the epoch, the images and the window size, never on a worker's memory: the same
 //! training has the same order on every worker.
 
-use crate::random::Random;
+use imgcalc_shared::random::Random;
 use std::ops::Range;
 
 #[derive(Debug, PartialEq)]

@@ -3,10 +3,10 @@
 use super::{BOX_FACTORS, Detector, PROPOSER_FACTORS, Proposed, boxes, mask_logits};
 use crate::EngineError;
 use crate::net::Graph;
-use crate::random::Random;
 use crate::transfer::Upload;
 use imgcalc_shared::detection::{Edges, Instance};
 use imgcalc_shared::net::Heads;
+use imgcalc_shared::random::Random;
 use tch::{Kind, Reduction, Tensor};
 
 /// A box is an example of an object if their intersection over union is at least this. The paper asks 0.7 of anchors,

@@ -1,9 +1,9 @@
 //! The forward pass of a net: its layers, bound to views of a network's variables.
 
 use crate::EngineError;
-use crate::random::Random;
 use crate::transfer::Upload;
 use imgcalc_shared::net::{Activation, Layer, Window};
+use imgcalc_shared::random::Random;
 use std::collections::BTreeMap;
 use tch::{TchError, Tensor};
 

@@ -3,8 +3,8 @@
 
 use super::{Network, Values, len, numbers};
 use crate::net::Pass;
-use crate::random::Random;
 use imgcalc_shared::net::{self, Layer, Role, Variable};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::Net;
 use serde::Deserialize;
 use std::collections::BTreeMap;

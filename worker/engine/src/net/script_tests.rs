@@ -3,7 +3,7 @@
 
 use super::{Definition, Network, Pass, ScriptCheck, Values, numbers};
 use crate::EngineError;
-use crate::random::Random;
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::InputShape;
 use serde::Deserialize;
 use std::collections::BTreeMap;

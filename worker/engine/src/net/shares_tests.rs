@@ -1,7 +1,7 @@
 use super::*;
-use crate::random::Random;
 use imgcalc_planning::search::{NetName, NetSpace};
 use imgcalc_shared::net::{NetError, Shares, shared_name};
+use imgcalc_shared::random::Random;
 
 const SHAPE: InputShape = InputShape {
     channels: 3,

@@ -2,8 +2,8 @@
 
 use super::graph::Pass;
 use super::{Body, Definition, Network, script};
-use crate::random::Random;
 use crate::{EngineError, device};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Normalisation};
 use tch::{Kind, Reduction, Tensor};
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::net::{Definition, Pass};
-use crate::random::Random;
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Net};
 use tch::nn::{self, OptimizerConfig};
 use tch::{Device, Kind};

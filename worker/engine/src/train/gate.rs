@@ -6,9 +6,9 @@
 
 use crate::data::Standardisation;
 use crate::net::Values;
-use crate::random::Random;
 use crate::transfer::Upload;
 use crate::{EngineError, container, device};
+use imgcalc_shared::random::Random;
 use tch::{Device, Kind, Tensor};
 
 /// Name of the logits in a checkpoint.

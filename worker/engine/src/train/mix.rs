@@ -3,7 +3,7 @@
 use crate::EngineError;
 use crate::augment::Augmenter;
 use crate::data::{Blocks, Input, Mix, Standardisation, upload};
-use crate::random::Random;
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{Hyper, Representation};
 use std::sync::Arc;
 use tch::{Device, Kind, Tensor};

@@ -8,8 +8,8 @@
 
 use crate::EngineError;
 use crate::net::{Network, Pass};
-use crate::random::Random;
 use imgcalc_shared::net::{NETS_PER_STEP, Shares};
+use imgcalc_shared::random::Random;
 use tch::{Kind, Tensor};
 
 /// Trains additional nets alongside the largest one.

@@ -3,8 +3,8 @@
 use super::Run;
 use crate::device::{Bfloat16, Tf32};
 use crate::net::Pass;
-use crate::random::Random;
 use crate::{EngineError, schedule};
+use imgcalc_shared::random::Random;
 use imgcalc_shared::training::Precision;
 use std::ops::Range;
 use tch::{Kind, Tensor};

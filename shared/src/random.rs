@@ -5,7 +5,8 @@ use blake3::{Hasher, OutputReader};
 
 const BUFFER_BYTES: usize = 1024;
 
-pub(crate) struct Random {
+/// A stream from which a training draws its weights, its order and its augmentations.
+pub struct Random {
     reader: OutputReader,
     buffer: [u8; BUFFER_BYTES],
     used: usize,
@@ -15,7 +16,7 @@ pub(crate) struct Random {
 
 impl Random {
     /// The stream for a seed and a purpose, such as the weights of one layer or the order of one epoch.
-    pub(crate) fn new(seed: u64, purpose: &str) -> Self {
+    pub fn new(seed: u64, purpose: &str) -> Self {
         let mut hasher = Hasher::new_derive_key("imgcalc engine 1 random numbers");
         hasher.update(&seed.to_le_bytes());
         hasher.update(purpose.as_bytes());
@@ -28,7 +29,8 @@ impl Random {
     }
 
     /// Uniform over all values.
-    pub(crate) fn next(&mut self) -> u64 {
+    #[allow(clippy::should_implement_trait, reason = "the stream never ends")]
+    pub fn next(&mut self) -> u64 {
         if self.used == BUFFER_BYTES {
             self.reader.fill(&mut self.buffer);
             self.used = 0;
@@ -45,12 +47,12 @@ impl Random {
     }
 
     /// Uniform in [-bound, bound).
-    pub(crate) fn symmetric(&mut self, bound: f64) -> f64 {
+    pub fn symmetric(&mut self, bound: f64) -> f64 {
         (2.0 * self.unit() - 1.0) * bound
     }
 
     /// Normally distributed around 0 with standard deviation 1 (Marsaglia's polar method).
-    pub(crate) fn normal(&mut self) -> f64 {
+    pub fn normal(&mut self) -> f64 {
         if let Some(spare) = self.spare.take() {
             return spare;
         }
@@ -65,15 +67,20 @@ impl Random {
         }
     }
 
+    /// The initial weights of a layer: n normal draws with this standard deviation.
+    pub fn normals(&mut self, n: usize, deviation: f64) -> Vec<f32> {
+        (0..n).map(|_| (self.normal() * deviation) as f32).collect()
+    }
+
     /// Dropout factors for n values: 0 for a dropped value, otherwise 1 ÷ (1 − `drop`), which preserves the mean.
-    pub(crate) fn dropout_factors(&mut self, n: usize, drop: f64) -> Vec<f32> {
+    pub fn dropout_factors(&mut self, n: usize, drop: f64) -> Vec<f32> {
         let kept = (1.0 / (1.0 - drop)) as f32;
         let draw = |_| if self.unit() < drop { 0.0 } else { kept };
         (0..n).map(draw).collect()
     }
 
     /// Uniform in 0..n without bias: draws in the final, incomplete block of n values are rejected.
-    pub(crate) fn below(&mut self, n: u64) -> u64 {
+    pub fn below(&mut self, n: u64) -> u64 {
         let whole = u64::MAX - u64::MAX % n;
         loop {
             let draw = self.next();
@@ -84,7 +91,7 @@ impl Random {
     }
 
     /// The numbers 0..n in random order (Fisher–Yates shuffle).
-    pub(crate) fn permutation(&mut self, n: usize) -> Vec<i64> {
+    pub fn permutation(&mut self, n: usize) -> Vec<i64> {
         let mut order: Vec<i64> = (0..n as i64).collect();
         for last in (1..n).rev() {
             order.swap(last, self.below(last as u64 + 1) as usize);
@@ -96,7 +103,16 @@ impl Random {
 /// Natural logarithm of a positive, normal number. Uses only basic arithmetic, because maths libraries differ in the
 /// last bits of the result.
 fn ln(x: f64) -> f64 {
-    const TERMS: u32 = 12;
+    const TERMS: usize = 12;
+    const FACTORS: [f64; TERMS] = {
+        let mut factors = [0.0; TERMS];
+        let mut term = 0;
+        while term < TERMS {
+            factors[term] = 1.0 / (2 * term + 1) as f64;
+            term += 1;
+        }
+        factors
+    };
     let bits = x.to_bits();
     let mantissa = f64::from_bits(bits & ((1 << 52) - 1) | 1023 << 52);
     let exponent = (bits >> 52) as f64 - 1023.0;
@@ -107,11 +123,11 @@ fn ln(x: f64) -> f64 {
         (mantissa, exponent)
     };
     let s = (mantissa - 1.0) / (mantissa + 1.0);
-    // An iterator would be slow in unoptimised builds, whose tests draw hundreds of millions of weights.
-    let (mut series, mut term) = (0.0, TERMS);
+    let mut series = 0.0;
+    let mut term = TERMS;
     while term > 0 {
         term -= 1;
-        series = series * s * s + 1.0 / f64::from(2 * term + 1);
+        series = series * s * s + FACTORS[term];
     }
     exponent * std::f64::consts::LN_2 + 2.0 * s * series
 }
