@@ -244,7 +244,7 @@ fn main() -> ExitCode {
     let cli: Cli = imgcalc_program::arguments::parse();
     logging::init("info");
     match run(cli) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => imgcalc_engine::exit(0),
         Err(error) => {
             logging::fatal(error);
             ExitCode::FAILURE

@@ -17,6 +17,7 @@ pub(super) fn name() -> String {
 
 /// The hardware class, as printed by the program's `hardware` subcommand. If the agent itself queried the
 /// GPU, it would keep some of the GPU's memory in use. `gpus` limits which GPUs the program sees.
+/// If no GPU can be used, the program is not started.
 pub(super) async fn hardware(
     program: &Path,
     device: Device,
@@ -24,6 +25,11 @@ pub(super) async fn hardware(
     devices: u16,
     gpus: Option<&str>,
 ) -> std::io::Result<String> {
+    if device == Device::Cpu
+        || device == Device::Auto && std::env::var_os(gpus::VISIBLE).is_some_and(|visible| visible.is_empty())
+    {
+        return crate::hardware::class(None, threads, devices).map_err(std::io::Error::other);
+    }
     let output = Command::new(program)
         .args(["hardware", "--threads", &threads.to_string()])
         .args(["--device", device.name()])
