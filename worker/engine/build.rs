@@ -29,6 +29,10 @@ fn main() {
     };
     // The real folder, not the one with links to its files: libtorch looks for other libraries next to itself.
     println!("cargo:rustc-link-arg=-Wl,-rpath,{}", folder.display());
+    // Clippy links nothing.
+    if cfg!(clippy) {
+        return;
+    }
     cc::Build::new()
         .cpp(true)
         .std("c++17")
