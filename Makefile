@@ -29,7 +29,7 @@ help:
 setup: set-up-libtorch set-up-onnxruntime
 setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
 setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
-	set-up-azurite set-up-seaweedfs
+	set-up-azurite set-up-seaweedfs set-up-qemu
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
 
 build: setup $(if $(filter 1,$(GPU)),set-up-cuda)
@@ -128,7 +128,7 @@ bench-accuracy:
 bench-segments:
 	@$(MAKE) bench-search SECTIONS=segments
 
-$(addprefix set-up-,axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos slurm wasm): set-up-%:
+$(addprefix set-up-,axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
 $(addprefix set-up-,dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:

@@ -11,10 +11,12 @@ use imgcalc_tests::dice::{Dice, SEED_VARIABLE};
 use imgcalc_tests::disk::where_mounting_works;
 use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::store::S3Server;
+use std::collections::BTreeSet;
 
 /// Environment variable that sets the number of rounds.
 const ROUNDS_VARIABLE: &str = "IMGCALC_FAULT_ROUNDS";
 const ROUNDS: u64 = 2;
+const FAULTS: usize = 14;
 
 fn rounds() -> u64 {
     match std::env::var(ROUNDS_VARIABLE) {
@@ -25,11 +27,10 @@ fn rounds() -> u64 {
     }
 }
 
-/// An even seed, so that two rounds cover all faults, unless the caller is replaying a round.
+/// An even seed, so that two rounds cover all faults, unless a single round is replayed.
 fn first_seed() -> u64 {
     let seed = Dice::thrown().seed;
-    let is_replay = std::env::var_os(SEED_VARIABLE).is_some();
-    if is_replay { seed } else { seed & !1 }
+    if rounds() == 1 { seed } else { seed & !1 }
 }
 
 #[test]
@@ -38,6 +39,7 @@ fn faults_do_not_change_the_result_of_a_build() {
         let sandbox = Sandbox::new();
         let server = S3Server::start();
         let expected = undisturbed(&sandbox);
+        let mut met = BTreeSet::new();
         for (number, seed) in (0..rounds()).zip(first_seed()..) {
             // Two consecutive rounds divide all faults between them, and each can be replayed on its own.
             let mut strikes = deck(&mut Dice::new(seed & !1));
@@ -45,6 +47,11 @@ fn faults_do_not_change_the_result_of_a_build() {
             let strikes = if seed % 2 == 0 { strikes } else { half };
             eprintln!("round {number}, {SEED_VARIABLE}={seed}: {strikes:?}");
             Round::new(&sandbox, &server, &expected, number, Dice::new(seed)).run(&strikes);
+            met.extend(strikes.concat().into_iter().map(|fault| fault as usize));
         }
+        assert!(
+            rounds() == 1 || met.len() == FAULTS,
+            "only the faults {met:?} were met"
+        );
     });
 }

@@ -7,6 +7,7 @@ mod column;
 mod common;
 mod corpus;
 mod encoded;
+mod extended;
 mod golden;
 mod oracle;
 mod place;

@@ -135,7 +135,10 @@ impl<'a> Round<'a> {
     }
 
     fn replay(&self) -> String {
-        format!("; replay with {SEED_VARIABLE}={}", self.dice.seed)
+        format!(
+            "; replay with make faults ROUNDS=1 {SEED_VARIABLE}={}",
+            self.dice.seed
+        )
     }
 
     /// Waits for all workers and returns their common hardware class.
