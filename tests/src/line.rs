@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// Maximum time until an idle line notices a change.
@@ -54,8 +54,10 @@ struct State {
 /// The two parties of a connection.
 #[derive(Clone, Debug)]
 struct Ends {
-    /// The caller; `None` for a client.
-    from: Option<String>,
+    /// The caller; `None` for a client. It is looked up only during a fault, because that reads the table of all sockets.
+    from: OnceLock<Option<String>>,
+    /// The addresses of the caller and of the line.
+    addresses: [SocketAddr; 2],
     to: String,
 }
 
@@ -152,8 +154,14 @@ impl Shared {
     }
 
     fn trouble(&self, ends: &Ends) -> Option<Trouble> {
+        if self.state().troubles.is_empty() {
+            return None;
+        }
+        let from = ends
+            .from
+            .get_or_init(|| self.caller(ends.addresses).expect("/proc/net/tcp can be read"));
         let between = |party: &String, other: &Option<String>| {
-            let (from, to) = (ends.from.as_ref(), Some(&ends.to));
+            let (from, to) = (from.as_ref(), Some(&ends.to));
             match other {
                 None => from == Some(party) || to == Some(party),
                 Some(other) => {
@@ -170,8 +178,7 @@ impl Shared {
     }
 
     /// The party at the other end of a connection.
-    fn caller(&self, connection: &TcpStream) -> io::Result<Option<String>> {
-        let (caller, own) = (connection.peer_addr()?, connection.local_addr()?);
+    fn caller(&self, [caller, own]: [SocketAddr; 2]) -> io::Result<Option<String>> {
         let Some(socket) = socket(caller, own)? else {
             return Ok(None);
         };
@@ -182,8 +189,11 @@ impl Shared {
 }
 
 fn serve(shared: &Arc<Shared>, client: TcpStream, to: String, target: Option<String>) -> io::Result<()> {
-    let from = shared.caller(&client)?;
-    let ends = Ends { from, to };
+    let ends = Ends {
+        from: OnceLock::new(),
+        addresses: [client.peer_addr()?, client.local_addr()?],
+        to,
+    };
     while let Some(trouble) = shared.trouble(&ends) {
         if trouble == Trouble::Reset || shared.ended.load(Relaxed) {
             return Ok(());

@@ -38,7 +38,7 @@ impl Scenario<'_> {
     /// Submits a build before any worker is running, and returns the command that waits for its end.
     pub fn submit(&self) -> Running {
         self.sandbox.import_fashion("base", IMAGES);
-        let spec = self.sandbox.spec("spec.toml", &Spec::few());
+        let spec = self.sandbox.spec("spec.toml", &Spec::few().slow());
         // It waits for a scaler's first worker to report its hardware class, but not for a scaler.
         self.wait_for_pool("spot", |_| true);
         let mut waiting = (self.ask)(&["submit", &spec, "--wait", "--json"]);

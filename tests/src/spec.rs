@@ -59,14 +59,14 @@ impl Spec {
         Spec(TINY.parse().expect("the tiny spec is TOML"))
     }
 
-    /// The tiny spec with trainings that are long enough to be killed in the middle. An epoch has 22 steps, the last
+    /// The tiny spec with trainings that are long enough to be killed in the middle. An epoch has 8 steps, the last
     /// with an incomplete batch. Batches are small, because only the number of steps matters for that.
     pub fn long() -> Spec {
         Spec::tiny()
             .with("training.epochs", LONG_EPOCHS)
             .with("training.epochs_transfer", LONG_EPOCHS_TRANSFER)
             .with("training.batch_size", 8)
-            .with("training.train_images", 175)
+            .with("training.train_images", 62)
             .with("training.validation_images", 200)
             .with("workers.count", 2)
     }
@@ -76,6 +76,11 @@ impl Spec {
         Spec::long()
             .with("buckets.sampled", 2)
             .with("buckets.formats_per_bucket", 1)
+    }
+
+    /// Gives the long specs 22 steps an epoch, for tests that do much while one build must keep running.
+    pub fn slow(self) -> Spec {
+        self.with("training.train_images", 175)
     }
 
     /// The smallest spec that trains a chain: two formats, with planes of 8×8 and 4×4 for 32×32 images, trained on

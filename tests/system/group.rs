@@ -83,7 +83,7 @@ fn a_group_gives_the_result_of_one_machine_whichever_coordinator_is_asked() {
 fn status_and_logs_continue_after_the_leader_is_killed() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
-    let spec = sandbox.spec("spec.toml", &Spec::few());
+    let spec = sandbox.spec("spec.toml", &Spec::few().slow());
     let mut group = Group::running(&sandbox, &["w1", "w2"]);
     group.ask(&["submit", &spec]).ok();
     wait_for_epochs(&group);

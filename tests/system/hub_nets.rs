@@ -9,7 +9,8 @@ use imgcalc_tests::{images, root, serving};
 use serde_json::{Value, json};
 use std::process::Command;
 
-const KINDS: [&str; 4] = ["vit", "dinov2", "resnet", "timm-conv"];
+/// `worker/export/test_hub_nets.py` converts and exports further kinds, such as DINOv2.
+const KINDS: [&str; 3] = ["vit", "resnet", "timm-conv"];
 /// Colour has half the keep, so no other format of the space is a prefix of it.
 const FORMAT: &str = "1x1-b8-k8.4.4-q50";
 
@@ -79,7 +80,7 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
     for kind in KINDS {
         let added = imgcalc(&["nets", "add", &format!("models/{kind}"), "--base=base"]).ok();
         assert!(!added.stderr.contains("warning"), "{added:?}");
-        let is_transformer = ["vit", "dinov2"].contains(&kind);
+        let is_transformer = kind == "vit";
         assert!(
             added
                 .stdout

@@ -261,7 +261,7 @@ fn a_cancelled_build_ends_and_the_same_command_continues_it() {
 fn a_second_build_in_a_data_directory_is_refused_and_names_the_process_that_holds_it() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
-    let spec = sandbox.spec("spec.toml", &Spec::long());
+    let spec = sandbox.spec("spec.toml", &Spec::long().slow());
     let mut first = sandbox.build("data", &spec, &[]);
     let mut epochs = epochs(&sandbox, "base");
     assert!(

@@ -138,7 +138,7 @@ fn cleaning_up_disturbs_neither_a_build_nor_an_import() {
         ];
         sandbox.ask(data_dir, &gc).json()
     };
-    let spec = sandbox.spec("spec.toml", &Spec::few());
+    let spec = sandbox.spec("spec.toml", &Spec::few().slow());
     let mut build = sandbox.build("data", &spec, &[]);
     let checkpoint = || !sandbox.objects("base", "tasks/", ".safetensors").is_empty();
     assert!(

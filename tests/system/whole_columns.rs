@@ -22,7 +22,7 @@ fn workers_store_the_same_columns_as_this_machine() {
     let mut group = Group::running(&sandbox, &["w1", "w2"]);
     assert!(group.ask(&store).refused().contains("there is no build on"));
     let built = group
-        .ask(&["submit", &sandbox.spec("spec.toml", &Spec::few()), "--wait"])
+        .ask(&["submit", &sandbox.spec("spec.toml", &Spec::smallest()), "--wait"])
         .ok();
     assert!(
         built

@@ -28,7 +28,7 @@ const SERVE: [&str; 4] = ["--lease-seconds", "6", "--grace-seconds", "4"];
 const LEASE: Duration = Duration::from_secs(10);
 /// Minimum duration of each request to the store. An epoch makes two requests, so a build lasts longer than a
 /// strike even on a fast machine.
-const STORE_DELAY: Duration = Duration::from_millis(80);
+const STORE_DELAY: Duration = Duration::from_millis(110);
 
 pub struct Round<'a> {
     group: Group<'a>,

@@ -40,8 +40,8 @@ def expected(ds):
 
 @pytest.mark.parametrize("workers, start", [(0, None), (2, "fork"), (2, "spawn")])
 def test_a_map_style_dataset_loads_in_order(ds, expected, workers, start):
-    loader = DataLoader(ds.torch(), batch_size=100, num_workers=workers, multiprocessing_context=start)
-    planes, labels = next(iter(loader))
+    loader = list(DataLoader(ds.torch(), batch_size=100, num_workers=workers, multiprocessing_context=start))
+    planes, labels = loader[0]
     assert (planes.dtype, planes.shape, labels.dtype) == (torch.int16, (100, *ds.shape), torch.int64)
     assert loaded(loader) == expected
 
