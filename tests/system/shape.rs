@@ -299,6 +299,27 @@ fn check_order_of_modules(source: &Path) {
 }
 
 #[test]
+fn the_parts_of_the_data_crate_use_only_those_below_them() {
+    let parts = [
+        "base", "files", "dataset", "sources", "labels", "loader", "import", "upkeep",
+    ];
+    for (place, part) in parts.iter().enumerate() {
+        let folder = root().join("shared/data/src").join(part);
+        let files = sources(&folder, &["rs"])
+            .into_iter()
+            .chain([folder.with_extension("rs")]);
+        for file in files.filter(|file| !file.ends_with("tests.rs")) {
+            for path in code(&file).split("crate::").skip(1) {
+                let used = path.split([':', ';']).next().unwrap_or_default();
+                // The first two are one layer.
+                let above = parts[place.max(1) + 1..].iter().find(|other| names(used, other));
+                assert_eq!(above, None, "{}", shown(&file));
+            }
+        }
+    }
+}
+
+#[test]
 fn the_domain_is_pure() {
     let folders = ["shared/src", "shared/codec/src", "coordinator/planning/src"];
     let pure = folders
