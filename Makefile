@@ -48,7 +48,6 @@ demo: build set-up-fashion-mnist
 
 # Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
 build-tests: setup-test
-	@echo "On two cores, the first compilation takes 10 to 20 minutes, and the tests then run for 20 to 35. test-all adds 8."
 	cargo build --workspace --lib --bins --tests
 	@cluster/setup/python-package.sh
 
@@ -62,11 +61,13 @@ test test-all: export PYTHONDONTWRITEBYTECODE :=
 NEXTEST := .deps/nextest/cargo-nextest nextest run --workspace
 # Many tests spend most of their time waiting, so run more of them in parallel than there are cores.
 TESTS = $(NEXTEST) --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc)))) $(if $(ONLY),--no-tests=warn $(ONLY))
-test: build-tests
-	$(TESTS)
+# With test-all, both tiers run in one call, so that tests that wait overlap with tests that compute.
+ALL := $(filter test-all,$(MAKECMDGOALS))
+test: build-tests $(if $(ALL),setup-test-all)
+	$(TESTS) $(if $(ALL),--profile all)
 
-test-all: test setup-test-all
-	$(TESTS) --profile extended
+test-all: test
+	@python3 -B .ci/slowest.py target/nextest/all/junit.xml
 
 release-fixture: python-release set-up-pytorch-cpu set-up-pretrained
 	PYTHONPATH="$(CURDIR)/.deps/pretrained:$(CURDIR)/.deps/onnxruntime:$(CURDIR)/.deps/python-release" \
@@ -87,7 +88,9 @@ lint: setup-lint
 # The check of advisories needs their database from GitHub: .deps/lint-programs/cargo-deny check advisories
 	.deps/lint-programs/cargo-deny --locked check --hide-inclusion-graph bans licenses sources
 	cargo clippy --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
+# With clippy's settings, cargo reuses the crates that clippy has just checked.
+	RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
+		RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
 BENCHES := cluster codec design engine jpeg ledger loader log papers plan search serve storage web

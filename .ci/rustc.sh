@@ -1,0 +1,40 @@
+#!/bin/bash
+# Runs rustc for cargo in CI, with two savings that cargo's profiles cannot express.
+# It needs bash, because dash drops variables such as CARGO_BIN_EXE_imgcalc-host.
+set -eu
+
+# 1. For clippy, cargo checks every dependency, although compiling it has left the same metadata. So a check gets a link to the
+#    metadata of the compilation that had the same arguments, if there was one. Only crates from the registry have capped lints.
+if [[ " $* " == *" --cap-lints "* && " $* " == *" --emit=dep-info,metadata"* ]]; then
+    inputs=
+    previous=
+    for argument; do
+        case "$previous $argument" in
+        *" --emit="*) emit=$argument ;;
+        "--out-dir "*) out=$argument ;;
+        "-C extra-filename="*) name=$CARGO_CRATE_NAME${argument#*=} ;;
+        "-C metadata="*) ;;
+        "--extern "*=*) inputs+=" ${argument%%=*}=$(realpath "${argument#*=}")" ;;
+        *) inputs+=" $argument" ;;
+        esac
+        previous=$argument
+    done
+    digest=$(sha256sum <<<"$inputs")
+    note=$out/compiled-${digest%% *}
+    rm -f "$out/lib$name.rmeta"
+    if [[ $emit == *,link ]]; then
+        echo "$name" >"$note"
+    elif [[ -f $note && -f $out/lib$(<"$note").rmeta ]]; then
+        cp "$out/$(<"$note").d" "$out/$name.d"
+        exec ln -s "lib$(<"$note").rmeta" "$out/lib$name.rmeta"
+    fi
+fi
+
+# 2. Crates at optimisation level 1 get only the LLVM passes that make their tests fast: values in registers, and small functions
+#    inlined. That takes about half the time to compile.
+if [[ " $* " == *" opt-level=1 "* ]]; then
+    exec "$@" -C no-prepopulate-passes \
+        -C 'passes=function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce' \
+        -C 'llvm-args=-fast-isel -inline-threshold=25 -inlinehint-threshold=75'
+fi
+exec "$@"
