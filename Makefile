@@ -5,7 +5,7 @@ DEMO := target/demo
 GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
 .PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
-	lint python-release find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days
+	lint python-release find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days dataset-sequences
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
@@ -21,6 +21,7 @@ help:
 	@echo "make lint            check formatting, lints, types, links in doc comments, and the licences of dependencies"
 	@echo "make simulate        run a group on simulated disks, networks and clocks; FROM=seed SEEDS=n"
 	@echo "make simulate-days   simulate days of network stalls; FROM=seed DAYS=n"
+	@echo "make dataset-sequences  change datasets at random, with races and kills; FROM=seed SEEDS=n"
 	@echo "make clean-demo      delete $(DEMO)"
 	@echo "make bench-NAME      run a benchmark: $(BENCHES);"
 	@echo "                     SECTIONS='…' runs only these sections, QUICK=1 gives rough figures sooner. The top of its main file"
@@ -158,3 +159,6 @@ simulate: setup set-up-nextest
 simulate-days: setup set-up-nextest
 	IMGCALC_SIMULATE_FROM=$(or $(FROM),1) IMGCALC_SIMULATE_DAYS=$(or $(DAYS),10) \
 		$(NEXTEST) --profile long --no-capture simulation::tests::day
+
+dataset-sequences: setup set-up-nextest
+	IMGCALC_TEST_SEED=$(or $(FROM),1) IMGCALC_SIMULATE_SEEDS=$(or $(SEEDS),5000) $(NEXTEST) --profile long --no-capture model_test::

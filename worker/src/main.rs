@@ -309,7 +309,11 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         }
         Some(Verb::AddNet(args)) => answer(&add::net::add(&args)?),
         Some(Verb::CanPackage(needs)) => answer(&package::check(&needs)?),
-        Some(Verb::Package(args)) => answer(&package::write(&args)?),
+        Some(Verb::Package(args)) => {
+            // If `imgcalc deploy` is killed, nobody takes the package.
+            rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+            answer(&package::write(&args)?)
+        }
         Some(Verb::Pace(args)) => answer(&imgcalc_worker::pace::measure(&args)?),
         Some(Verb::AddWeights(args)) => answer(&add::weights::add(&args)?),
         Some(Verb::Doctor) => answer(&doctor::check(cli.device, cores())),

@@ -3,8 +3,10 @@
 mod append;
 mod cat;
 mod columns;
+mod export;
 pub(super) mod import;
 pub(super) mod progress;
+pub(super) mod shrink;
 mod sizes;
 pub(super) mod source;
 mod stats;
@@ -29,6 +31,11 @@ enum Verb {
     Append(append::Args),
     /// Check every object of a dataset and of its columns in a base.
     Verify(verify::Args),
+    /// Delete the pixels of a dataset and the columns of its searches, after verifying the formats that stay.
+    #[command(alias = "drop")]
+    DropPixels(shrink::PixelsArgs),
+    /// Write a dataset back as ordinary files, with names, labels and splits.
+    Export(export::Args),
     /// Show the size of a dataset's columns.
     Stats(stats::Args),
     /// Print the values of a column object.
@@ -53,6 +60,8 @@ pub(super) async fn run(
         Verb::Columns(arguments) => columns::run(arguments, &target()?).await,
         Verb::Append(arguments) => block_in_place(|| append::run(arguments)),
         Verb::Verify(arguments) => block_in_place(|| verify::run(&arguments)),
+        Verb::DropPixels(arguments) => shrink::drop_pixels(arguments, &target()?).await,
+        Verb::Export(arguments) => block_in_place(|| export::run(&arguments)),
         Verb::Stats(arguments) => block_in_place(|| stats::run(&arguments)),
         Verb::Cat(arguments) => block_in_place(|| cat::run(arguments)),
     }

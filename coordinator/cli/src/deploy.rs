@@ -83,8 +83,18 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let before = source.view(&id).await?;
     let (format, confirmation) = arguments.choose(&before)?;
     let build = &before.build;
-    let manifest =
-        block_in_place(|| dataset::load_manifest(&Base::open_existing(&build.base)?, &build.dataset))?;
+    let manifest = block_in_place(|| {
+        let base = Base::open_existing(&build.base)?;
+        let manifest = dataset::load_manifest(&base, &build.dataset)?;
+        // Packaging needs pixels, which should not be found missing after a training.
+        ensure!(
+            base.exists(&manifest.images[0].key)?,
+            "dataset {} has no pixels in {}, which a deployment needs; import its source again with the same options",
+            manifest.name,
+            base.url()
+        );
+        Ok(manifest)
+    })?;
     let confirmed = confirmation
         .as_ref()
         .and_then(|found| arguments.confirmed(&before, found, format, &manifest));
@@ -172,12 +182,13 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {format} --trainings 0`"
         );
     }
+    let quoted = |path: &Path| imgcalc_cluster::quoted(&path.to_string_lossy());
     let first = shown
         .incremental
-        .map(|both| format!(" {}", both.first.file.display()));
+        .map(|both| format!(" {}", quoted(&both.first.file)));
     note!(
         "serve it: imgcalc host {}{}",
-        out.display(),
+        quoted(&out),
         first.unwrap_or_default()
     );
     Ok(())
@@ -281,10 +292,10 @@ fn publish(
         (package.accuracy, package.images) = (standard.accuracy(answers), standard.images.total());
     }
     let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
-    local_files::write(out, &bytes)?;
+    local_files::write_keeping(out, &bytes)?;
     let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
     if let Some((beside, codebook)) = beside.as_ref().zip(package.codebook.take()) {
-        local_files::write(beside, &codebook.0)?;
+        local_files::write_keeping(beside, &codebook.0)?;
     }
     Ok(File {
         file: out.into(),

@@ -67,7 +67,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             }
             Err(failure) => return Err(failure.into()),
         };
-        let parts = space::parts(&contents.sort(&usual(needs.as_ref())));
+        let parts = space::all_parts(&contents, &usual(needs.as_ref()));
         let bytes = parts.iter().map(|part| part.bytes).sum();
         usage.bases.push(BaseUsage { url, bytes, parts });
     }

@@ -150,7 +150,7 @@ impl Args {
         };
         (options.size, options.grey) = (Some(size), Some(channels == 1));
         options.split = split.parse().map_err(anyhow::Error::msg)?;
-        let imported = import::with_progress(&base, &options)?;
+        let imported = import::with_progress(&base, &options)?.imported;
         note!("{}", import::text(&imported, base.url()));
         let manifest = &imported.manifest;
         ensure!(
@@ -165,7 +165,7 @@ impl Args {
         let spec = data_dir.join("specs").join(format!("{}.toml", recipe.name));
         std::fs::create_dir_all(data_dir.join("specs"))
             .with_context(|| format!("cannot create {}", printable_path(&spec)))?;
-        local_files::write(&spec, recipe.text(&facts).as_bytes())?;
+        local_files::write_keeping(&spec, recipe.text(&facts).as_bytes())?;
         note!(
             "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
             printable_path(&spec)

@@ -7,7 +7,7 @@ use imgcalc_client::data_dir::DataDir;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::pool_of;
 use imgcalc_data::Base;
-use imgcalc_data::space::{Case, Needs, Sorted, What};
+use imgcalc_data::space::{Case, Needs, delete};
 use imgcalc_program::note;
 use serde_json::json;
 use std::ffi::OsStr;
@@ -23,7 +23,7 @@ pub(super) struct Args {
     /// Keep everything that was written or replaced more recently than this, because other programs may still be using it.
     #[arg(long, value_name = "TIME", default_value = "1d", value_parser = humantime::parse_duration)]
     older_than: Duration,
-    /// Also delete columns that no build reads. Builds recreate them when needed.
+    /// Also delete columns that no build reads, unless `imgcalc data columns` stored them or their pixels are gone.
     #[arg(long)]
     columns: bool,
     /// Also delete data left behind by another data directory that no longer exists. PLACE is the name of
@@ -58,18 +58,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             recent_ms: ago(arguments.older_than),
             ..Case::default()
         };
-        let mut unused: Sorted = contents.sort(&case);
-        unused.retain(|what, objects| {
-            objects.retain(|object| object.modified_ms < case.recent_ms);
-            let unused = match what {
-                What::Unused { .. } => true,
-                What::IdleColumns { .. } => arguments.columns,
-                _ => false,
-            };
-            unused && !objects.is_empty()
-        });
+        let unused = contents.garbage(&case, arguments.columns);
         if arguments.delete.yes {
-            block_in_place(|| space::delete(&base, &unused))
+            block_in_place(|| delete(&base, &unused, |now| now.garbage(&case, arguments.columns)))
                 .context("not everything was deleted; run the same command again to delete the rest")?;
         }
         all.push((url, space::parts(&unused)));

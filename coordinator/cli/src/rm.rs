@@ -1,5 +1,6 @@
 //! `imgcalc rm`: removes builds, datasets, nets and weights, and deletes the objects that nothing else needs.
 
+use super::data::shrink;
 use super::output;
 use super::space::{self, Delete, usual};
 use anyhow::{Context, ensure};
@@ -25,7 +26,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Remove builds that are not running, with the results, weights and columns that no other build uses.
+    /// Remove builds that are not running, with the results, weights and columns that nothing else needs.
     Build {
         /// Builds to remove, each given by its id, a prefix of its id, or its name.
         #[arg(required = true, value_name = "BUILD")]
@@ -33,8 +34,10 @@ enum Verb {
         #[command(flatten)]
         delete: Delete,
     },
-    /// Remove datasets, with their columns.
+    /// Remove datasets, with their appended images and their columns, or single appended parts.
     Dataset(NamedArgs),
+    /// Remove formats in which a dataset is stored.
+    Columns(shrink::ColumnsArgs),
     /// Remove nets that were added to a base.
     Net(NamedArgs),
     /// Remove weights that were added to a base.
@@ -60,6 +63,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     match arguments.verb {
         Verb::Build { builds, delete } => remove_builds(&builds, delete, target).await,
         Verb::Dataset(named) => remove_named("dataset", name_key, named, target).await,
+        Verb::Columns(arguments) => shrink::remove_columns(arguments, target).await,
         Verb::Net(named) => remove_named("net", script_name_key, named, target).await,
         Verb::Weights(named) => remove_named("weights", weights_name_key, named, target).await,
     }
@@ -87,7 +91,7 @@ async fn remove_builds(builds: &[String], delete: Delete, target: &Target) -> an
         let freed = contents.freed(&before, &after);
         parts.extend(space::parts(&freed));
         if delete.yes {
-            block_in_place(|| space::delete(base, &freed)).context(
+            block_in_place(|| imgcalc_data::space::delete(base, &freed, |now| now.freed(&before, &after))).context(
                 "the builds were removed, but some of their data could not be deleted; `imgcalc gc --columns` deletes \
                  the rest",
             )?;
@@ -170,7 +174,7 @@ async fn remove_named(
     for name in &names {
         let key = key_of(name);
         ensure!(
-            contents.has(&key),
+            contents.has_name(&key),
             "{0} holds no {kind} {name}; `imgcalc df --base {0}` lists what it holds",
             base.url()
         );
@@ -191,13 +195,16 @@ async fn remove_named(
         users.into_iter().collect::<Vec<_>>().join(", ")
     );
     let freed = contents.freed(&before, &after);
+    if !after.given_up.is_empty() {
+        note!(
+            "this deletes {kind} {}, which only a source or a backup can bring back",
+            names.join(", ")
+        );
+    }
     if delete.yes {
-        // Delete the names first: if the rest is interrupted, nothing refers to a missing object.
-        block_in_place(|| {
-            after.without.iter().try_for_each(|key| base.delete(key))?;
-            space::delete(&base, &freed)
-        })
-        .context("not everything was deleted; `imgcalc gc` deletes the rest")?;
+        block_in_place(|| imgcalc_data::space::remove(&base, &before, &after)).context(
+            "not everything was deleted; remove what `imgcalc df` still lists of it, then run `imgcalc gc`",
+        )?;
     }
     let parts = space::parts(&freed);
     let value = json!({ "deleted": delete.yes, "names": names, "freed": parts });

@@ -32,6 +32,9 @@ pub(super) struct Part {
     what: What,
     objects: usize,
     pub(super) bytes: u64,
+    /// Whether these are columns that `gc` and `rm build` leave alone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    kept: bool,
 }
 
 impl Part {
@@ -43,6 +46,7 @@ impl Part {
             },
             objects,
             bytes,
+            kept: false,
         }
     }
 }
@@ -50,6 +54,7 @@ impl Part {
 pub(super) fn parts(sorted: &Sorted) -> Vec<Part> {
     let part = |(what, objects): (&What, &Vec<_>)| Part {
         what: what.clone(),
+        kept: false,
         objects: objects.len(),
         bytes: objects
             .iter()
@@ -57,6 +62,16 @@ pub(super) fn parts(sorted: &Sorted) -> Vec<Part> {
             .sum(),
     };
     sorted.iter().map(part).collect()
+}
+
+/// Everything in a base.
+pub(super) fn all_parts(contents: &Contents, case: &Case) -> Vec<Part> {
+    let sorted = contents.sort(case);
+    let mut parts = parts(&sorted);
+    for (part, objects) in parts.iter_mut().zip(sorted.values()) {
+        part.kept = !matches!(part.what, What::Unused { .. }) && contents.is_kept(objects[0]);
+    }
+    parts
 }
 
 /// The default assumptions. `needs` comes from the ledger in use.
@@ -76,9 +91,13 @@ pub(super) fn ago(age: Duration) -> u64 {
 pub(super) fn table(parts: &[Part]) -> String {
     let row =
         |name: String, objects: usize, bytes: u64| [name, objects.to_string(), units::bytes(bytes as f64)];
-    let rows = parts
-        .iter()
-        .map(|part| row(words(&part.what), part.objects, part.bytes));
+    let rows = parts.iter().map(|part| {
+        row(
+            words(&part.what) + if part.kept { ", kept" } else { "" },
+            part.objects,
+            part.bytes,
+        )
+    });
     let all = parts.iter().fold((0, 0), |(objects, bytes), part| {
         (objects + part.objects, bytes + part.bytes)
     });
@@ -93,12 +112,6 @@ pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
         note!("warning: {why}; anything it may refer to will be kept");
     }
     Ok(contents)
-}
-
-/// Deletes objects, unless they have been written again since they were listed.
-pub(super) fn delete(base: &Base, sorted: &Sorted) -> Result<(), Failure> {
-    let objects: Vec<_> = sorted.values().flatten().copied().collect();
-    base.sweep(&objects)
 }
 
 /// Deletes a file in the data directory, if it exists.
@@ -127,7 +140,7 @@ fn words(what: &What) -> String {
         What::Names => "names and notes".into(),
         What::Unknown => "other files".into(),
         What::Unused { what } => match what {
-            Unused::Datasets => "unused: datasets without a name".into(),
+            Unused::Datasets => "unused: objects of no dataset".into(),
             Unused::Imports => "unused: interrupted imports".into(),
             Unused::Nets => "unused: nets and weights without a name".into(),
             Unused::Attempts => "unused: left behind by trainings".into(),

@@ -15,6 +15,7 @@ mod errors;
 mod explain;
 mod google;
 pub mod hub;
+pub(crate) mod lease;
 mod limits;
 mod meter;
 pub mod nets;
@@ -61,6 +62,15 @@ pub struct Base {
     inner: Arc<Inner>,
     /// Set only if the base is remote.
     cache: Option<Arc<Cache>>,
+    #[cfg(test)]
+    pub(crate) scheduler: Option<Arc<dyn Scheduler>>,
+}
+
+/// Lets a test decide when the user of a handle runs, and when it is killed.
+#[cfg(test)]
+pub(crate) trait Scheduler: std::fmt::Debug + Send + Sync {
+    fn before_request(&self) -> object_store::Result<()>;
+    fn pause(&self);
 }
 
 #[derive(Debug)]
@@ -126,6 +136,8 @@ impl Base {
         }
         Ok(Base {
             cache: None,
+            #[cfg(test)]
+            scheduler: None,
             inner: Arc::new(Inner {
                 url,
                 store,
@@ -311,10 +323,22 @@ impl Base {
         self.inner.remote.as_ref().map(|remote| remote.cloud)
     }
 
+    fn pause(&self, time: std::time::Duration) {
+        #[cfg(test)]
+        if let Some(scheduler) = &self.scheduler {
+            return scheduler.pause();
+        }
+        std::thread::sleep(time);
+    }
+
     fn wait<T, F: Future<Output = object_store::Result<T>>>(
         &self,
         mut operation: impl FnMut() -> F,
     ) -> object_store::Result<T> {
+        #[cfg(test)]
+        if let Some(scheduler) = &self.scheduler {
+            scheduler.before_request()?;
+        }
         match &self.inner.remote {
             Some(Remote {
                 runtime, credentials, ..

@@ -1,20 +1,30 @@
 //! Loads datasets from a base and publishes them there.
 
 pub mod append;
+pub(crate) mod catalogue;
 pub mod columns;
+pub(crate) mod commit;
+mod keep;
 pub mod pixels;
+pub(crate) mod record;
 pub mod sizes;
+mod snapshot;
+
+pub use commit::Replaced;
+pub use keep::{Copied, copy, keep_formats};
+pub use record::{Part, Record};
+pub use snapshot::Snapshot;
 
 use super::base::Base;
 use crate::base::unreadable::{self, Refusal, check_replaceable};
 use bytes::Bytes;
 use imgcalc_codec::Picture;
 use imgcalc_shared::dataset::{
-    Manifest, NAME_RULE, is_name, manifest_key, name_key, open_name, sample_start, seal_name,
+    Manifest, NAME_RULE, ObjectRef, is_name, manifest_key, name_key, open_name, sample_start, seal_name,
 };
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::task::Failure;
+use imgcalc_shared::task::{Failure, FailureClass};
 use rayon::prelude::*;
 use std::ops::Range;
 
@@ -34,6 +44,16 @@ pub fn load_manifest(base: &Base, digest: &Digest) -> Result<Manifest, Failure> 
 
 /// The manifest of the dataset that this name refers to now.
 pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
+    let digest = if catalogue::is_derived(name) {
+        Snapshot::open(base, name)?.digest()
+    } else {
+        named_digest(base, name)?
+    };
+    snapshot::load_as(base, &digest, name)
+}
+
+/// What the object of a name refers to.
+pub(crate) fn named_digest(base: &Base, name: &str) -> Result<Digest, Failure> {
     if !is_name(name) {
         return Err(Failure::bad_data(format!(
             "{name:?} cannot name a dataset: {NAME_RULE}"
@@ -52,14 +72,8 @@ pub fn load_by_name(base: &Base, name: &str) -> Result<Manifest, Failure> {
             base.url()
         )));
     }
-    let digest = open_name(&base.get(&key)?)
-        .map_err(|error| unreadable::failure(format!("the name {key} in {}", base.url()), "is", &error))?;
-    let explained = |failure| crate::base::earlier::explained(base, &manifest_key(&digest), failure);
-    let manifest = load_manifest(base, &digest).map_err(explained)?;
-    Ok(Manifest {
-        name: name.to_string(),
-        ..manifest
-    })
+    open_name(&base.get(&key)?)
+        .map_err(|error| unreadable::failure(format!("the name {key} in {}", base.url()), "is", &error))
 }
 
 /// The dataset with this name or digest, or the only one in the base.
@@ -102,17 +116,25 @@ pub fn name_now(base: &Base, name: &str) -> Result<Option<Bytes>, Failure> {
 /// The manifest needs no such check: two manifests with the same digest describe the same dataset, and both
 /// are complete.
 pub fn publish(base: &Base, manifest: &Manifest, before: Option<&Bytes>) -> Result<(), Failure> {
+    store_manifest(base, manifest)?;
+    give_name(base, &manifest.name, &manifest.digest, before)
+}
+
+fn store_manifest(base: &Base, manifest: &Manifest) -> Result<(), Failure> {
     let key = manifest_key(&manifest.digest);
     check_replaceable(base, &key, Manifest::from_bytes)?;
-    base.put(&key, manifest.to_bytes())?;
-    let key = name_key(&manifest.name);
-    let meaning = Bytes::from(seal_name(&manifest.digest));
+    base.put(&key, manifest.to_bytes()).map(drop)
+}
+
+fn give_name(base: &Base, name: &str, digest: &Digest, before: Option<&Bytes>) -> Result<(), Failure> {
+    let key = name_key(name);
+    let meaning = Bytes::from(seal_name(digest));
     let given = match before {
         None => base.put_if_absent(&key, meaning)?,
         // Not every store supports compare-and-swap: another import could still write between this read and
-        // the write.
+        // the write. Its dataset is then kept like any other that has lost its name.
         Some(before) => {
-            let now = name_now(base, &manifest.name)?;
+            let now = name_now(base, name)?;
             let ours = now.as_ref() == Some(before) || now.as_ref() == Some(&meaning);
             if ours {
                 base.put(&key, meaning)?;
@@ -124,11 +146,37 @@ pub fn publish(base: &Base, manifest: &Manifest, before: Option<&Bytes>) -> Resu
         return Ok(());
     }
     Err(Failure::application(format!(
-        "another import gave the name {} in {} to a different dataset in the meantime; import again to replace it, or \
+        "another import gave the name {name} in {} to a different dataset in the meantime; import again to replace it, or \
          choose another name",
-        manifest.name,
         base.url()
     )))
+}
+
+pub fn count_images(parts: &[Manifest]) -> u64 {
+    parts.iter().map(|part| u64::from(part.splits.total())).sum()
+}
+
+/// The objects of a part that a loader needs beside columns.
+pub(crate) fn label_objects(manifest: &Manifest) -> impl Iterator<Item = &ObjectRef> {
+    let annotations = manifest.annotations.iter().map(|annotations| &annotations.object);
+    annotations.chain(&manifest.names).chain([&manifest.labels])
+}
+
+/// The objects of a part that only builds and new columns need.
+pub(crate) fn pixel_objects(manifest: &Manifest) -> impl Iterator<Item = &ObjectRef> {
+    manifest.images.iter().chain(&manifest.jpeg_files)
+}
+
+/// Whether an object is damaged or missing, rather than its store unavailable.
+pub(crate) fn is_damage(failure: &Failure) -> bool {
+    failure.class == FailureClass::BadData
+}
+
+fn unless_damaged<T>(read: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match read {
+        Err(failure) if is_damage(&failure) => Ok(None),
+        read => read.map(Some),
+    }
 }
 
 pub fn load_labels(base: &Base, manifest: &Manifest) -> Result<Vec<u16>, Failure> {
@@ -245,17 +293,40 @@ fn for_each_group(
 pub(crate) fn load_part(base: &Base, manifest: &Manifest, images: &Range<u32>) -> Result<Vec<u8>, Failure> {
     check_range(manifest, images)?;
     let group = images.start / manifest.row_group;
-    let object = &manifest.images[group as usize];
-    let bytes = base.get_shared(object)?;
-    let name = format!("{} in {}", object.key, base.url());
-    let header = pixels::Header::read(&bytes).map_err(|error| pixels::unreadable(&name, error))?;
+    let (name, bytes) = load_pixel_object(base, manifest, group)?;
     let stored = manifest.row_group_images(group);
-    check_header(manifest, &name, &header, &stored)?;
     pixels::read(
         &name,
         &bytes,
         images.start - stored.start..images.end - stored.start,
     )
+}
+
+/// Loads the images of a row group as they are stored.
+pub(crate) fn load_stored(
+    base: &Base,
+    manifest: &Manifest,
+    group: u32,
+) -> Result<Vec<pixels::Image>, Failure> {
+    let (name, bytes) = load_pixel_object(base, manifest, group)?;
+    pixels::read_stored(&name, &bytes)
+}
+
+/// What messages call the object of a row group, and its bytes.
+fn load_pixel_object(base: &Base, manifest: &Manifest, group: u32) -> Result<(String, Bytes), Failure> {
+    let object = &manifest.images[group as usize];
+    let bytes = base.get_shared(object).map_err(|mut failure| {
+        if is_damage(&failure) && base.exists(&object.key).is_ok_and(|exists| !exists) {
+            failure.message +=
+                "; if the pixels were dropped or never copied here, importing the source again restores them";
+        }
+        failure
+    })?;
+    let name = format!("{} in {}", object.key, base.url());
+    let header = pixels::Header::read(&bytes).map_err(|error| pixels::unreadable(&name, error))?;
+    let stored = manifest.row_group_images(group);
+    check_header(manifest, &name, &header, &stored)?;
+    Ok((name, bytes))
 }
 
 /// Loads one image without the rest of its row group.

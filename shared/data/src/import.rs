@@ -9,9 +9,11 @@
 //! then nothing is visible. An import may be interrupted at any moment: when run again, it resumes
 //! after the last row group that was written.
 
+mod append;
 mod copies;
 mod cursor;
 mod groups;
+mod known;
 mod plan;
 mod record;
 mod survey;
@@ -19,11 +21,12 @@ mod taker;
 mod writer;
 
 pub use crate::dataset::CONTENT;
+use crate::dataset::commit::{Change, Wrote, until_committed};
 use crate::dataset::sizes::ColumnsSizes;
-use crate::dataset::{append, columns};
+use crate::dataset::{Replaced, Snapshot, columns};
 use crate::labels::open_source;
 pub use crate::sources::options::{Labels, Options};
-use crate::sources::source;
+use crate::sources::source::{self, Shape, Source};
 pub use crate::sources::split::Split;
 use crate::{Base, Observer, dataset};
 use anyhow::{bail, ensure};
@@ -31,6 +34,7 @@ use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, is_name};
 use plan::Plan;
 pub(crate) use record::RECORDS;
 pub use survey::{Example, Preview, Survey, preview, survey};
+use writer::Written;
 
 #[derive(Clone, Debug)]
 pub struct Imported {
@@ -45,51 +49,112 @@ pub struct Imported {
     pub columns: Vec<ColumnsSizes>,
 }
 
+/// What an import or an append has changed.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    pub imported: Imported,
+    /// The version of the dataset that has the images.
+    pub version: u32,
+    /// Number of images, without those that an append found in the dataset already.
+    pub added: u32,
+    pub replaced: Option<Replaced>,
+}
+
+/// What the steps of an import share.
+struct Job<'a> {
+    base: &'a Base,
+    source: &'a Source,
+    shape: Shape,
+    options: &'a Options,
+    readers: &'a rayon::ThreadPool,
+    observer: &'a dyn Observer,
+}
+
 /// Imports a dataset. After an interruption, the same call resumes it.
 pub fn import(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::Result<Imported> {
+    run(base, options, observer).map(|outcome| outcome.imported)
+}
+
+/// Like [`import()`], and also says what became of the dataset.
+pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::Result<Outcome> {
     ensure!(
         is_name(&options.name),
         "{:?} cannot be the name of a dataset: {NAME_RULE}",
         options.name
     );
     let source = open_source(options, base.folder(), false, observer)?;
-    let shape = source.shape(options)?;
-    let mut before = dataset::name_now(base, &options.name)?;
-    if let Some(dataset) = options
-        .continues
-        .as_ref()
-        .filter(|dataset| dataset.annotations.is_none())
-    {
-        append::labels_of(dataset, &source.classes)?;
-    }
+    let job = Job {
+        base,
+        source: &source,
+        shape: source.shape(options)?,
+        options,
+        readers: &source::readers(source.store.is_some())?,
+        observer,
+    };
+    let before = dataset::name_now(base, &options.name)?;
     base.check_conditions()?;
-    let readers = source::readers(source.store.is_some())?;
-    let plan = Plan::of(&source, options, Some((&readers, observer)))?;
-    let written = writer::write(base, &source, &plan, shape, options, &readers, observer)?;
-    let mut manifest = written.manifest;
-    match &options.continues {
-        None => check_trainable(&manifest)?,
-        Some(dataset) => {
-            append::labels_in(dataset, &manifest)?;
-            manifest.name = append::name_for(base, dataset, &manifest)?;
-            before = dataset::name_now(base, &manifest.name)?;
-            // A loader that sees the name must find its columns.
-            columns::make_whole(base, &manifest, &options.columns, observer)?;
-        }
+    if let Some(first) = &options.continues {
+        return append::run(&job, first);
     }
-    dataset::publish(base, &manifest, before.as_ref())?;
-    let columns = columns::make_whole(base, &manifest, &options.columns, observer)?;
-    // Cleared last: if the import is interrupted while columns are being made, the images need not be decoded
-    // again.
-    written.records.clear(base)?;
-    Ok(Imported {
-        manifest,
-        warnings: [&source.findings.warnings.0[..], &plan.warnings].concat(),
-        examples: survey::examples(&source, &plan),
-        decoded: written.decoded,
-        resumed: written.resumed,
-        columns,
+    let plan = Plan::of(&source, options, Some((job.readers, observer)))?;
+    let written = job.write(&plan)?;
+    let manifest = &written.manifest;
+    check_trainable(manifest)?;
+    let (mut published, replaced) = until_committed(|| {
+        let dataset = Snapshot::at(base, &manifest.name, manifest.digest)?;
+        let mut record = dataset.record.clone();
+        record.parts[0].has_pixels = true;
+        let change = Change {
+            record,
+            parts: std::slice::from_ref(manifest),
+            formats: &[],
+            wrote: Wrote::Pixels,
+        };
+        dataset.publish(base, change, before.as_ref())
+    })?;
+    let columns = columns::make_whole(base, manifest, &options.columns, observer)?;
+    if !options.columns.is_empty() {
+        published = dataset::keep_formats(
+            base,
+            manifest,
+            &options.columns,
+            [manifest.digest].into(),
+            observer,
+        )?;
+    }
+    Ok(Outcome {
+        added: manifest.splits.total(),
+        imported: job.finish(&plan, written, columns)?,
+        version: published.version,
+        replaced,
     })
+}
+
+impl Job<'_> {
+    fn write(&self, plan: &Plan) -> anyhow::Result<Written> {
+        writer::write(
+            self.base,
+            self.source,
+            plan,
+            self.shape,
+            self.options,
+            self.readers,
+            self.observer,
+        )
+    }
+
+    fn finish(&self, plan: &Plan, written: Written, columns: Vec<ColumnsSizes>) -> anyhow::Result<Imported> {
+        // Cleared last: if the import is interrupted while columns are being made, the images need not be decoded again.
+        written.records.clear(self.base)?;
+        Ok(Imported {
+            manifest: written.manifest,
+            warnings: [&self.source.findings.warnings.0[..], &plan.warnings].concat(),
+            examples: survey::examples(self.source, plan),
+            decoded: written.decoded,
+            resumed: written.resumed,
+            columns,
+        })
+    }
 }
 
 fn check_trainable(manifest: &Manifest) -> anyhow::Result<()> {

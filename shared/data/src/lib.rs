@@ -5,7 +5,7 @@
 //! Each part uses only those on its own line and below:
 //!
 //! ```text
-//! upkeep             verify, inspect, statistics, space
+//! upkeep             verify, inspect, statistics, space, export
 //! loader, import     columns to batches; samples to a dataset
 //! labels             folders, tables and annotations to a list of samples
 //! sources            the files in folders, stores and containers
@@ -23,6 +23,8 @@ pub mod import;
 mod in_order;
 mod labels;
 pub mod loader;
+#[cfg(test)]
+mod model_test;
 mod observer;
 mod sources;
 mod upkeep;
@@ -38,4 +40,4 @@ pub use observer::{Observer, Progress};
 pub use upkeep::inspect::{inspect, inspect_file};
 pub use upkeep::stats::stats;
 pub use upkeep::verify::verify;
-pub use upkeep::{inspect, show, space, stats, values, verify};
+pub use upkeep::{export, inspect, show, space, stats, values, verify};

@@ -8,19 +8,21 @@
 //! Memory holds the entries of a few windows, and two bytes for each label.
 
 mod batch;
-mod dice;
+pub(crate) mod dice;
 mod draw;
 mod epoch;
+mod lanes;
 mod objects;
 mod order;
 mod reader;
 
 pub use batch::{Batch, VIEW_NUMBERS};
 pub use epoch::Epoch;
+pub(crate) use lanes::LANES_MAX;
 pub use objects::Objects;
 pub use order::{Share, Shuffle};
 
-use crate::dataset::{append, columns};
+use crate::dataset::{Snapshot, append, columns};
 use crate::{Base, dataset};
 use imgcalc_codec::Layout;
 use imgcalc_codec::sparse::{Canvas, Packing, Renderer};
@@ -52,9 +54,24 @@ pub struct Settings {
     pub patience_seconds: f64,
 }
 
+/// Holds a loader to images and an order that appends would otherwise change.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Pin {
+    /// The version of the dataset; by default the latest.
+    pub version: Option<u32>,
+    /// The appended parts to read instead of those of that version. Unlike its number, they mean the same in a copy.
+    pub appended: Option<Vec<Digest>>,
+    /// Whether windows hold whole row groups even if parts differ in their classes, as saved states of version 1 assume.
+    pub without_lanes: bool,
+}
+
 /// One split of a dataset, with all that was appended to it, in one format.
 pub struct Loader {
     reader: Arc<Reader>,
+    version: u32,
+    /// The lane of each part.
+    lanes: Vec<usize>,
     /// The dataset, then the appended ones.
     parts: Vec<Part>,
     /// The row groups that hold the split.
@@ -87,6 +104,16 @@ struct Group {
 impl Loader {
     /// Reads the labels and lists the columns. `dataset` is the result of [`dataset::find`].
     pub fn open(base: Base, dataset: Manifest, settings: &Settings) -> Result<Loader, Failure> {
+        Loader::open_pinned(base, dataset, settings, &Pin::default())
+    }
+
+    /// Like [`Loader::open`], for a given version.
+    pub fn open_pinned(
+        base: Base,
+        dataset: Manifest,
+        settings: &Settings,
+        pin: &Pin,
+    ) -> Result<Loader, Failure> {
         let Settings {
             format,
             augment,
@@ -116,11 +143,14 @@ impl Loader {
         let renderer =
             Renderer::new(layout, format, size, settings.normalisation).map_err(|why| invalid(&why))?;
         let (mut parts, mut groups, mut first_id) = (Vec::new(), Vec::new(), 0);
-        for manifest in append::with_appended(&base, &dataset)? {
+        let (version, manifests) = pin.parts(&base, &dataset)?;
+        let mut in_split = Vec::new();
+        for manifest in manifests {
             let mut counts = [0; 3];
             counts[split.min(2)] = u32::MAX;
             let subset = Subset::first(counts[0], counts[1], counts[2]);
             let images = manifest.subset(subset)[split.min(2)].clone();
+            in_split.push(images.start as usize..images.end as usize);
             let mut stored = format;
             if !images.is_empty() {
                 let choice = columns::stored_for(&base, &manifest, format, subset)
@@ -168,8 +198,20 @@ impl Loader {
             )));
         }
         let reader = Arc::new(Reader::new(base, settings));
+        let labels: Vec<&[u16]> = parts
+            .iter()
+            .zip(in_split)
+            .map(|(part, images)| &part.labels[images])
+            .collect();
+        let lanes = if pin.without_lanes {
+            vec![0; parts.len()]
+        } else {
+            lanes::of_parts(&labels)
+        };
         Ok(Loader {
             reader,
+            version,
+            lanes,
             parts,
             groups,
             augment,
@@ -183,6 +225,21 @@ impl Loader {
 
     pub fn manifest(&self) -> &Manifest {
         &self.parts[0].manifest
+    }
+
+    /// The version of the dataset that is read.
+    pub fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// The digests of the appended parts that are read.
+    pub fn appended(&self) -> Vec<Digest> {
+        self.parts[1..].iter().map(|part| part.manifest.digest).collect()
+    }
+
+    /// Whether the order differs from the one that [`Pin::without_lanes`] gives.
+    pub fn has_lanes(&self) -> bool {
+        self.lanes.iter().any(|&lane| lane > 0)
     }
 
     /// Number of images in the split.
@@ -224,6 +281,36 @@ impl Loader {
             .map(names)
             .collect::<Result<Vec<_>, _>>()?
             .concat())
+    }
+}
+
+impl Pin {
+    /// The version, and the manifests of all its parts.
+    fn parts(&self, base: &Base, first: &Manifest) -> Result<(u32, Vec<Manifest>), Failure> {
+        let mut snapshot = Snapshot::of(base, first)?;
+        let latest = snapshot.record.clone();
+        let version = self.version.unwrap_or(snapshot.version);
+        if self.appended.is_none() {
+            snapshot = snapshot.back_to(base, version)?;
+        }
+        let recorded = || {
+            snapshot.record.parts[1..]
+                .iter()
+                .map(|part| part.digest)
+                .collect()
+        };
+        let mut parts = vec![first.clone()];
+        for digest in self.appended.clone().unwrap_or_else(recorded) {
+            if latest.part(&digest).is_none() {
+                return Err(Failure::bad_data(format!(
+                    "version {version} of {} has appended images that were removed from it in {}, or never copied there",
+                    first.name,
+                    base.url()
+                )));
+            }
+            parts.push(dataset::load_manifest(base, &digest)?);
+        }
+        Ok((version, parts))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Looks after what a base holds: checks it, describes it, and finds what can be deleted.
 
 mod check;
+pub mod export;
 pub mod inspect;
 pub mod show;
 pub mod space;

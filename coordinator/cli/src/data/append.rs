@@ -2,8 +2,8 @@
 
 use super::import;
 use super::source::SourceArgs;
-use crate::output::Output;
-use imgcalc_data::import::Options;
+use crate::output::{self, Output};
+use imgcalc_data::import::{Options, Outcome};
 use imgcalc_data::{Base, columns, dataset};
 use serde_json::json;
 
@@ -16,7 +16,7 @@ pub(super) struct Args {
     #[arg(long)]
     base: String,
     /// Name of the dataset. The images get its size, its fit and its columns, and must have its classes. They are training images,
-    /// unless their source says otherwise.
+    /// unless their source says otherwise. Those that it has already are left out.
     #[arg(long)]
     name: String,
     #[command(flatten)]
@@ -36,7 +36,12 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         columns: columns::whole_formats(&base, &dataset)?,
         ..options.appending_to(dataset)
     };
-    let imported = import::with_progress(&base, &options)?;
+    let Outcome {
+        imported,
+        version,
+        added,
+        ..
+    } = import::with_progress(&base, &options)?;
     let manifest = &imported.manifest;
     let value = json!({
         "name": manifest.name,
@@ -46,8 +51,24 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         "skipped": manifest.skipped,
         "notes": manifest.notes,
         "columns": imported.columns,
+        "warnings": imported.warnings,
+        "added": added,
+        "version": version,
     });
-    arguments
-        .output
-        .print(&value, |_| import::text(&imported, base.url()))
+    arguments.output.print(&value, |_| {
+        if added > 0 {
+            return import::text(&imported, base.url());
+        }
+        let warnings = imported
+            .warnings
+            .iter()
+            .map(|warning| ("warning", warning.to_string()));
+        output::facts(
+            [("images", "nothing was added".into())]
+                .into_iter()
+                .chain(warnings),
+        )
+    })?;
+    imgcalc_program::note!("{} is at version {version}", options.name);
+    Ok(())
 }

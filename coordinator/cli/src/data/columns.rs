@@ -8,12 +8,13 @@ use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
 use imgcalc_data::sizes::ColumnsSizes;
-use imgcalc_data::{Base, append, columns, dataset};
+use imgcalc_data::{Base, columns, dataset};
 use imgcalc_planning::build::Amendment;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
 use serde_json::json;
+use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
@@ -49,14 +50,12 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .as_ref()
         .or(view.as_ref().map(|view| &view.build.base))
         .context("give --base")?;
-    let (base, parts) = block_in_place(|| -> anyhow::Result<_> {
+    let (base, manifest) = block_in_place(|| -> anyhow::Result<_> {
         let base = Base::open_existing(url)?;
         let dataset = dataset::load_by_name(&base, &arguments.name)?;
         columns::check(&arguments.format, dataset.size, dataset.channels)?;
-        let parts = append::with_appended(&base, &dataset)?;
-        Ok((base, parts))
+        Ok((base, dataset))
     })?;
-    let manifest = &parts[0];
     if let Some(mut view) = view.filter(|_| is_for_workers) {
         let id = view.id.clone();
         ensure!(
@@ -83,18 +82,17 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             view = *after.context("stopped waiting before the build ended")?;
         }
     }
-    let stored = block_in_place(|| store(&base, &parts, &arguments, is_for_workers));
-    let stored =
+    let stored = block_in_place(|| store(&base, &manifest, &arguments, is_for_workers));
+    let (stored, images, kept) =
         stored.map_err(|error| stopped(error, "interrupted; the same command continues where it stopped"))?;
-    let value = json!({"name": manifest.name, "digest": manifest.digest, "base": base.url(), "copy": arguments.copy_to.is_some(), "columns": stored});
+    let value = json!({"name": manifest.name, "digest": manifest.digest, "base": base.url(), "copy": arguments.copy_to.is_some(), "columns": stored, "images": images, "version": kept.version});
     arguments.output.print(&value, |_| sizes::table(&stored))?;
-    let images: u64 = parts.iter().map(|part| u64::from(part.splits.total())).sum();
     let bytes: u64 = stored.iter().map(|one| one.bytes).sum();
     note!(
         "{images} images in {}; train on them with imgcalc.Loader({:?}, {:?}, format=\"{}\", batch_size=256)",
         units::bytes(bytes as f64),
         arguments.copy_to.as_deref().unwrap_or(base.url()),
-        manifest.name,
+        kept.name,
         arguments.format[0]
     );
     Ok(())
@@ -116,33 +114,44 @@ async fn latest_on(name: &str, target: &Target) -> anyhow::Result<imgcalc_coordi
 }
 
 /// Makes what the workers have not made, which includes the columns of appended images, and then the copy.
+/// Returns the columns, the number of images and the dataset that loaders get.
 fn store(
     base: &Base,
-    parts: &[Manifest],
+    first: &Manifest,
     arguments: &Args,
     were_workers_asked: bool,
-) -> anyhow::Result<Vec<ColumnsSizes>> {
-    let (display, formats) = (Display::new().stops_on_ctrl_c()?, &arguments.format);
+) -> anyhow::Result<(Vec<ColumnsSizes>, u64, dataset::Snapshot)> {
+    let display = Display::new().stops_on_ctrl_c()?;
+    let formats = &arguments.format;
     let copy = arguments.copy_to.as_deref().map(Base::open).transpose()?;
-    let mut stored = Vec::new();
-    for (number, part) in parts.iter().enumerate() {
-        let whole = if were_workers_asked && number == 0 {
-            columns::whole_formats(base, part)?
-        } else {
-            Vec::new()
-        };
+    let mut made = BTreeSet::new();
+    if were_workers_asked {
+        let whole = columns::whole_formats(base, first)?;
         if formats.iter().all(|format| whole.contains(format)) {
-            stored.extend(columns::sizes_of(base, part, formats)?);
-            continue;
-        }
-        if were_workers_asked && number == 0 {
+            made.insert(first.digest);
+        } else {
             note!("the workers have left some images out, which are now done here");
         }
-        stored.extend(columns::make_whole(base, part, formats, &display)?);
     }
-    // The dataset's own name comes last, so that a loader never sees it without the appended images.
-    for (part, copy) in parts.iter().rev().zip(copy.iter().cycle()) {
-        columns::copy(base, copy, part, formats, &display)?;
+    let mut kept = dataset::keep_formats(base, first, formats, made, &display)?;
+    if let Some(copy) = &copy {
+        let copied = dataset::copy(base, copy, &kept, formats, &display)?;
+        super::import::say_replaced(&kept.name, copied.replaced.as_ref(), copy);
+        for part in &copied.own {
+            note!("the copy also has {part}, which the original lacks; `imgcalc rm dataset` removes it");
+        }
+        for part in &copied.taken_out {
+            note!(
+                "images that were removed from the original have left the copy too, and are kept there as {part}"
+            );
+        }
+        kept = copied.dataset;
     }
-    Ok(stored)
+    let place = copy.as_ref().unwrap_or(base);
+    let parts = kept.manifests(place)?;
+    let mut stored = Vec::new();
+    for part in &parts {
+        stored.extend(columns::sizes_of(place, part, formats)?);
+    }
+    Ok((stored, dataset::count_images(&parts), kept))
 }

@@ -6,7 +6,8 @@ use super::source::SourceArgs;
 use crate::output::{self, Output};
 use imgcalc_client::units::{self, parse_size};
 use imgcalc_data::Base;
-use imgcalc_data::import::{Example, Imported, Options, Preview, Split, preview};
+use imgcalc_data::dataset::Replaced;
+use imgcalc_data::import::{Example, Imported, Options, Outcome, Preview, Split, preview};
 use imgcalc_shared::dataset::{Note, ObjectRef, Skipped, Splits};
 use imgcalc_shared::format::{Format, Size};
 use serde_json::json;
@@ -24,7 +25,7 @@ pub(super) struct Args {
     /// Base to write the dataset to: a folder or an s3://, gs:// or az:// URL.
     #[arg(long, required_unless_present = "dry_run")]
     base: Option<String>,
-    /// Name of the dataset; an existing name is reassigned to the new dataset.
+    /// Name of the dataset. Another dataset that has this name is kept as NAME.was-DIGEST.
     #[arg(long, required_unless_present = "dry_run")]
     name: Option<String>,
     /// Size of every image, HEIGHTxWIDTH or one number for both. [default: 256 for files; for IDX their own size,
@@ -90,7 +91,12 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         return Ok(());
     }
     let base = Base::open(&base)?;
-    let imported = with_progress(&base, &options)?;
+    let Outcome {
+        imported,
+        version,
+        replaced,
+        ..
+    } = with_progress(&base, &options)?;
 
     let manifest = &imported.manifest;
     let length = |object: &ObjectRef| object.bytes;
@@ -118,6 +124,8 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         "decoded": imported.decoded,
         "resumed": imported.resumed,
         "columns": imported.columns,
+        "version": version,
+        "replaced": replaced,
     });
     arguments.output.print(&value, |_| text(&imported, base.url()))?;
     let labels = imgcalc_data::dataset::load_labels(&base, manifest)?;
@@ -128,9 +136,30 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
 }
 
 /// Runs an import that Ctrl-C can stop.
-pub(crate) fn with_progress(base: &Base, options: &Options) -> anyhow::Result<Imported> {
-    let imported = imgcalc_data::import(base, options, &Display::new().stops_on_ctrl_c()?);
-    imported.map_err(|error| stopped(error, "interrupted; the same command continues where it stopped"))
+pub(crate) fn with_progress(base: &Base, options: &Options) -> anyhow::Result<Outcome> {
+    let outcome = imgcalc_data::import::run(base, options, &Display::new().stops_on_ctrl_c()?);
+    let outcome = outcome
+        .map_err(|error| stopped(error, "interrupted; the same command continues where it stopped"))?;
+    say_replaced(&options.name, outcome.replaced.as_ref(), base);
+    Ok(outcome)
+}
+
+pub(super) fn say_replaced(name: &str, replaced: Option<&Replaced>, base: &Base) {
+    let Some(Replaced {
+        name: former,
+        images,
+        appended,
+    }) = replaced
+    else {
+        return;
+    };
+    let appended = (*appended > 0).then(|| format!(", {appended} of them appended"));
+    imgcalc_program::note!(
+        "warning: the source or the options differ from those of the dataset that was called {name}. That one, with {images} images{}, \
+         is kept as {former}; its columns and results do not apply to the new one. To delete it:\n  imgcalc rm dataset {former} --base {}",
+        appended.unwrap_or_default(),
+        imgcalc_cluster::quoted(base.url())
+    );
 }
 
 pub(crate) fn text(imported: &Imported, url: &str) -> String {

@@ -33,6 +33,7 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
 /// What is wrong, and what follows from it.
 fn problems(found: &Verified) -> Vec<String> {
     let (damaged, newer, all) = (found.damaged.len(), found.newer.len(), found.objects);
+    let has_pixels = found.parts.iter().all(|part| part.has_pixels);
     let problems = [
         (damaged > 0, format!("{damaged} of {all} objects are damaged")),
         (
@@ -40,7 +41,11 @@ fn problems(found: &Verified) -> Vec<String> {
             "importing the same source again repairs pixels, labels and kept files".into(),
         ),
         (
-            found.damaged_columns > 0,
+            found.damaged_columns > 0 && !has_pixels,
+            "columns without pixels are repaired by copying them again, or from a backup".into(),
+        ),
+        (
+            found.damaged_columns > 0 && has_pixels,
             "damaged columns are made again from the pixels by the first task that reads the damaged part"
                 .into(),
         ),
@@ -60,11 +65,29 @@ fn text(found: &Verified) -> String {
     let mut facts = vec![
         ("dataset", found.name.clone()),
         ("digest", found.digest.to_string()),
+        ("version", found.version.to_string()),
+        ("images", found.images.to_string()),
         ("checked", objects(found.objects, found.bytes)),
     ];
+    for part in &found.parts {
+        let has = if part.has_pixels { "with" } else { "without" };
+        facts.push(("part", format!("{}, {has} pixels", part.name)));
+    }
+    let unrecorded = |name| {
+        (
+            "warning",
+            format!("{name} was appended by an earlier release, and is not read; append its source again"),
+        )
+    };
+    facts.extend(found.unrecorded.iter().map(unrecorded));
     for columns in &found.columns {
         let objects = objects(columns.objects as u64, columns.bytes);
-        facts.push(("columns", format!("{}: {objects}", columns.stored)));
+        let kept = if found.kept.contains(&columns.stored) {
+            ", kept"
+        } else {
+            ""
+        };
+        facts.push(("columns", format!("{}: {objects}{kept}", columns.stored)));
     }
     facts.extend(found.unknown.iter().map(|key| ("unknown", key.clone())));
     facts.extend(found.newer.iter().map(|why| ("newer", why.clone())));
@@ -72,5 +95,25 @@ fn text(found: &Verified) -> String {
     if found.damaged.is_empty() {
         facts.push(("damaged", "nothing".into()));
     }
+    facts.push(("originals", originals(found).into()));
+    if found.skipped > 0 {
+        facts.push((
+            "",
+            format!(
+                "{} files of the sources were skipped, and are not in the dataset",
+                found.skipped
+            ),
+        ));
+    }
     output::facts(facts)
+}
+
+fn originals(found: &Verified) -> &'static str {
+    if found.needs_originals {
+        "still needed: not every image can be read from this base alone"
+    } else if found.parts.iter().all(|part| part.has_pixels) {
+        "not needed to read it or to make other formats; only they are sure to have more detail than the dataset's size"
+    } else {
+        "not needed to read it in its kept formats; only they can give other formats or more detail"
+    }
 }

@@ -1,6 +1,7 @@
 //! The integration tests of this crate. They are one program, because each program is linked separately.
 
 mod cli_support;
+mod data_only_copy;
 mod data_resume;
 #[path = "../../../../shared/data/tests/integration/data_support/mod.rs"]
 mod data_support;

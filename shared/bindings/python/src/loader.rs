@@ -1,7 +1,7 @@
 //! The native part of `imgcalc.Loader`. Nothing here holds the interpreter's lock while it reads, decodes or waits.
 
 use crate::data_error;
-use imgcalc_data::loader::{Batch, Epoch, Loader, Objects, Settings, Share};
+use imgcalc_data::loader::{Batch, Epoch, Loader, Objects, Pin, Settings, Share};
 use imgcalc_data::{Base, Cache, dataset};
 use imgcalc_shared::task::{Failure, FailureClass};
 use numpy::{PyArray1, PyReadwriteArray1};
@@ -56,12 +56,14 @@ pub fn steps(share: &str) -> PyResult<u64> {
 #[pymethods]
 impl PySource {
     #[new]
+    #[pyo3(signature = (base, name, settings, cache, version=None))]
     fn new(
         py: Python<'_>,
         base: &str,
         name: Option<&str>,
         settings: &str,
         cache: Option<(PathBuf, u64)>,
+        version: Option<u32>,
     ) -> PyResult<PySource> {
         let settings: Settings = parsed(settings)?;
         let cache = cache
@@ -73,9 +75,34 @@ impl PySource {
                 base.with_cache(cache.into())
             });
             let dataset = dataset::find(&base, name)?;
-            Loader::open(base, dataset, &settings)
+            Loader::open_pinned(
+                base,
+                dataset,
+                &settings,
+                &Pin {
+                    version,
+                    ..Pin::default()
+                },
+            )
         };
         Ok(PySource(py.detach(open).map_err(raised)?.into()))
+    }
+
+    /// The same split of another version of the dataset. Both arguments are JSON.
+    fn pinned(&self, py: Python<'_>, settings: &str, pin: &str) -> PyResult<PySource> {
+        let settings: Settings = parsed(settings)?;
+        let pin: Pin = parsed(pin)?;
+        let open = || Loader::open_pinned(self.0.base().clone(), self.0.manifest().clone(), &settings, &pin);
+        Ok(PySource(py.detach(open).map_err(raised)?.into()))
+    }
+
+    /// The version of the dataset, the digests of its appended parts, and whether these are mixed in lanes.
+    fn version(&self) -> (u32, Vec<String>, bool) {
+        (
+            self.0.version(),
+            self.0.appended().iter().map(ToString::to_string).collect(),
+            self.0.has_lanes(),
+        )
     }
 
     /// The dataset, without what was appended to it.

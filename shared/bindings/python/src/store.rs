@@ -52,6 +52,15 @@ impl PyStore {
         Ok(PyArray1::from_vec(py, bytes.into()))
     }
 
+    /// The digest of the images that have this name.
+    fn digest_of(&self, py: Python<'_>, name: String) -> PyResult<String> {
+        self.wait(py, move |base| {
+            Ok(imgcalc_data::dataset::load_by_name(base, &name)?
+                .digest
+                .to_string())
+        })
+    }
+
     fn list(&self, py: Python<'_>, folder: String) -> PyResult<BTreeMap<String, u64>> {
         Ok(self
             .wait(py, move |base| base.list(&folder))?

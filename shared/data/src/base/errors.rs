@@ -24,6 +24,13 @@ impl Base {
         }
     }
 
+    /// Whether [`Base::failed`] has blamed a full disk or quota.
+    pub(super) fn says_full(&self, failure: &Failure) -> bool {
+        failure
+            .message
+            .starts_with(&format!("the base {} is full", self.url()))
+    }
+
     fn explained(&self, verb: &str, key: &str, reason: &Reason) -> Failure {
         if reason.kind == Kind::NoObject {
             return self.missing(key);

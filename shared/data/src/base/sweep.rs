@@ -29,22 +29,29 @@ pub struct Object {
 impl Base {
     /// Every object, sorted by key. In a folder on disk, this includes unfinished writes.
     pub fn objects(&self) -> Result<Vec<Object>, Failure> {
-        let list = async || {
-            self.inner.meter.request();
-            self.store().list(None).try_collect().await
-        };
-        let found: Vec<ObjectMeta> = self.wait(list).map_err(|error| self.failed("list", "/", error))?;
-        let object = |meta: ObjectMeta| Object {
-            modified_ms: modified_ms(&meta),
-            bytes: meta.size,
-            key: meta.location.into(),
-        };
-        let mut objects: Vec<Object> = found.into_iter().map(object).collect();
+        let mut objects = self.objects_in(None)?;
         if let Some(root) = self.folder() {
             unfinished(&root, &root, &mut objects);
         }
         objects.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         Ok(objects)
+    }
+
+    pub(super) fn objects_in(&self, folder: Option<&str>) -> Result<Vec<Object>, Failure> {
+        let prefix = folder.map(path).transpose()?;
+        let list = async || {
+            self.inner.meter.request();
+            self.store().list(prefix.as_ref()).try_collect().await
+        };
+        let found: Vec<ObjectMeta> = self
+            .wait(list)
+            .map_err(|error| self.failed("list", folder.unwrap_or("/"), error))?;
+        let object = |meta: ObjectMeta| Object {
+            modified_ms: modified_ms(&meta),
+            bytes: meta.size,
+            key: meta.location.into(),
+        };
+        Ok(found.into_iter().map(object).collect())
     }
 
     /// Deletes objects in order, several at a time, except those that have been rewritten since they were listed.

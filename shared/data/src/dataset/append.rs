@@ -1,58 +1,48 @@
 //! Images that are appended to a dataset.
 //!
-//! A dataset never changes, because the results of builds refer to its digest. So appended images are a dataset of their own, whose
-//! name says which one it continues: `pets.more-0123456789ab-1`. Loaders read them together.
+//! The results of builds refer to the digest of the imported images, so those never change. Appended images are further parts in the
+//! dataset's record, with names such as `pets.more-0123456789ab-1`. Loaders read all parts together.
 
+use super::{Part, Snapshot};
 use crate::{Base, dataset};
 use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::Failure;
 
-/// Number of characters of a dataset's name that are repeated in the names of appended ones.
+/// Number of characters of a dataset's name that are repeated in the names of its parts.
 const NAME_CHARS: usize = 36;
 
-fn mark(dataset: &Manifest) -> String {
-    format!(".more-{}-", &dataset.digest.to_string()[..12])
+fn mark(first: &Digest) -> String {
+    format!(".more-{}-", first.short())
 }
 
-/// The numbers and names of the datasets that continue this one, in order.
-fn names(base: &Base, dataset: &Manifest) -> Result<Vec<(u32, String)>, Failure> {
-    let mark = mark(dataset);
-    let numbered = |name: String| Some((name.rsplit_once(&mark)?.1.parse().ok()?, name));
-    let mut names = Vec::from_iter(dataset::names(base)?.into_iter().filter_map(numbered));
-    names.sort_unstable();
+pub(super) fn name(first: &Part, number: u32) -> String {
+    format!("{:.NAME_CHARS$}{}{number}", first.name, mark(&first.digest))
+}
+
+/// The number in the name of an appended part.
+pub(super) fn number(name: &str) -> Option<u32> {
+    let (digest, number) = name.rsplit_once(".more-")?.1.split_once('-')?;
+    number.parse().ok().filter(|_| digest.len() == 12)
+}
+
+/// The name objects with which releases without records appended to a dataset, in order.
+pub(crate) fn names(base: &Base, first: &Digest) -> Result<Vec<String>, Failure> {
+    let mark = mark(first);
+    let mut names = dataset::names(base)?;
+    names.retain(|name| number(name).is_some_and(|number| name.ends_with(&format!("{mark}{number}"))));
+    names.sort_by_key(|name| number(name));
     Ok(names)
 }
 
 /// Whether this is the name of appended images.
 pub(crate) fn is_appended(name: &str) -> bool {
-    let numbers = name
-        .rsplit_once(".more-")
-        .and_then(|(_, rest)| rest.split_once('-'));
-    numbers.is_some_and(|(digest, number)| digest.len() == 12 && number.parse::<u32>().is_ok())
+    number(name).is_some()
 }
 
 /// The dataset, and then all that were appended to it.
 pub fn with_appended(base: &Base, dataset: &Manifest) -> Result<Vec<Manifest>, Failure> {
-    let appended = names(base, dataset)?
-        .into_iter()
-        .map(|(_, name)| dataset::load_by_name(base, &name));
-    std::iter::once(Ok(dataset.clone())).chain(appended).collect()
-}
-
-/// The name for these images: the next one, unless they were appended before.
-pub(crate) fn name_for(base: &Base, dataset: &Manifest, more: &Manifest) -> Result<String, Failure> {
-    if let Some(known) = with_appended(base, dataset)?
-        .into_iter()
-        .find(|known| known.digest == more.digest)
-    {
-        return Ok(known.name);
-    }
-    let number = names(base, dataset)?.last().map_or(1, |(last, _)| last + 1);
-    Ok(format!(
-        "{}{}{number}",
-        &dataset.name[..dataset.name.len().min(NAME_CHARS)],
-        mark(dataset)
-    ))
+    Snapshot::of(base, dataset)?.manifests(base)
 }
 
 /// The label in `dataset` of each class of `more`. Fails if `more` cannot continue it.

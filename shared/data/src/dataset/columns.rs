@@ -31,7 +31,8 @@ pub(crate) use load::read;
 pub use load::{load_parts, load_planes, load_runs};
 pub use many::make_all;
 pub use stored::{Stored, read_footer, stored};
-pub use whole::{copy, make_whole, sizes_of, whole_formats};
+pub(crate) use whole::{by_detail, copy_objects, load_values, missing_keys};
+pub use whole::{copy, listed, make_whole, sizes_of, whole_formats};
 
 /// Makes the missing columns of these formats for the images of the subset. Returns the number of objects that
 /// now exist for them, and their total size. Calls `stop` before each row group and fails as pre-empted if it

@@ -21,8 +21,9 @@ mod order;
 mod page;
 
 use crate::base::unreadable::{self, Refusal};
-use crate::files::image_file::Decoded;
+use crate::files::image_file::{self, Decoded};
 use bytes::Bytes;
+use imgcalc_codec::Picture;
 use imgcalc_shared::dataset::SIDE_MAX;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
@@ -70,6 +71,18 @@ impl Image {
             return Image::File(file);
         }
         Image::Pixels(picture.samples)
+    }
+
+    /// Its pixels in a dataset of this shape.
+    pub(crate) fn picture(self, size: Size, channels: u16) -> Result<Picture, String> {
+        match self {
+            Image::File(file) => Ok(image_file::decode(&file, Some(size), Some(channels))?.picture),
+            Image::Pixels(samples) => Ok(Picture {
+                size,
+                channels,
+                samples,
+            }),
+        }
     }
 }
 
@@ -120,6 +133,19 @@ pub fn read(name: &str, object: &[u8], range: Range<u32>) -> Result<Vec<u8>, Fai
         pixels.extend(image);
     }
     Ok(pixels)
+}
+
+/// All images of an object, as they were given to [`write()`].
+pub(super) fn read_stored(name: &str, object: &[u8]) -> Result<Vec<Image>, Failure> {
+    let header = Header::read(object).map_err(|error| unreadable(name, error))?;
+    check_shape(name, &header)?;
+    let mut images = Vec::new();
+    for page in 0..header.images.div_ceil(header.page_images) {
+        let Range { start, end } = header.page(page);
+        let stored = header.stored_images(&object[start as usize..end as usize], page, &(0..header.images));
+        images.extend(stored.map_err(|why| unreadable(name, why))?);
+    }
+    Ok(images)
 }
 
 /// Unpacks one image of an object with `length` bytes and `images` images, without reading the other pages. `part` reads a

@@ -4,7 +4,9 @@
 use crate::files::image_file::EXTENSIONS;
 use anyhow::{Context, bail, ensure};
 use imgcalc_program::printable_path;
+use imgcalc_shared::digest::Digest;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{DirEntry, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
@@ -162,6 +164,30 @@ pub fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     write().with_context(|| format!("{} cannot be written", printable_path(path)))
 }
 
+/// Like [`write()`], but first copies a file with other contents into the folder `replaced` beside it, and says so.
+pub fn write_keeping(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    if path.is_file() && !is_stdout(path) {
+        let old = std::fs::read(path).with_context(|| format!("{} cannot be read", printable_path(path)))?;
+        if old != bytes && !old.is_empty() {
+            let mut name = OsString::from(format!("{}-", Digest::of(&old).short()));
+            name.push(path.file_name().unwrap_or_default());
+            let folder = path.with_file_name("replaced");
+            let kept = folder.join(name);
+            let keep = || {
+                create_folder(&folder)?;
+                replace(&kept, &old, Some(&path.metadata()?))?;
+                sync_folder(&folder)
+            };
+            let [path, kept] = [path, &kept].map(printable_path);
+            keep().with_context(|| {
+                format!("{path} is not replaced, because it cannot be kept as {kept}; move or empty it first")
+            })?;
+            imgcalc_program::note!("the former {path} is kept as {kept}");
+        }
+    }
+    write(path, bytes)
+}
+
 /// The result of writing to stdout. It is not an error if the reader has closed the pipe, as `| head -1` does.
 pub fn ignore_closed_pipe(written: io::Result<()>) -> io::Result<()> {
     match written {
@@ -286,5 +312,22 @@ mod tests {
         write(&pipe, b"through the pipe").unwrap();
         assert_eq!(reader.join().unwrap(), b"through the pipe");
         assert!(pipe.metadata().unwrap().file_type().is_fifo());
+    }
+
+    #[test]
+    fn every_other_content_of_a_file_is_kept_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("net.codebook");
+        for bytes in [b"1", b"1", b"2", b"1", b"3", b"3"] {
+            write_keeping(&path, bytes).unwrap();
+            assert_eq!(std::fs::read(&path).unwrap(), bytes);
+        }
+        let kept = entries(&folder.path().join("replaced")).unwrap();
+        let mut kept: Vec<Vec<u8>> = kept
+            .iter()
+            .map(|file| std::fs::read(file.path()).unwrap())
+            .collect();
+        kept.sort();
+        assert_eq!(kept, [b"1", b"2"]);
     }
 }

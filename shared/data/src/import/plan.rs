@@ -23,6 +23,8 @@ pub(super) struct Plan {
     pub(super) parts: [Part; 3],
     /// Candidates beyond the limit, by part and label. They replace unusable ones.
     pub(super) spare: BTreeMap<(Part, u16), Vec<u32>>,
+    /// Identifies the source, and the known candidates that are left out of it.
+    pub(super) listing: Digest,
     pub(super) notes: Vec<Note>,
     pub(super) warnings: Vec<Note>,
 }
@@ -34,13 +36,30 @@ impl Plan {
         options: &Options,
         readers: Option<(&ThreadPool, &dyn Observer)>,
     ) -> anyhow::Result<Plan> {
+        Plan::without(source, options, readers, &BTreeSet::new())
+    }
+
+    /// The candidates of all splits.
+    pub(super) fn ids(&self) -> impl Iterator<Item = Id> {
+        let splits = self.parts.iter().zip(&self.splits);
+        splits.flat_map(|(&part, split)| split.iter().map(move |&index| (part, index)))
+    }
+
+    /// The plan for the candidates that the dataset does not have yet.
+    pub(super) fn without(
+        source: &Source,
+        options: &Options,
+        readers: Option<(&ThreadPool, &dyn Observer)>,
+        known: &BTreeSet<Id>,
+    ) -> anyhow::Result<Plan> {
         ensure!(
             !source.has(Part::Test) || options.split.test == 0,
             "the source has test images of its own; divide the others in two, for example 80/20"
         );
         let mut spare = BTreeMap::new();
         let chosen = Part::ALL.map(|part| {
-            let order = order(source, part, options.seed);
+            let mut order = order(source, part, options.seed);
+            order.retain(|&index| !known.contains(&(part, index)));
             choose(source, part, order, options.limit, &mut spare)
         });
         let ids = Part::ALL.into_iter().zip(&chosen);
@@ -76,6 +95,11 @@ impl Plan {
             splits,
             parts: Part::ALL.map(own),
             spare,
+            listing: if known.is_empty() {
+                source.listing
+            } else {
+                Digest::of_value(&(source.listing, known))
+            },
             notes: notes(source, &copies),
             warnings: Vec::from_iter(divided_groups(source)),
         })

@@ -11,7 +11,7 @@ use crate::base::unreadable;
 use crate::dataset::CONTENT;
 use crate::sources::loaded::Remarks;
 use crate::sources::options::Options;
-use crate::sources::source::{Part, Shape, Source};
+use crate::sources::source::{Part, Shape};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
@@ -61,10 +61,10 @@ pub(super) struct Records {
 
 impl Records {
     /// The records for this source and these options.
-    pub(super) fn of(source: &Source, shape: Shape, row_group: u32, options: &Options) -> Records {
+    pub(super) fn of(listing: Digest, shape: Shape, row_group: u32, options: &Options) -> Records {
         let inputs = (
             DECODERS,
-            source.listing,
+            listing,
             shape.size,
             shape.fit,
             shape.channels,

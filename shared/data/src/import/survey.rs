@@ -94,11 +94,6 @@ pub fn preview(
     let shape = source.shape(options)?;
     let plan = Plan::of(&source, options, None)?;
     let [train, validation, test] = plan.splits.each_ref().map(|split| split.len() as u32);
-    let chosen = plan
-        .parts
-        .iter()
-        .zip(&plan.splits)
-        .flat_map(|(&part, split)| split.iter().map(move |&index| (part, index)));
     let mut findings = source.findings.clone();
     let sizes = sizes(&source);
     let distorted = sizes
@@ -121,7 +116,8 @@ pub fn preview(
             validation,
             test,
         },
-        source_bytes: chosen
+        source_bytes: plan
+            .ids()
             .map(|(part, index)| source.candidate(part, index).bytes)
             .sum(),
         skipped_count: source.skipped.len() as u64,

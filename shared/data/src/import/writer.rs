@@ -46,7 +46,7 @@ pub(super) fn write(
     let Shape { size, channels, .. } = shape;
     // Row groups of large images hold fewer images than usual.
     let row_group = pixels::images_max(size, channels).min(ROW_GROUP_IMAGES as usize);
-    let records = Records::of(source, shape, row_group as u32, options);
+    let records = Records::of(plan.listing, shape, row_group as u32, options);
     let mut taker = Taker::new(source, plan, row_group, options)?;
     let mut groups = taker.resume(base, &records)?;
     let resumed = taker.labels.len() as u64;

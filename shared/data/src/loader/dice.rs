@@ -1,9 +1,10 @@
 //! Random numbers that depend only on their seeds, in every release and on every machine: SplitMix64.
 
-pub(super) struct Dice(u64);
+#[derive(Debug)]
+pub(crate) struct Dice(u64);
 
 impl Dice {
-    pub(super) fn new(seeds: &[u64]) -> Dice {
+    pub(crate) fn new(seeds: &[u64]) -> Dice {
         seeds
             .iter()
             .fold(Dice(0), |mut dice, seed| Dice(dice.next() ^ seed))
@@ -17,7 +18,7 @@ impl Dice {
     }
 
     /// Uniform from 0 up to, but not including, `end`.
-    pub(super) fn below(&mut self, end: u32) -> u32 {
+    pub(crate) fn below(&mut self, end: u32) -> u32 {
         ((u128::from(self.next()) * u128::from(end)) >> 64) as u32
     }
 

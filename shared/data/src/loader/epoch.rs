@@ -37,7 +37,10 @@ impl Epoch {
         }
         let plan = |shuffle: Shuffle, share: &Share| {
             let sequence = Sequence::new(
-                loader.groups.iter().map(|group| group.images.len() as u32),
+                loader
+                    .groups
+                    .iter()
+                    .map(|group| (loader.lanes[group.part], group.images.len() as u32)),
                 shuffle,
             );
             let positions = share.positions(share.rank, 0..share.steps());
@@ -58,10 +61,7 @@ impl Epoch {
             },
             &whole,
         );
-        let following = first
-            .iter()
-            .take(AHEAD_MIN)
-            .map(|&window| next.groups(window).iter().map(|(group, _)| *group).collect());
+        let following = first.iter().take(AHEAD_MIN).map(|&window| next.groups(window));
         let mut slots =
             std::mem::take(&mut *loader.reader.ahead.lock().unwrap_or_else(PoisonError::into_inner));
         slots.retain(|_, slot| !slot.has_failed());
@@ -86,12 +86,10 @@ impl Epoch {
 
     /// Starts to read the row groups that are needed soon, and lets go of all others.
     fn read_ahead(&mut self) {
-        let own = self.windows.iter().map(|&window| {
-            (
-                true,
-                Vec::from_iter(self.sequence.groups(window).iter().map(|(group, _)| *group)),
-            )
-        });
+        let own = self
+            .windows
+            .iter()
+            .map(|&window| (true, self.sequence.groups(window)));
         let following = self.following.iter().map(|groups| (false, groups.clone()));
         let mut ahead = self
             .loader
@@ -110,7 +108,8 @@ impl Epoch {
                 let start = || self.loader.reader.start(&self.loader.parts[group.part], group);
                 if is_own {
                     self.slots
-                        .insert(number, before.remove(&number).unwrap_or_else(start));
+                        .entry(number)
+                        .or_insert_with(|| before.remove(&number).unwrap_or_else(start));
                 } else {
                     ahead.entry(number).or_insert_with(start);
                 }

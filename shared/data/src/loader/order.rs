@@ -6,6 +6,7 @@
 //! of processes can share that out again.
 
 use super::dice::Dice;
+use super::lanes::LANES_MAX;
 use serde::Deserialize;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::ops::Range;
@@ -33,31 +34,82 @@ pub struct Share {
     pub left: Vec<(u64, u64)>,
 }
 
+/// Consecutive images of a row group. If that spans several windows, its images are shuffled before they are counted.
+#[derive(Clone)]
+struct Slice {
+    group: usize,
+    /// Number of images in the row group.
+    length: u32,
+    rows: Range<u32>,
+}
+
 pub(super) struct Sequence {
     shuffle: Shuffle,
-    /// Numbers and lengths of the row groups, in the order of the epoch.
-    groups: Vec<(usize, u32)>,
+    windows: Vec<Vec<Slice>>,
     /// The position at which each window starts, and then the end.
     starts: Vec<u64>,
 }
 
+/// Cuts each lane into equal shares, one for each of `count` windows.
+fn across_lanes(groups: Vec<(usize, Slice)>, count: usize) -> Vec<Vec<Slice>> {
+    let mut totals = [0; LANES_MAX + 1];
+    for (lane, slice) in &groups {
+        totals[*lane] += slice.length as usize;
+    }
+    let mut dealt = [0; LANES_MAX + 1];
+    let mut windows = vec![Vec::new(); count];
+    for (lane, mut rest) in groups {
+        while !rest.rows.is_empty() {
+            let window = dealt[lane] * count / totals[lane];
+            let room = ((window + 1) * totals[lane]).div_ceil(count) - dealt[lane];
+            let taken = room.min(rest.rows.len());
+            let rows = rest.rows.start..rest.rows.start + taken as u32;
+            rest.rows.start = rows.end;
+            windows[window].push(Slice { rows, ..rest });
+            dealt[lane] += taken;
+        }
+    }
+    windows.retain(|window| !window.is_empty());
+    windows
+}
+
 impl Sequence {
-    pub(super) fn new(lengths: impl Iterator<Item = u32>, shuffle: Shuffle) -> Sequence {
-        let mut sequence = Sequence {
-            shuffle,
-            groups: lengths.enumerate().collect(),
-            starts: vec![0],
+    /// `groups` gives the lane and the length of each row group.
+    pub(super) fn new(groups: impl Iterator<Item = (usize, u32)>, shuffle: Shuffle) -> Sequence {
+        let whole = |(group, (lane, length))| {
+            (
+                lane,
+                Slice {
+                    group,
+                    length,
+                    rows: 0..length,
+                },
+            )
         };
+        let mut groups: Vec<(usize, Slice)> = groups.enumerate().map(whole).collect();
         if shuffle.window.is_some() {
-            Dice::new(&[shuffle.seed, shuffle.epoch, 0]).shuffle(&mut sequence.groups);
+            Dice::new(&[shuffle.seed, shuffle.epoch, 0]).shuffle(&mut groups);
         }
-        for window in sequence.groups.chunks(shuffle.window.map_or(1, usize::from)) {
-            let images: u64 = window.iter().map(|&(_, length)| u64::from(length)).sum();
-            sequence
-                .starts
-                .push(sequence.starts[sequence.starts.len() - 1] + images);
+        let windows = groups.chunks(shuffle.window.map_or(1, usize::from));
+        let windows: Vec<Vec<Slice>> = if shuffle.window.is_some() && groups.iter().any(|(lane, _)| *lane > 0)
+        {
+            let count = windows.len();
+            across_lanes(groups, count)
+        } else {
+            windows
+                .map(|window| window.iter().map(|(_, slice)| slice.clone()).collect())
+                .collect()
+        };
+        let mut starts = vec![0];
+        for window in &windows {
+            let images: u64 = window.iter().map(|slice| slice.rows.len() as u64).sum();
+            starts.push(starts[starts.len() - 1] + images);
         }
-        sequence
+        Sequence {
+            shuffle,
+            windows,
+            starts,
+        }
     }
 
     /// The windows that these positions fall into.
@@ -70,20 +122,20 @@ impl Sequence {
         self.starts[window]..self.starts[window + 1]
     }
 
-    pub(super) fn groups(&self, window: usize) -> &[(usize, u32)] {
-        self.groups
-            .chunks(self.shuffle.window.map_or(1, usize::from))
-            .nth(window)
-            .unwrap_or_default()
+    pub(super) fn groups(&self, window: usize) -> Vec<usize> {
+        self.windows[window].iter().map(|slice| slice.group).collect()
     }
 
     /// The row group and the row of each image of a window, in order.
     pub(super) fn images(&self, window: usize) -> Vec<(usize, u32)> {
-        let rows = self
-            .groups(window)
-            .iter()
-            .flat_map(|&(group, length)| (0..length).map(move |row| (group, row)));
-        let mut images = Vec::from_iter(rows);
+        let mut images = Vec::new();
+        for Slice { group, length, rows } in &self.windows[window] {
+            let mut all: Vec<(usize, u32)> = (0..*length).map(|row| (*group, row)).collect();
+            if rows.len() < all.len() {
+                Dice::new(&[self.shuffle.seed, self.shuffle.epoch, 3, *group as u64]).shuffle(&mut all);
+            }
+            images.extend(&all[rows.start as usize..rows.end as usize]);
+        }
         if self.shuffle.window.is_some() {
             Dice::new(&[self.shuffle.seed, self.shuffle.epoch, 1, window as u64]).shuffle(&mut images);
         }
@@ -164,7 +216,7 @@ mod tests {
 
     fn epoch(lengths: &[u32], seed: u64, epoch: u64, window: usize) -> Vec<(usize, u32)> {
         let sequence = Sequence::new(
-            lengths.iter().copied(),
+            lengths.iter().map(|&length| (0, length)),
             Shuffle {
                 seed,
                 epoch,
@@ -204,7 +256,52 @@ mod tests {
         );
     }
 
+    #[test]
+    fn appends_of_one_class_each_are_mixed_like_one_import() {
+        let mut parts: Vec<Vec<u16>> = vec![(0..16_000).map(|image| image % 10).collect()];
+        parts.extend((0..10).map(|class| vec![class; 2000]));
+        let parts: Vec<&[u16]> = parts.iter().map(Vec::as_slice).collect();
+        let largest_class = |lanes: Vec<usize>| {
+            let groups = parts
+                .iter()
+                .zip(lanes)
+                .flat_map(|(part, lane)| part.chunks(1024).map(move |labels| (lane, labels)));
+            let groups: Vec<(usize, &[u16])> = groups.collect();
+            let shuffle = Shuffle {
+                seed: 1,
+                epoch: 0,
+                window: NonZeroUsize::new(4),
+            };
+            let sequence = Sequence::new(
+                groups.iter().map(|(lane, labels)| (*lane, labels.len() as u32)),
+                shuffle,
+            );
+            let images = sequence
+                .windows(&(0..36_000))
+                .flat_map(|window| sequence.images(window));
+            let labels: Vec<u16> = images.map(|(group, row)| groups[group].1[row as usize]).collect();
+            labels
+                .chunks(256)
+                .flat_map(imgcalc_shared::dataset::class_sizes)
+                .max()
+                .unwrap()
+        };
+        // A perfect shuffle gives about 45 of 256.
+        assert!(largest_class(crate::loader::lanes::of_parts(&parts)) < 52);
+        assert!(largest_class(vec![0; parts.len()]) > 100);
+    }
+
     proptest! {
+        #[test]
+        fn lanes_give_every_image_once(groups in prop::collection::vec((0..4_usize, 1..40_u32), 1..20), seed: u64, window in 1..6_usize) {
+            let sequence = Sequence::new(groups.iter().copied(), Shuffle { seed, epoch: 0, window: NonZeroUsize::new(window) });
+            let lengths: Vec<u32> = groups.iter().map(|(_, length)| *length).collect();
+            let stored = epoch(&lengths, seed, 0, 0);
+            let mut images: Vec<_> = sequence.windows(&(0..stored.len() as u64)).flat_map(|window| sequence.images(window)).collect();
+            images.sort_unstable();
+            prop_assert_eq!(images, stored);
+        }
+
         #[test]
         fn an_epoch_has_every_image_once_in_an_order_of_its_own(lengths in prop::collection::vec(20..60_u32, 1..12), seed: u64, window in 1..6_usize) {
             let (stored, mut first) = (epoch(&lengths, seed, 0, 0), epoch(&lengths, seed, 0, window));

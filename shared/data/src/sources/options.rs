@@ -10,7 +10,7 @@ use std::path::PathBuf;
 pub struct Options {
     /// A folder, a zip, tar or Parquet file, or the URL of either in an object store.
     pub source: PathBuf,
-    /// Name of the dataset. If the name already exists, it is reassigned to the new dataset.
+    /// Name of the dataset. If the name already exists, it is reassigned, and the former dataset is kept under another.
     pub name: String,
     /// Defaults to 256x256 for files, and for IDX to their own size rounded up to a multiple of 8.
     pub size: Option<Size>,

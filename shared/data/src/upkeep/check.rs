@@ -43,7 +43,7 @@ pub(super) struct Found {
 }
 
 /// The objects that a manifest refers to.
-pub(super) fn named(manifest: &Manifest) -> Vec<Object<'_>> {
+pub(super) fn named(manifest: &Manifest, with_pixels: bool) -> Vec<Object<'_>> {
     let pixels = (0u32..)
         .zip(&manifest.images)
         .map(|(group, object)| Object::Pixels(group, object));
@@ -58,6 +58,7 @@ pub(super) fn named(manifest: &Manifest) -> Vec<Object<'_>> {
         )
         .chain(manifest.names.iter().map(Object::Names))
         .chain(files)
+        .filter(|object| with_pixels || !matches!(object, Object::Pixels(..) | Object::Files(_)))
         .collect()
 }
 

@@ -1,19 +1,23 @@
 //! What uses the space in a base, and what can be deleted because nothing needs it.
 //!
-//! An object is needed if it has a name in the base or if a build needs it. A ledger knows its own builds ([`Needs`]).
+//! An object is needed if it belongs to a dataset, has a name, or is used by a build. A ledger knows its own builds ([`Needs`]).
 //! Builds in other ledgers leave a note in the base ([`Note`]). The key of an object written by an attempt contains the
 //! attempt's fencing token, which identifies the ledger. Objects written by another ledger's attempts are kept unless
 //! [`Case::gone`] names that ledger.
 
 mod contents;
+mod delete;
 mod key;
 mod notes;
+mod shrink;
 mod sort;
 #[cfg(test)]
 mod tests;
 
 pub use contents::Contents;
+pub use delete::{delete, remove};
 pub use notes::{Note, note, noted};
+pub use shrink::Shrink;
 pub use sort::{Case, Sorted};
 
 use imgcalc_shared::digest::Digest;
@@ -75,7 +79,7 @@ pub enum What {
         dataset: String,
         stored: Format,
     },
-    /// Columns that no build reads. They may have been made for other programs.
+    /// Columns that no build reads. They stay all the same if [`Contents::is_kept`] says so.
     IdleColumns {
         dataset: String,
         stored: Format,
@@ -112,7 +116,7 @@ pub enum What {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unused {
-    /// Datasets without a name, with their columns.
+    /// Pixels, labels and columns that no manifest refers to.
     Datasets,
     /// Imports that were interrupted long ago.
     Imports,

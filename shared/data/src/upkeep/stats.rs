@@ -69,11 +69,17 @@ pub fn stats(
             Some(diagonals::of(base, &manifest, found, observer)?)
         }
     };
+    let has_pixels = dataset::Snapshot::of(base, &manifest)?.needs_pixels(&manifest.digest);
     Ok(Stats {
         name: name.to_string(),
         digest: manifest.digest,
         images: manifest.splits.total(),
-        pixel_bytes: manifest.images.iter().map(|object| object.bytes).sum(),
+        pixel_bytes: manifest
+            .images
+            .iter()
+            .filter(|_| has_pixels)
+            .map(|object| object.bytes)
+            .sum(),
         source_bytes: manifest.source_bytes,
         columns: sizes.collect::<Result<_, _>>()?,
         diagonals,

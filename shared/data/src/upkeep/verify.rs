@@ -1,8 +1,9 @@
 //! Checks that all objects of a dataset in a base are intact.
 
 use super::check;
-use crate::dataset::columns;
-use crate::{Base, Observer, dataset};
+use crate::dataset::{self, Snapshot, append, columns};
+use crate::{Base, Observer};
+use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::Failure;
@@ -20,12 +21,30 @@ pub struct Verified {
     pub columns: Vec<ColumnsChecked>,
     /// One sentence for each damaged or missing object.
     pub damaged: Vec<String>,
-    /// How many of those are columns, which can be made again from the pixels.
+    /// How many of those are columns, which can be made again if there are pixels.
     pub damaged_columns: u64,
     /// One sentence for each object that a newer release wrote. These cannot be checked.
     pub newer: Vec<String>,
     /// Other keys in the folder of the dataset's columns.
     pub unknown: Vec<String>,
+    pub version: u32,
+    pub images: u64,
+    /// Files of the sources that are not in the dataset.
+    pub skipped: u64,
+    pub parts: Vec<dataset::Part>,
+    /// The formats that the user keeps.
+    pub kept: Vec<Format>,
+    /// Whether something is damaged that this base alone cannot make again, or cannot be checked.
+    pub needs_originals: bool,
+    /// Images that a release without records appended after the dataset got one. They are not part of it.
+    pub unrecorded: Vec<String>,
+}
+
+/// Which columns are checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    All,
+    Recorded,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -36,29 +55,102 @@ pub struct ColumnsChecked {
     pub bytes: u64,
 }
 
-/// Reads and checks every object of a dataset and of its columns.
+/// Reads and checks every object of all parts of a dataset and of their columns. Kept formats must be complete.
 pub fn verify(base: &Base, name: &str, observer: &dyn Observer) -> Result<Verified, Failure> {
-    // Loading the manifest verifies its checksum and its digest.
-    let manifest = dataset::load_by_name(base, name)?;
-    let (stored, unknown) = columns::stored(base, &manifest)?;
-    let mut all = check::named(&manifest);
-    all.extend(check::of_columns(&manifest, &stored));
-    let found = check::objects(base, &manifest, &all, observer)?;
-    let columns = stored.iter().map(|stored| ColumnsChecked {
-        stored: stored.format,
-        objects: stored.groups.len(),
-        bytes: stored.bytes(),
-    });
-    Ok(Verified {
-        name: name.to_string(),
-        digest: manifest.digest,
+    snapshot(base, &Snapshot::open(base, name)?, Scope::All, observer)
+}
+
+pub(super) fn snapshot(
+    base: &Base,
+    dataset: &Snapshot,
+    scope: Scope,
+    observer: &dyn Observer,
+) -> Result<Verified, Failure> {
+    // Loading a manifest verifies its checksum and its digest.
+    let parts = dataset.manifests(base)?;
+    let mut unrecorded = Vec::new();
+    for name in append::names(base, &dataset.digest())? {
+        if dataset
+            .record
+            .part(&dataset::named_digest(base, &name)?)
+            .is_none()
+        {
+            unrecorded.push(name);
+        }
+    }
+    let mut verified = Verified {
+        name: dataset.name.clone(),
+        digest: dataset.digest(),
         base: base.url().to_string(),
-        objects: found.objects + 1,
-        bytes: found.bytes + manifest.to_bytes().len() as u64,
-        columns: columns.collect(),
-        damaged: found.damaged,
-        damaged_columns: found.damaged_columns,
-        newer: found.newer,
-        unknown,
-    })
+        objects: 0,
+        bytes: 0,
+        columns: Vec::new(),
+        damaged: Vec::new(),
+        damaged_columns: 0,
+        newer: Vec::new(),
+        unknown: Vec::new(),
+        version: dataset.version,
+        images: dataset::count_images(&parts),
+        skipped: parts.iter().map(|part| part.skipped_count).sum(),
+        parts: dataset.record.parts.clone(),
+        kept: dataset.record.formats.iter().copied().collect(),
+        needs_originals: false,
+        unrecorded,
+    };
+    for part in &parts {
+        append::labels_in(&parts[0], part)?;
+        verified.add(base, part, dataset.needs_pixels(&part.digest), scope, observer)?;
+    }
+    Ok(verified)
+}
+
+impl Verified {
+    fn add(
+        &mut self,
+        base: &Base,
+        part: &Manifest,
+        has_pixels: bool,
+        scope: Scope,
+        observer: &dyn Observer,
+    ) -> Result<(), Failure> {
+        let (mut stored, unknown) = columns::stored(base, part)?;
+        stored.retain(|stored| scope == Scope::All || self.kept.contains(&stored.format));
+        let mut all = check::named(part, has_pixels);
+        all.extend(check::of_columns(part, &stored));
+        let mut found = check::objects(base, part, &all, observer)?;
+        for key in self
+            .kept
+            .iter()
+            .flat_map(|&format| columns::missing_keys(part, &stored, format))
+        {
+            found.objects += 1;
+            found.damaged_columns += 1;
+            found.damaged.push(format!("there is no {key} in {}", base.url()));
+        }
+        let repairable = if has_pixels { found.damaged_columns } else { 0 };
+        self.needs_originals |= found.damaged.len() as u64 > repairable || !found.newer.is_empty();
+        self.objects += found.objects + 1;
+        self.bytes += found.bytes + part.to_bytes().len() as u64;
+        self.damaged.extend(found.damaged);
+        self.damaged_columns += found.damaged_columns;
+        self.newer.extend(found.newer);
+        self.unknown.extend(unknown);
+        for stored in &stored {
+            if let Some(columns) = self
+                .columns
+                .iter_mut()
+                .find(|columns| columns.stored == stored.format)
+            {
+                columns.objects += stored.groups.len();
+                columns.bytes += stored.bytes();
+            } else {
+                self.columns.push(ColumnsChecked {
+                    stored: stored.format,
+                    objects: stored.groups.len(),
+                    bytes: stored.bytes(),
+                });
+            }
+        }
+        Ok(())
+    }
 }

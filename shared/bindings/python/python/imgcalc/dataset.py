@@ -256,6 +256,10 @@ def find(base: Base, name: str | None) -> Manifest:
         name = _only_name(base)
     if len(name) == 64 and all(digit in "0123456789abcdef" for digit in name):
         digest = name
+    elif (".more-" in name or ".was-" in name) and name not in _names(base):
+        from .store import digest_of
+
+        digest = digest_of(base, name)
     else:
         key = _imgcalc.name_key(name)
         known = _names(base)

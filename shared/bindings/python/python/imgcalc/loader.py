@@ -13,11 +13,11 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import CancelledError, Future, ThreadPoolExecutor, wait
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
-from . import _imgcalc
+from . import _imgcalc, _ranks
 from .base import Base
 from .dataset import SPLITS
 from .image import AnyFormat, as_format
@@ -32,6 +32,8 @@ LOOK_SECONDS, WARN_SECONDS = 0.1, 60
 #: A thread packs about this many images for a GPU at a time. Handing over each small batch would take longer than packing it.
 PACKED_TOGETHER = 256
 STATE_VERSION = 1
+#: The version of a state whose order mixes appended parts in lanes.
+LANES_STATE_VERSION = 2
 
 
 class _Position(NamedTuple):
@@ -58,6 +60,8 @@ class Loader:
     - `mean` and `std` normalise pixels from 0 to 1, by default as torchvision's weights expect.
     - `ids=True` adds a third item, the numbers of the images in the dataset; :meth:`file_names` turns them into names.
     - `shard=(i, n)` takes the share of process i of n. By default these come from `torch.distributed`, if it is initialised.
+    - `version` is that of the dataset, which every append raises. By default it is the latest, or that of a loaded state. The
+      processes of a `torch.distributed` job agree on it; others that share an epoch should all be given the same number.
     - `threads` decode and make batches. `cache` is a folder in which up to `cache_bytes` of a remote base are kept.
     - If the base stops responding, the loader waits for `patience` seconds, and then raises :class:`StorageError`.
 
@@ -90,6 +94,7 @@ class Loader:
         cache: str | os.PathLike[str] | None = None,
         cache_bytes: int = 16 << 30,
         patience: float = 3600.0,
+        version: int | Literal["latest"] | None = None,
     ) -> None:
         import torch
 
@@ -101,6 +106,8 @@ class Loader:
             raise TypeError('crop and flip are True or False; for other strengths use augment={"crop": …, "horizontal_flip": …}')
         if shard is not None and not 0 <= shard[0] < shard[1]:
             raise ValueError(f"shard={shard} is invalid; use (i, n) with 0 <= i < n")
+        if version is not None and version != "latest" and (isinstance(version, str) or not 0 <= version < 1 << 32):
+            raise ValueError(f'version={version!r} is invalid; use a number that `imgcalc data verify` has shown, or "latest"')
         self.format, self.device = as_format(format), torch.device(device)
         if self.device.type == "cuda" and self.device.index is None:
             self.device = torch.device("cuda", torch.cuda.current_device())
@@ -122,22 +129,26 @@ class Loader:
             "patience_seconds": min(patience, 1e12),
         }
         cached = None if cache is None else (Path(cache).expanduser(), cache_bytes)
-        self._source = _imgcalc.Source(_url(base), name, json.dumps(settings), cached)
+        self._settings = json.dumps(settings)
+        self._names: list[str] | None = None
+        self._follows_state = version is None
+        self._use(_imgcalc.Source(_url(base), name, self._settings, cached, None if version == "latest" else version))
         manifest = self._source.manifest()
         #: Class names. A label is an index into this tuple.
         self.classes: tuple[str, ...] = tuple(manifest.classes)
-        #: Number of images in the split, for all processes together.
-        self.images, self._identity = self._source.images()
         self._planes = self.format.shape(*manifest.size, manifest.channels)
         #: Number of channels, rows and columns of a picture.
         self.shape = self._planes if sides is None else (manifest.channels, sides[0], sides[1])
         self._buffers = Buffers()
         self._painters: dict[Any, Any] = {}
-        self._names: list[str] | None = None
         self._process = os.getpid()
         # Where the next pass starts, and a function that returns the position after the latest batch.
         self._next = _Position(0)
         self._now: Callable[[], _Position] = lambda: _Position(0)
+        # What tells this loader from others of the same process, until the processes have agreed on its version.
+        is_alone = shard is not None and shard[1] == 1
+        self._question = None if is_alone else f"{manifest.digest} {name} {version} {split} {self.format} {batch_size}"
+        self._agree()
 
     def __len__(self) -> int:
         """Number of batches in a whole epoch. It is the same in all processes."""
@@ -183,14 +194,21 @@ class Loader:
         """The position after the latest batch. It is the same in all processes that have taken the same number of steps."""
         epoch, left = self._now()
         ranges = None if left is None else [list(one) for one in left]
-        return {"version": STATE_VERSION, "images": self._identity, **self._order, "epoch": epoch, "left": ranges}
+        version = LANES_STATE_VERSION if self._has_lanes else STATE_VERSION
+        return {"version": version, "dataset": self._dataset(), "images": self._identity, **self._order, "epoch": epoch, "left": ranges}
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
-        """Makes the next pass continue from a position. The numbers of processes and threads and the batch size may differ."""
-        if state.get("version") != STATE_VERSION:
+        """Makes the next pass continue from a position. The numbers of processes and threads and the batch size may differ.
+
+        The loader goes to the state's version of the dataset, unless it was given a `version` and the state is between two epochs.
+        """
+        if state.get("version") not in (STATE_VERSION, LANES_STATE_VERSION):
             raise ValueError("this is not the state of an imgcalc.Loader, or a newer release wrote it")
-        if state["left"] is not None and state["images"] != self._identity:
-            raise ValueError("the state is from the middle of an epoch over other images; use set_epoch() to start one anew")
+        if state["left"] is not None:
+            self._use(self._source_of(state))
+            self._question = None
+        elif self._follows_state and state.get("dataset", {}).get("digest") == self._dataset()["digest"]:
+            self._stay_on(state["dataset"])
         self._order = {"seed": state["seed"], "window": state["window"]}
         left = None if state["left"] is None else [(start, end) for start, end in state["left"]]
         self._go_to(_Position(state["epoch"], left))
@@ -209,14 +227,69 @@ class Loader:
     def __reduce__(self) -> Any:
         raise TypeError("a Loader has its own threads and cannot be pickled; make one in each process, and save its state_dict()")
 
+    def _use(self, source: _imgcalc.Source) -> None:
+        self._source = source
+        #: Number of images in the split, for all processes together.
+        self.images, self._identity = source.images()
+        #: The version of the dataset that this loader reads, whatever is appended later.
+        self.version, self._appended, self._has_lanes = source.version()
+        self._names = None
+
+    def _dataset(self) -> dict[str, Any]:
+        return {"digest": self._source.manifest().digest, "version": self.version, "appended": list(self._appended)}
+
+    def _pinned(self, dataset: Mapping[str, Any], without_lanes: bool = False) -> _imgcalc.Source:
+        pin = {"version": dataset["version"], "appended": dataset.get("appended"), "without_lanes": without_lanes}
+        return self._source.pinned(self._settings, json.dumps(pin))
+
+    def _agree(self) -> None:
+        """An append may land between the starts of two processes."""
+        if self._question is not None and _ranks.is_distributed():
+            agreed = _ranks.agree(self._question, self._dataset())
+            self._question = None
+            if agreed != self._dataset():
+                self._use(self._pinned(agreed))
+
+    def _stay_on(self, dataset: Mapping[str, Any]) -> None:
+        """Goes to the version of a state from between two epochs, if all of its images are still there."""
+        if dataset["appended"] == self._appended:
+            return
+        try:
+            self._use(self._pinned(dataset))
+            self._question = None
+            said = f'the loader stays on version {self.version} of the dataset, as saved; version="latest" reads appended images too'
+        except _imgcalc.DataError as error:
+            said = f"the loader reads version {self.version} of the dataset instead of the saved one: {error}"
+        warnings.warn(said, stacklevel=3)
+
+    def _source_of(self, state: Mapping[str, Any]) -> _imgcalc.Source:
+        """The images and the order that a position within an epoch refers to."""
+        without_lanes = state["version"] == STATE_VERSION
+        if state["images"] == self._identity and without_lanes != self._has_lanes:
+            return self._source
+        if "dataset" in state:
+            candidates = [state["dataset"]] if state["dataset"]["digest"] == self._dataset()["digest"] else []
+        else:
+            # Release e82cca72 saved only a digest of the images. They are those of the first few parts.
+            counts = range(len(self._appended), -1, -1)
+            candidates = [{"version": max(self.version - back, 0), "appended": self._appended[:count]} for back, count in enumerate(counts)]
+        for dataset in candidates:
+            source = self._pinned(dataset, without_lanes)
+            if source.images()[1] == state["images"]:
+                return source
+        raise ValueError(
+            "the state is from the middle of an epoch over other images; use set_epoch() to start one anew or, if the dataset was "
+            "imported again, give the loader the name under which `imgcalc df` lists the former one"
+        )
+
     def _go_to(self, position: _Position) -> None:
         self._next, self._now = position, lambda: position
 
     def _share(self, left: list[tuple[int, int]] | None) -> str:
         import torch.distributed as group
 
-        is_distributed = group.is_available() and group.is_initialized()
-        rank, ranks = self._shard or ((group.get_rank(), group.get_world_size()) if is_distributed else (0, 1))
+        self._agree()
+        rank, ranks = self._shard or ((group.get_rank(), group.get_world_size()) if _ranks.is_distributed() else (0, 1))
         share = {"rank": rank, "ranks": ranks, "batch_size": self.batch_size, "drop_last": self._drop_last}
         return json.dumps({**share, "left": [(0, self.images)] if left is None else left})
 

@@ -36,6 +36,11 @@ class Store(Base):
             return self._connection[1]
 
 
+def digest_of(base: Base, name: str) -> str:
+    """Looks up appended or replaced images, whose names follow from the records of datasets."""
+    return _imgcalc.Store(base.url, _exporter()).digest_of(name)
+
+
 def _exporter() -> str | None:
     """Returns a command that does the work of the `aws` program with botocore, if that is installed."""
     if not sys.executable or importlib.util.find_spec("botocore") is None:

@@ -1,8 +1,9 @@
 //! The header of a pixel object: everything before its pages.
 
-use super::page;
+use super::{Image, page};
 use imgcalc_codec::sealed::{BadBytes, Fields, Magic, checksum, seal};
 use imgcalc_shared::format::Size;
+use rayon::prelude::*;
 use std::ops::Range;
 
 pub const MAGIC: Magic = Magic {
@@ -107,6 +108,23 @@ impl Header {
         page: u32,
         images: &Range<u32>,
     ) -> Result<Vec<Vec<u8>>, String> {
+        let samples = |image: Image| match image.picture(self.size, self.channels) {
+            Ok(picture) => Ok(picture.samples),
+            Err(why) => Err(format!("page {page}: a file in it cannot be decoded: {why}")),
+        };
+        self.stored_images(stored, page, images)?
+            .into_par_iter()
+            .map(samples)
+            .collect()
+    }
+
+    /// Like [`Header::unpack`], but leaves files as they are.
+    pub(super) fn stored_images(
+        &self,
+        stored: &[u8],
+        page: u32,
+        images: &Range<u32>,
+    ) -> Result<Vec<Image>, String> {
         if checksum(stored) != self.pages[page as usize].checksum {
             return Err(format!("the checksum of page {page} does not match"));
         }

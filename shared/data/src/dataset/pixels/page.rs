@@ -1,7 +1,6 @@
 //! Packs and unpacks the pages of pixel objects.
 
 use super::{Image, image_bytes, order};
-use crate::files::image_file;
 use imgcalc_shared::format::Size;
 use rayon::prelude::*;
 use std::ops::Range;
@@ -47,7 +46,7 @@ pub(super) fn read(
     channels: u16,
     count: usize,
     wanted: Range<usize>,
-) -> Result<Vec<Vec<u8>>, String> {
+) -> Result<Vec<Image>, String> {
     let (lengths, mut rest) = page.split_at_checked(4 * count).ok_or("it is too short")?;
     let mut stored_images = Vec::with_capacity(count);
     let mut of_pixels = 0;
@@ -78,13 +77,11 @@ pub(super) fn read(
     let image = |stored: &StoredImage| match stored {
         StoredImage::Pixels(number) => {
             let ordered = &ordered[number * bytes..][..bytes];
-            Ok(order::restore(ordered, size.width as usize, channels))
+            Image::Pixels(order::restore(ordered, size.width as usize, channels))
         }
-        StoredImage::File(file) => image_file::decode(file, Some(size), Some(channels))
-            .map(|decoded| decoded.picture.samples)
-            .map_err(|why| format!("a file in it cannot be decoded: {why}")),
+        StoredImage::File(file) => Image::File(file.to_vec()),
     };
-    wanted.par_iter().map(image).collect()
+    Ok(wanted.par_iter().map(image).collect())
 }
 
 /// How many bytes the pixels of an image would take when compressed.

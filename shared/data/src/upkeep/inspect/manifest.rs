@@ -61,7 +61,8 @@ pub(super) fn check_objects(
     let Ok(manifest) = Manifest::from_bytes(object) else {
         return Ok(());
     };
-    let found = check::objects(base, &manifest, &check::named(&manifest), observer)?;
+    let has_pixels = crate::dataset::Snapshot::of(base, &manifest)?.needs_pixels(&manifest.digest);
+    let found = check::objects(base, &manifest, &check::named(&manifest, has_pixels), observer)?;
     if let Some(why) = found.damaged.first().or(found.newer.first()) {
         bail!("{why}");
     }

@@ -5,9 +5,12 @@ use super::notes::{self, Note};
 use super::{BuildNeeds, Needs};
 use crate::Base;
 use crate::base::{Object, unreadable};
-use imgcalc_shared::dataset::{Manifest, open_name};
+use crate::dataset::catalogue::Catalogue;
+use crate::dataset::{label_objects, pixel_objects};
+use imgcalc_shared::dataset::{Manifest, ObjectRef, name_key, open_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope::BadEnvelope;
+use imgcalc_shared::format::Format;
 use imgcalc_shared::net::{open_script, open_weights};
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,15 +25,17 @@ pub struct Contents {
     /// What each name refers to, by the key of the name.
     pub(super) names: BTreeMap<String, Digest>,
     pub(super) datasets: BTreeMap<Digest, Dataset>,
+    pub(super) catalogue: Catalogue,
+    /// The parts whose columns can be made again, each with the formats that stay all the same.
+    replaceable: BTreeMap<Digest, BTreeSet<Format>>,
     pub(super) notes: BTreeMap<String, Note>,
-    /// Names, manifests and notes that are damaged or from a newer release, each with a sentence that says so.
+    /// Names, records, manifests and notes that are damaged or from a newer release, each with a sentence that says so.
     pub damaged: BTreeMap<String, String>,
 }
 
 #[derive(Debug)]
 pub(super) struct Dataset {
-    /// The name under which it was last imported.
-    pub(super) name: String,
+    pub(super) pixels: Vec<ObjectRef>,
     /// Keys of its pixels, labels and kept files; `None` if the manifest is damaged.
     pub(super) keys: Option<BTreeSet<String>>,
 }
@@ -43,6 +48,8 @@ impl Contents {
             objects: base.objects()?,
             names: BTreeMap::new(),
             datasets: BTreeMap::new(),
+            catalogue: Catalogue::default(),
+            replaceable: BTreeMap::new(),
             notes: BTreeMap::new(),
             damaged: BTreeMap::new(),
         };
@@ -64,6 +71,8 @@ impl Contents {
                     None
                 }
                 Key::Content
+                | Key::Record
+                | Key::Guard
                 | Key::Import(_)
                 | Key::Columns(..)
                 | Key::Script(_)
@@ -74,7 +83,87 @@ impl Contents {
             };
             contents.names.extend(name.map(|digest| (key.clone(), digest)));
         }
+        contents.catalogue =
+            Catalogue::of_keys(base, contents.objects.iter().map(|object| object.key.as_str()))?;
+        for (name, failure) in &contents.catalogue.unreadable {
+            contents
+                .damaged
+                .entry(name_key(name))
+                .or_insert_with(|| failure.message.clone());
+        }
+        contents.replaceable = contents.replaceable();
         Ok(contents)
+    }
+
+    /// Pixels count only if a record promises them and they are really there.
+    fn replaceable(&self) -> BTreeMap<Digest, BTreeSet<Format>> {
+        let is_there = |object: &ObjectRef| {
+            self.find(&object.key)
+                .is_some_and(|found| found.bytes == object.bytes)
+        };
+        let is_whole = |part: &Dataset| part.keys.is_some() && part.pixels.iter().all(is_there);
+        let mut kept: BTreeMap<Digest, BTreeSet<Format>> = BTreeMap::new();
+        let mut backed = BTreeSet::new();
+        for record in self.catalogue.datasets.iter().map(|dataset| &dataset.record) {
+            for part in &record.parts {
+                kept.entry(part.digest).or_default().extend(&record.formats);
+                if part.has_pixels && self.datasets.get(&part.digest).is_some_and(is_whole) {
+                    backed.insert(part.digest);
+                }
+            }
+        }
+        kept.retain(|digest, _| backed.contains(digest) && self.catalogue.unreadable.is_empty());
+        kept
+    }
+
+    /// Whether these are columns that stay as long as their dataset: the user keeps them, or they cannot be made again.
+    pub fn is_kept(&self, object: &Object) -> bool {
+        let Key::Columns(digest, stored) = Key::of(&object.key) else {
+            return false;
+        };
+        self.replaceable
+            .get(&digest)
+            .is_none_or(|kept| kept.contains(&stored))
+    }
+
+    /// Whether something can be removed by the name with this key.
+    pub fn has_name(&self, key: &str) -> bool {
+        self.has(key)
+            || self.damaged.contains_key(key)
+            || self.named(&BTreeSet::new()).iter().any(|(own, _)| own == key)
+    }
+
+    /// The keys of all names, with what they refer to, once these names are removed. The parts of a dataset go with it.
+    pub(super) fn named(&self, without: &BTreeSet<String>) -> BTreeSet<(String, Digest)> {
+        let of_nets = self
+            .names
+            .iter()
+            .filter(|(key, _)| Key::of(key) != Key::DatasetName);
+        let mut named: BTreeSet<_> = of_nets.map(|(key, digest)| (key.clone(), *digest)).collect();
+        for dataset in &self.catalogue.datasets {
+            if !without.contains(&name_key(&dataset.name)) {
+                named.insert((name_key(&dataset.name), dataset.digest()));
+                named.extend(
+                    dataset.record.parts[1..]
+                        .iter()
+                        .map(|part| (name_key(&part.name), part.digest)),
+                );
+            }
+        }
+        named.retain(|(key, _)| !without.contains(key));
+        named
+    }
+
+    /// The name objects that releases without records gave to the parts of these datasets.
+    pub(super) fn names_of_removed_parts(&self, without: &BTreeSet<String>) -> Vec<String> {
+        let removed = &self.named(&BTreeSet::new()) - &self.named(without);
+        let stored = removed
+            .into_iter()
+            .filter(|(key, digest)| self.names.get(key) == Some(digest));
+        stored
+            .map(|(key, _)| key)
+            .filter(|key| !without.contains(key))
+            .collect()
     }
 
     /// Whether there is an object with this key.
@@ -91,10 +180,23 @@ impl Contents {
 
     /// The digests that are left without a name once these names, given by their keys, are deleted.
     pub fn unnamed(&self, without: &BTreeSet<String>) -> BTreeSet<Digest> {
-        let (gone, rest): (Vec<_>, Vec<_>) = self.names.iter().partition(|(key, _)| without.contains(*key));
-        let rest: BTreeSet<&Digest> = rest.into_iter().map(|(_, digest)| digest).collect();
-        let unnamed = gone.into_iter().map(|(_, digest)| *digest);
-        unnamed.filter(|digest| !rest.contains(digest)).collect()
+        let digests = |without| {
+            self.named(without)
+                .into_iter()
+                .map(|(_, digest)| digest)
+                .collect::<BTreeSet<_>>()
+        };
+        let none = BTreeSet::new();
+        &digests(&none) - &digests(without)
+    }
+
+    /// Those of [`Contents::users`] that are not known to have ended.
+    pub fn running_users(&self, dataset: &Digest, needs: Option<&Needs>) -> Vec<String> {
+        let mut needs = needs.cloned();
+        if let Some(needs) = needs.as_mut().filter(|needs| !needs.busy.contains(dataset)) {
+            needs.builds.clear();
+        }
+        self.users(dataset, needs.as_ref())
     }
 
     /// The builds that use this dataset, script or weights file in the base. `needs` is what the caller's ledger needs.
@@ -118,16 +220,14 @@ impl Dataset {
     fn of(manifest: Option<Manifest>) -> Dataset {
         let Some(manifest) = manifest else {
             return Dataset {
-                name: "unreadable".into(),
+                pixels: Vec::new(),
                 keys: None,
             };
         };
-        let objects = manifest.images.into_iter().chain([manifest.labels]);
-        let objects = objects.chain(manifest.jpeg_files).chain(manifest.names);
-        let objects = objects.chain(manifest.annotations.map(|annotations| annotations.object));
+        let objects = pixel_objects(&manifest).chain(label_objects(&manifest));
         Dataset {
-            name: manifest.name,
-            keys: Some(objects.map(|object| object.key).collect()),
+            pixels: pixel_objects(&manifest).cloned().collect(),
+            keys: Some(objects.map(|object| object.key.clone()).collect()),
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Which kind of object a key belongs to.
 
 use super::{SCRATCH, notes};
+use crate::base::lease::LEASES;
 use crate::base::{attempts, is_unfinished};
+use crate::dataset::record;
 use crate::import;
 use imgcalc_codec::column;
 use imgcalc_shared::dataset::{manifest_key, name_key};
@@ -16,6 +18,10 @@ pub(super) enum Key<'k> {
     ScriptName,
     WeightsName,
     Note,
+    /// A version of the record of a dataset, or a lease.
+    Record,
+    /// See [`record::GUARD`].
+    Guard,
     Manifest(Digest),
     /// Pixels, labels or kept files of datasets.
     Content,
@@ -52,6 +58,10 @@ impl Key<'_> {
             Key::ScriptName
         } else if folder == WEIGHTS_NAMES {
             Key::WeightsName
+        } else if below(LEASES) || record::parse_key(key).is_some() {
+            Key::Record
+        } else if key == record::GUARD {
+            Key::Guard
         } else if below(notes::FOLDER) {
             Key::Note
         } else if folder == import::CONTENT {

@@ -4,7 +4,6 @@ use super::contents::Contents;
 use super::key::Key;
 use super::{Needs, Unused, What};
 use crate::base::{Object, attempts};
-use imgcalc_shared::dataset::name_key;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::TaskId;
@@ -24,7 +23,7 @@ pub struct Case<'a> {
     pub given_up: BTreeSet<Digest>,
     /// Locations of ledgers that no longer exist.
     pub gone: BTreeSet<String>,
-    /// Imports and replaced datasets from before this time are no longer needed. Milliseconds since 1970.
+    /// Imports from before this time are no longer needed. Milliseconds since 1970.
     pub recent_ms: u64,
 }
 
@@ -36,7 +35,7 @@ struct Sorter<'a> {
     contents: &'a Contents,
     case: &'a Case<'a>,
     /// The names in the base, by the digest they refer to.
-    named: BTreeMap<Digest, &'a str>,
+    named: BTreeMap<Digest, String>,
     /// The digests that builds use.
     used: BTreeSet<Digest>,
     /// The digests that builds in other ledgers use. It is not known which columns they read.
@@ -45,7 +44,7 @@ struct Sorter<'a> {
     places: BTreeMap<u64, &'a str>,
     /// For each key, the name of the needed dataset that refers to it.
     content: BTreeMap<&'a str, String>,
-    /// Whether a needed dataset may refer to any key, because its manifest is damaged.
+    /// Whether a needed dataset may refer to any key, because its manifest is damaged or missing.
     content_unknown: bool,
     /// Whether a damaged name or note may refer to anything.
     names_unknown: bool,
@@ -63,18 +62,35 @@ impl Contents {
         sorted
     }
 
+    /// What `gc` deletes: the unused objects that are not recent and, on request, the idle columns that can be made again.
+    pub fn garbage(&self, case: &Case, with_columns: bool) -> Sorted<'_> {
+        let mut sorted = self.sort(case);
+        sorted.retain(|what, objects| {
+            objects.retain(|object| {
+                let is_garbage = match what {
+                    What::Unused { .. } => true,
+                    What::IdleColumns { .. } => with_columns && !self.is_kept(object),
+                    _ => false,
+                };
+                is_garbage && object.modified_ms < case.recent_ms
+            });
+            !objects.is_empty()
+        });
+        sorted
+    }
+
     /// The objects that become idle or unused when the case changes from `before` to `after`.
     pub fn freed(&self, before: &Case, after: &Case) -> Sorted<'_> {
-        let idleness = |what: &What| match what {
+        let idleness = |what: &What, object: &Object| match what {
             What::Unused { .. } => 2,
-            What::IdleColumns { .. } => 1,
+            What::IdleColumns { .. } if !self.is_kept(object) => 1,
             _ => 0,
         };
         let (before, after) = (Sorter::new(self, before), Sorter::new(self, after));
         let mut freed = Sorted::new();
         for object in &self.objects {
             let what = before.what(object);
-            if idleness(&after.what(object)) > idleness(&what) {
+            if idleness(&after.what(object), object) > idleness(&what, object) {
                 freed.entry(what).or_default().push(object);
             }
         }
@@ -94,26 +110,28 @@ impl<'a> Sorter<'a> {
         let used_elsewhere = kept(others.flat_map(|note| note.needs.uses.clone()).collect());
         let builds = case.needs.into_iter().flat_map(|needs| &needs.builds);
         let used = kept(builds.flat_map(|build| build.uses.clone()).collect());
-        let names = contents
-            .names
+        let names = contents.named(&case.without).into_iter();
+        let mut parts = contents
+            .catalogue
+            .datasets
             .iter()
-            .filter(|(key, _)| !case.without.contains(*key));
+            .flat_map(|dataset| &dataset.record.parts);
         let mut damaged = contents.damaged.keys();
         let places = all_others.map(|note| (note.ledger, note.place.as_str()));
         let mut sorter = Sorter {
             contents,
             case,
-            named: names.map(|(key, digest)| (*digest, last(key))).collect(),
+            named: names.map(|(key, digest)| (digest, last(&key).into())).collect(),
             used: &used | &used_elsewhere,
             used_elsewhere,
             places: places.collect(),
             content: BTreeMap::new(),
-            content_unknown: false,
+            content_unknown: parts.any(|part| !contents.datasets.contains_key(&part.digest)),
             names_unknown: damaged.any(|key| !matches!(Key::of(key), Key::Manifest(_))),
             imports: BTreeSet::new(),
         };
         for (digest, dataset) in &contents.datasets {
-            let Some(name) = sorter.dataset(digest) else {
+            let Some(name) = sorter.name(digest) else {
                 continue;
             };
             match &dataset.keys {
@@ -139,14 +157,15 @@ impl<'a> Sorter<'a> {
     fn what(&self, object: &Object) -> What {
         let unused = |what| What::Unused { what };
         match Key::of(&object.key) {
-            Key::DatasetName | Key::ScriptName | Key::WeightsName => What::Names,
+            Key::Guard if self.named.is_empty() && !self.names_unknown => unused(Unused::Remains),
+            Key::Guard | Key::Record | Key::DatasetName | Key::ScriptName | Key::WeightsName => What::Names,
             Key::Note => match self.contents.notes.get(&object.key) {
                 Some(note) if !self.may_exist(note.ledger, &note.place, &note.needs.build) => {
                     unused(Unused::Remains)
                 }
                 _ => What::Names,
             },
-            Key::Manifest(digest) => match self.dataset(&digest) {
+            Key::Manifest(digest) => match self.name(&digest) {
                 Some(name) => What::Dataset { name },
                 None => unused(Unused::Datasets),
             },
@@ -159,7 +178,7 @@ impl<'a> Sorter<'a> {
             },
             Key::Import(folder) if self.imports.contains(folder) => What::Imports,
             Key::Import(_) => unused(Unused::Imports),
-            Key::Columns(digest, stored) => match self.dataset(&digest) {
+            Key::Columns(digest, stored) => match self.name(&digest) {
                 Some(dataset) if self.reads(&digest, stored) => What::Columns { dataset, stored },
                 Some(dataset) => What::IdleColumns { dataset, stored },
                 None => unused(Unused::Datasets),
@@ -178,26 +197,10 @@ impl<'a> Sorter<'a> {
         }
     }
 
-    /// What a needed dataset is called; `None` if nothing needs it.
-    fn dataset(&self, digest: &Digest) -> Option<String> {
-        let dataset = self.contents.datasets.get(digest);
-        self.name(digest)
-            .or_else(|| {
-                // Someone may still be reading a dataset whose name has just been given to another one.
-                let key = name_key(&dataset?.name);
-                let recently = self.contents.find(&key)?.modified_ms >= self.case.recent_ms;
-                (recently && !self.case.without.contains(&key)).then(|| digest.short())
-            })
-            .map(|name| match dataset {
-                Some(dataset) if name == digest.short() => format!("{} {name}", dataset.name),
-                _ => name,
-            })
-    }
-
     /// The name that refers to a digest, or the short digest if something else may need it; `None` if nothing does.
     fn name(&self, digest: &Digest) -> Option<String> {
         match self.named.get(digest) {
-            Some(name) => Some(name.to_string()),
+            Some(name) => Some(name.clone()),
             None if self.used.contains(digest) || self.names_unknown => Some(digest.short()),
             None => None,
         }

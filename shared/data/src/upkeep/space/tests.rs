@@ -81,7 +81,7 @@ fn unused(base: &Base, case: &Case) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_replaced_dataset_is_unused_once_no_build_of_any_ledger_uses_it() {
+fn a_replaced_dataset_is_unused_only_once_it_is_named_and_no_build_uses_it() {
     let base = Base::open("memory://").unwrap();
     let first = dataset(&base, "pets", 1, "a");
     let second = dataset(&base, "pets", 2, "a");
@@ -91,9 +91,12 @@ fn a_replaced_dataset_is_unused_once_no_build_of_any_ledger_uses_it() {
         format!("{}/{}", crate::dataset::CONTENT, Digest::of(&[1; 10])),
         column::key(&first, "1x1-b8-k2-q50".parse().unwrap(), 0),
     ]);
+    assert!(unused(&base, &old(None)).is_empty());
+    let old = |needs| Case {
+        without: [name_key(&dataset::catalogue::former_name("pets", &first))].into(),
+        ..old(needs)
+    };
     assert_eq!(unused(&base, &old(None)), only_first, "labels are shared");
-    // It has only just been replaced, so a program may still be reading it.
-    assert!(unused(&base, &Case::default()).is_empty());
     // The caller's ledger uses it.
     let own = needs("own", &[first]);
     assert!(unused(&base, &old(Some(&own))).is_empty());

@@ -1,0 +1,225 @@
+//! Writes a dataset back as ordinary files, which an import reads with the same classes and splits.
+//!
+//! ```text
+//! train/cat/1.jpg   validation/…   test/…      the source's file if the base holds it, and otherwise a PNG file
+//! metadata.jsonl                               the path, class, split and former name of each image
+//! annotations/instances_train.json             for detection, instead of that table and the class folders
+//! ```
+
+mod coco;
+mod paths;
+
+use crate::dataset::pixels::Image;
+use crate::dataset::{self, Snapshot, append, columns};
+use crate::files::{decode, image_file, local_files};
+use crate::observer::Step;
+use crate::sources::source::Part;
+use crate::{Base, Observer};
+use anyhow::ensure;
+use coco::Coco;
+use imgcalc_codec::{Picture, Transform};
+use imgcalc_program::printable_path;
+use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::task::Failure;
+use paths::Paths;
+use rayon::prelude::*;
+use serde::Serialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::ops::Range;
+use std::path::Path;
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Exported {
+    pub name: String,
+    pub version: u32,
+    /// In the order of their labels.
+    pub classes: Vec<String>,
+    pub images: u64,
+    pub bytes: u64,
+    /// Images that are the source's own files.
+    pub source_files: u64,
+    /// Images with the pixels that the import made.
+    pub from_pixels: u64,
+    /// Images that were decoded from columns, by format.
+    pub from_columns: BTreeMap<Format, u64>,
+    /// Files whose name was taken, or is not allowed on every file system.
+    pub renamed: u64,
+    /// Damaged objects whose images were taken from others.
+    pub damaged: Vec<String>,
+}
+
+struct File {
+    bytes: Vec<u8>,
+    size: Size,
+}
+
+/// Without a format, each image is as good as the base has it. No file in `out` is replaced, and a second run completes the first.
+pub fn export(
+    base: &Base,
+    name: &str,
+    format: Option<Format>,
+    out: &Path,
+    observer: &dyn Observer,
+) -> anyhow::Result<Exported> {
+    let dataset = Snapshot::open(base, name)?;
+    let parts = dataset.manifests(base)?;
+    let mut done = Exported {
+        name: name.into(),
+        version: dataset.version,
+        classes: parts[0].classes.clone(),
+        images: dataset::count_images(&parts),
+        ..Exported::default()
+    };
+    let mut step = Step::start(observer, "exporting images", done.images, 0);
+    let mut paths = Paths::new(&parts[0].classes);
+    let mut table = Vec::new();
+    let mut annotations: BTreeMap<&str, Coco> = BTreeMap::new();
+    for part in &parts {
+        let names = dataset::load_image_names(base, part)?;
+        let labels = dataset::load_labels(base, part)?;
+        let instances = dataset::load_instances(base, part)?;
+        let in_first = append::labels_in(&parts[0], part)?;
+        let splits = part.subset(part.splits);
+        let mut choices = vec![format];
+        if format.is_none() {
+            let kept = columns::by_detail(base, part, &dataset.record.formats)?;
+            choices.retain(|_| dataset.needs_pixels(&part.digest));
+            choices.extend(kept.into_iter().map(Some));
+        }
+        for images in part.cut(&(0..part.splits.total())) {
+            step.check()?;
+            let mut files = Vec::new();
+            for (image, file) in images
+                .clone()
+                .zip(best_files(base, part, &images, &choices, &mut done)?)
+            {
+                let split = Part::ALL[splits.partition_point(|split| split.end <= image)].name();
+                let image = image as usize;
+                let source = names
+                    .as_ref()
+                    .map_or(image.to_string(), |names| names[image].clone());
+                let label = usize::from(in_first[usize::from(labels[image])]);
+                let path = paths.next(split, instances.is_none().then_some(label), &source, &file.bytes);
+                if let Some(instances) = &instances {
+                    annotations.entry(split).or_default().add(
+                        &path,
+                        &source,
+                        file.size,
+                        &instances[image],
+                        &in_first,
+                    );
+                } else {
+                    let row = json!({"file_name": path, "label": done.classes[label], "split": split, "source": source});
+                    writeln!(table, "{row}")?;
+                }
+                done.bytes += file.bytes.len() as u64;
+                files.push((out.join(path), file.bytes));
+            }
+            files
+                .par_iter()
+                .try_for_each(|(path, bytes)| write_new(path, bytes))?;
+            step.add(images.len() as u64);
+        }
+    }
+    if !table.is_empty() {
+        write_new(&out.join("metadata.jsonl"), &table)?;
+    }
+    for (split, coco) in annotations {
+        write_new(
+            &out.join(format!("annotations/instances_{split}.json")),
+            &coco.into_bytes(&done.classes),
+        )?;
+    }
+    done.renamed = paths.renamed;
+    Ok(done)
+}
+
+/// The images of a row group from the first choice that is intact. `None` stands for the pixels.
+fn best_files(
+    base: &Base,
+    part: &Manifest,
+    images: &Range<u32>,
+    choices: &[Option<Format>],
+    done: &mut Exported,
+) -> anyhow::Result<Vec<File>> {
+    let files = match choices[0] {
+        None => from_pixels(base, part, images, done),
+        Some(format) => from_columns(base, part, images, format, done),
+    };
+    match files
+        .as_ref()
+        .err()
+        .and_then(|error| error.downcast_ref::<Failure>())
+    {
+        Some(failure) if choices.len() > 1 && dataset::is_damage(failure) => {
+            done.damaged.push(failure.message.clone());
+            best_files(base, part, images, &choices[1..], done)
+        }
+        _ => files,
+    }
+}
+
+fn from_pixels(
+    base: &Base,
+    part: &Manifest,
+    images: &Range<u32>,
+    done: &mut Exported,
+) -> anyhow::Result<Vec<File>> {
+    let stored = dataset::load_stored(base, part, images.start / part.row_group)?;
+    let source_files = stored
+        .iter()
+        .filter(|image| matches!(image, Image::File(_)))
+        .count();
+    done.source_files += source_files as u64;
+    done.from_pixels += (stored.len() - source_files) as u64;
+    let file = |image: Image| match image {
+        Image::File(bytes) => {
+            let size = image_file::decode(&bytes, None, None)
+                .map_err(anyhow::Error::msg)?
+                .source_size;
+            Ok(File { bytes, size })
+        }
+        pixels => png(&pixels
+            .picture(part.size, part.channels)
+            .map_err(anyhow::Error::msg)?),
+    };
+    stored.into_par_iter().map(file).collect()
+}
+
+fn from_columns(
+    base: &Base,
+    part: &Manifest,
+    images: &Range<u32>,
+    format: Format,
+    done: &mut Exported,
+) -> anyhow::Result<Vec<File>> {
+    let values = columns::load_values(base, part, format, images)?;
+    *done.from_columns.entry(format).or_default() += images.len() as u64;
+    let file = |values: &[i16]| {
+        let mut transform = Transform::new(format.family(), part.size, part.channels)?;
+        png(&transform.picture(values, format.keep(), format.quant())?)
+    };
+    values.par_chunks(values.len() / images.len()).map(file).collect()
+}
+
+fn png(picture: &Picture) -> anyhow::Result<File> {
+    Ok(File {
+        bytes: decode::png(picture)?,
+        size: picture.size,
+    })
+}
+
+fn write_new(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    if path.symlink_metadata().is_err() {
+        return local_files::write(path, bytes);
+    }
+    ensure!(
+        path.is_file() && local_files::read(path, bytes.len() as u64).is_ok_and(|there| there == bytes),
+        "{} exists with other contents, and is not replaced; export to an empty folder",
+        printable_path(path)
+    );
+    Ok(())
+}
