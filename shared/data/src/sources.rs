@@ -1,6 +1,7 @@
 //! Lists and reads the files of a source: folders, object stores, archives, Parquet and IDX files.
 
 pub(crate) mod blob;
+pub(crate) mod budget;
 pub(crate) mod cells;
 pub(crate) mod classes;
 pub(crate) mod containers;

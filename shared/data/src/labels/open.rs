@@ -2,6 +2,7 @@
 
 use super::samples;
 use crate::Observer;
+use crate::sources::budget::Budget;
 use crate::sources::classes::check_class;
 use crate::sources::containers::{self, Spool};
 use crate::sources::note::Findings;
@@ -11,6 +12,7 @@ use crate::sources::source::{Source, readers};
 use crate::sources::{idx, unread};
 use anyhow::{Context, bail, ensure};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Containers are tried although this many images lie beside them, such as the pictures of a README.
 const LOOSE_MAX: usize = 100;
@@ -52,6 +54,15 @@ fn open(
         bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
     }
     let mut scan = Scan::of(&options.source, base.as_deref())?;
+    let files = scan.images.iter().chain(&scan.texts).chain(&scan.containers);
+    let outside = labels
+        .files
+        .iter()
+        .filter_map(|file| Some(file.metadata().ok()?.len()));
+    let budget = Arc::new(Budget::new(
+        files.map(|file| file.blob.bytes).chain(outside).sum(),
+    ));
+    scan.budget = budget.clone();
     let (spool, readers) = (Spool::new(base, is_dry), readers(scan.store.is_some())?);
     let list = |scan: Scan, rows, mut findings: Findings| {
         unread::note(&scan.others, &mut findings.notes);
@@ -59,8 +70,9 @@ fn open(
             store: scan.store.clone(),
             ..Scan::default()
         };
-        let source = readers.install(|| samples::open(scan, rows, &spool, options, &mut findings));
+        let source = readers.install(|| samples::open(scan, rows, options, &mut findings));
         store.check_store()?;
+        budget.check()?;
         match source {
             Ok(source) => Ok(Source { findings, ..source }),
             Err(error) => Err(findings.explain(error)),
@@ -73,6 +85,8 @@ fn open(
         Ok(source) => return Ok(source),
         Err(error) => error,
     };
+    budget.check()?;
+    budget.release_to(0);
     let (mut findings, beside) = (Findings::default(), std::mem::take(&mut scan.images));
     let rows = containers::open(&mut scan, &spool, options, observer, &mut findings)?;
     if scan.images.is_empty() {

@@ -5,7 +5,7 @@ use super::layout::{self, Layout};
 use super::table::{Listing, Table, take_sidecars};
 use super::weigh::{Meaning, weigh};
 use super::{coco, doubts};
-use crate::sources::containers::{Rows, Spool};
+use crate::sources::containers::Rows;
 use crate::sources::names::{components, ends_in, folder_of, in_order, is_number, look_alikes};
 use crate::sources::note::{Findings, listed};
 use crate::sources::options::{Labels, Options};
@@ -23,7 +23,6 @@ const TABLES_MAX: usize = 10_000;
 pub(super) fn open(
     mut scan: Scan,
     rows: Vec<(Entry, usize, Rows)>,
-    spool: &Spool,
     options: &Options,
     findings: &mut Findings,
 ) -> anyhow::Result<Source> {
@@ -69,7 +68,7 @@ pub(super) fn open(
     let listing = if tables.is_empty() && scan.texts.is_empty() && choice.columns().next().is_none() {
         Listing::empty(scan.images.len())
     } else {
-        listing(&scan, tables, &index, &layout, spool, choice, findings)?
+        listing(&scan, tables, &index, &layout, choice, findings)?
     };
     let meanings = weigh(&scan, &layout, &listing, options, findings)?;
     source(&scan, &layout, &listing, meanings, options, findings)
@@ -147,7 +146,6 @@ fn listing(
     mut tables: Vec<Table>,
     index: &Index<'_>,
     layout: &Layout,
-    spool: &Spool,
     choice: &Labels,
     findings: &mut Findings,
 ) -> anyhow::Result<Listing> {
@@ -162,11 +160,16 @@ fn listing(
         if is_prose && choice.files.is_empty() {
             continue;
         }
+        let used = scan.budget.memory_used();
         let table = if is_sample || number >= TABLES_MAX {
             Ok(None)
         } else {
-            Table::read(file, index, choice, spool, findings)
+            Table::read(file, index, choice, &scan.budget, findings)
         };
+        scan.budget.check()?;
+        if !matches!(table, Ok(Some(_))) {
+            scan.budget.release_to(used);
+        }
         match table {
             Ok(Some(table)) => tables.push(table),
             Ok(None) if choice.files.is_empty() => findings.notes.add(UNUSED, &file.name),

@@ -15,8 +15,9 @@ pub(super) use listing::{Listed, Listing};
 pub(super) use sidecars::take_sidecars;
 
 use super::index::{Index, Match, Scope};
+use crate::sources::budget::{Budget, CELL_BYTES};
 use crate::sources::cells::Cells;
-use crate::sources::containers::{self, Rows, Spool};
+use crate::sources::containers::{self, Rows};
 use crate::sources::names::{self, ends_in, folder_of, last, split_in};
 use crate::sources::note::Findings;
 use crate::sources::options::Labels;
@@ -45,7 +46,7 @@ impl Table {
         file: &Entry,
         index: &Index<'_>,
         choice: &Labels,
-        spool: &Spool,
+        budget: &Budget,
         findings: &mut Findings,
     ) -> anyhow::Result<Option<Table>> {
         let part = split_in(last(&file.name));
@@ -56,17 +57,18 @@ impl Table {
             part: part.or_else(home),
         };
         let (cells, encoding) = if ends_in(&file.name, &["parquet", "pq"]) {
-            let cells = containers::table_of(&file.blob, spool);
+            let cells = containers::table_of(file, budget);
             (
                 cells.map_err(|error| error.context(format!("{} cannot be read", file.name)))?,
                 None,
             )
         } else {
-            let (text, encoding) = text::read(file, BYTES_MAX)?;
+            let (text, encoding) = text::read(file, BYTES_MAX, budget)?;
             let is_json = ends_in(&file.name, &["json", "jsonl", "ndjson", "jsonl.gz"]);
             let cells = if is_json {
-                json::cells(&file.name, &text)?
+                json::cells(&file.name, &text, budget)?
             } else {
+                budget.take_memory(&file.name, delimited::memory(&text))?;
                 Some(delimited::cells(&text, index, scope))
             };
             (cells, Some(encoding))
@@ -77,6 +79,8 @@ impl Table {
             "{} has more than {COLUMNS_MAX} columns",
             file.name
         );
+        // Each column is looked up in each row, however short that is.
+        budget.check_memory(&file.name, (cells.width() * cells.rows.len()) as u64 * CELL_BYTES)?;
         let table = link::link(&file.name, cells, index, scope, choice)?;
         if let (Some(_), Some(encoding)) = (&table, encoding) {
             text::note_guess(&file.name, encoding, findings);

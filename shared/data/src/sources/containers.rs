@@ -12,6 +12,7 @@ pub(crate) use self::parquet::{Rows, table_of};
 pub(crate) use spool::Spool;
 
 use super::blob::{Blob, Place};
+use super::budget::{Budget, FILE_BYTES};
 use super::names::{components, ends_in, folder_of, is_number, joined, last, split_in, words};
 use super::note::Findings;
 use super::options::Options;
@@ -42,8 +43,31 @@ enum Contents {
 /// What the readers of containers share.
 struct Opener<'a> {
     spool: &'a Spool,
+    budget: Arc<Budget>,
     options: &'a Options,
     stopped: AtomicBool,
+}
+
+/// The source's budget, as one container draws on it.
+#[derive(Clone, Copy)]
+struct Room<'a> {
+    budget: &'a Budget,
+    name: &'a str,
+}
+
+impl Room<'_> {
+    fn unpack(self, bytes: u64) -> anyhow::Result<()> {
+        self.budget.take_unpacked(self.name, bytes)
+    }
+
+    fn hold(self, bytes: u64) -> anyhow::Result<()> {
+        self.budget.take_memory(self.name, bytes)
+    }
+
+    /// The lists hold about four copies of each path, which includes the container's.
+    fn list(self, files: usize, path_bytes: usize) -> anyhow::Result<()> {
+        self.hold(files as u64 * (FILE_BYTES + 4 * (self.name.len() + path_bytes) as u64))
+    }
 }
 
 /// Replaces the containers of a scan with what they hold. Returns the rows of the Parquet files, each with the position of
@@ -57,6 +81,7 @@ pub(crate) fn open(
 ) -> anyhow::Result<Vec<(Entry, usize, Rows)>> {
     let opener = Opener {
         spool,
+        budget: scan.budget.clone(),
         options,
         stopped: AtomicBool::new(false),
     };
@@ -67,6 +92,7 @@ pub(crate) fn open(
         let parts = parts(&containers, is_alone);
         let contents = opener.open_all(&containers, observer);
         scan.check_store()?;
+        scan.budget.check()?;
         for ((mut container, part), contents) in containers.into_iter().zip(parts).zip(contents?) {
             findings.notes.add("containers that are read", &container.name);
             container.part = part.or(container.part);
@@ -89,10 +115,14 @@ pub(crate) fn open(
         }
     }
     for container in std::mem::take(&mut scan.containers) {
-        scan.skip(
-            container.name,
-            format!("it is an archive inside {DEPTH_MAX} others; unpack the outer one"),
-        );
+        let why = format!("it is an archive inside {DEPTH_MAX} others; unpack the outer one");
+        if scan.images.is_empty() {
+            findings.notes.add(
+                "containers that are not read",
+                format!("{}: {why}", container.name),
+            );
+        }
+        scan.skip(container.name, why);
     }
     check_one_configuration(tables.iter().map(|(file, ..)| file))?;
     Ok(tables)
@@ -230,30 +260,30 @@ impl Opener<'_> {
     /// Goes by the first bytes, because downloads are often misnamed.
     fn open(&self, container: &Entry) -> anyhow::Result<Contents> {
         let start = container.blob.start(512)?;
-        let room = &mut self.spool.room(container.blob.bytes);
+        let room = Room {
+            budget: &self.budget,
+            name: &container.name,
+        };
         let packed = || container.blob.stream();
-        let mut seekable = || -> anyhow::Result<Arc<Blob>> {
+        let seekable = || -> anyhow::Result<Arc<Blob>> {
             if !matches!(container.blob.place, Place::Deflated(..)) {
                 return Ok(Arc::new(container.blob.clone()));
             }
-            Ok(Arc::new(self.spool.keep(
-                &mut packed(),
-                container.blob.bytes,
-                room,
-            )?))
+            room.unpack(container.blob.bytes)?;
+            Ok(Arc::new(self.spool.keep(&mut packed(), container.blob.bytes)?))
         };
         let members = match &start[..] {
             [b'P', b'A', b'R', b'1', ..] => {
                 return Ok(Contents::Rows(parquet::rows(&seekable()?, self, room)?));
             }
-            _ if start.get(257..262) == Some(b"ustar") => tar::in_place(&seekable()?, self),
+            _ if start.get(257..262) == Some(b"ustar") => tar::in_place(&seekable()?, self, room),
             [b'P', b'K', 3 | 5, 4 | 6, ..] if !unread::is_known(&container.name) => {
-                zip::members(&seekable()?, self)
+                zip::members(&seekable()?, self, room)
             }
             [0x1f, 0x8b, ..] => tar::unpacked(flate2::read::MultiGzDecoder::new(packed()), self, room),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => tar::unpacked(zstd::Decoder::new(packed())?, self, room),
             _ if ends_in(&container.name, &["tar"]) && start.len() == 512 => {
-                tar::in_place(&seekable()?, self)
+                tar::in_place(&seekable()?, self, room)
             }
             _ => bail!("{}", unread::why_no_container(&container.name, &start)),
         };

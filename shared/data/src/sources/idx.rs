@@ -11,6 +11,7 @@
 mod files;
 mod read;
 
+use super::budget::{Budget, ROW_BYTES};
 use super::loaded::Loaded;
 use super::note::Findings;
 use super::options::Options;
@@ -46,10 +47,12 @@ pub(crate) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
         return Ok(None);
     };
     let files = Files::of(&folder, options.prefix.as_deref())?;
-    let main = Images::read("train", &files.train)?;
+    let paths = files.train.iter().chain(files.test.iter().flatten());
+    let budget = &Budget::new(paths.filter_map(|path| Some(path.metadata().ok()?.len())).sum());
+    let main = Images::read("train", &files.train, budget)?;
     let size = main.size;
     let test = match &files.test {
-        Some(test) => Images::read("test", test)?,
+        Some(test) => Images::read("test", test, budget)?,
         None => Images {
             size,
             pixels: Values::Held(Vec::new()),
@@ -146,17 +149,18 @@ impl Idx {
 }
 
 impl Images {
-    fn read(part: &str, [images, labels]: &[PathBuf; 2]) -> anyhow::Result<Images> {
+    fn read(part: &str, [images, labels]: &[PathBuf; 2], budget: &Budget) -> anyhow::Result<Images> {
         let Array {
             lengths: shape,
             values: pixels,
             ..
-        } = read(images, 3)?;
+        } = read(images, 3, budget)?;
+        budget.take_memory(&images.to_string_lossy(), ROW_BYTES * u64::from(shape[0]))?;
         let Array {
             lengths: count,
             width,
             values,
-        } = read(labels, 1)?;
+        } = read(labels, 1, budget)?;
         ensure!(
             shape[0] == count[0],
             "{} holds {} images, but {} holds {} labels",

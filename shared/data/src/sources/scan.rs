@@ -4,6 +4,7 @@ mod disk;
 mod store;
 
 use super::blob::{Blob, Place, Store};
+use super::budget::Budget;
 use super::names::{ends_in, last, without_extension};
 use super::source::Part;
 use crate::files::image_file;
@@ -72,6 +73,7 @@ pub(crate) struct Scan {
     /// Whether the source is one file, whose name then says nothing about its contents.
     pub(crate) is_file: bool,
     pub(crate) store: Option<Arc<Store>>,
+    pub(crate) budget: Arc<Budget>,
 }
 
 impl Entry {

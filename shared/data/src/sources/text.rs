@@ -1,5 +1,6 @@
 //! Reads text files in the encodings that spreadsheets and editors save.
 
+use super::budget::Budget;
 use super::names::ends_in;
 use super::note::Findings;
 use super::scan::Entry;
@@ -7,15 +8,24 @@ use anyhow::{Context, anyhow, ensure};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use std::io::Read;
 
-pub(crate) fn read(file: &Entry, bytes_max: u64) -> anyhow::Result<(String, &'static Encoding)> {
+/// Takes twice the length of the text from the budget: once more for what is made of it.
+pub(crate) fn read(
+    file: &Entry,
+    bytes_max: u64,
+    budget: &Budget,
+) -> anyhow::Result<(String, &'static Encoding)> {
     let name = &file.name;
+    if file.blob.bytes <= bytes_max {
+        budget.take_memory(name, 2 * file.blob.bytes)?;
+    }
     let mut bytes = file
         .blob
         .read(bytes_max)
         .map_err(|why| anyhow!("{name} cannot be read: {why}"))?;
     if ends_in(name, &["gz"]) {
         let packed = std::mem::take(&mut bytes);
-        let mut stream = flate2::read::MultiGzDecoder::new(&packed[..]).take(bytes_max + 1);
+        let mut stream =
+            flate2::read::MultiGzDecoder::new(&packed[..]).take(bytes_max.min(budget.memory_left() / 2) + 1);
         stream
             .read_to_end(&mut bytes)
             .with_context(|| format!("{name} is damaged"))?;
@@ -23,6 +33,7 @@ pub(crate) fn read(file: &Entry, bytes_max: u64) -> anyhow::Result<(String, &'st
             bytes.len() as u64 <= bytes_max,
             "{name} unpacks to more than the {bytes_max} bytes allowed"
         );
+        budget.take_memory(name, 2 * bytes.len() as u64)?;
     }
     ensure!(
         !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"\xD0\xCF\x11\xE0"),
@@ -57,4 +68,12 @@ pub(crate) fn note_guess(name: &str, encoding: &'static Encoding, findings: &mut
             "files that are not UTF-8 and were read as Windows-1252; if names look wrong, save them as UTF-8";
         findings.warnings.add(what, name);
     }
+}
+
+/// How often any of these bytes occurs.
+pub(crate) fn count(text: &str, bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .map(|&byte| memchr::memchr_iter(byte, text.as_bytes()).count() as u64)
+        .sum()
 }

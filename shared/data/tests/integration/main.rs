@@ -8,6 +8,7 @@ mod base_faults;
 mod base_refusals;
 mod base_support;
 mod data_bad_images;
+mod data_budget;
 mod data_columns;
 mod data_containers;
 mod data_folders;

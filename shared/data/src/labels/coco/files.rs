@@ -1,6 +1,7 @@
 //! Finds the annotation files among the JSON files of a source, and reads them.
 
 use super::fields::{Annotated, Annotation};
+use crate::sources::budget::Budget;
 use crate::sources::names::{ends_in, folder_of, last};
 use crate::sources::note::Findings;
 use crate::sources::scan::{Entry, Scan};
@@ -11,6 +12,8 @@ use std::io::{BufRead, BufReader};
 
 /// Maximum size of an annotation file, in bytes. COCO's largest has 470 MB.
 const FILE_BYTES_MAX: u64 = 2 << 30;
+/// Importing an annotation file takes about this multiple of its size in memory.
+const GROWTH: u64 = 3;
 /// Maximum number of JSON files with unusual names that are tried.
 const TRIED_MAX: usize = 16;
 
@@ -32,7 +35,7 @@ pub(super) fn read<'a>(
 ) -> anyhow::Result<Vec<(&'a Entry, Annotated)>> {
     let all = scan.texts.iter().filter(|file| ends_in(&file.name, &["json"]));
     let (usual, mut others): (Vec<_>, Vec<_>) = all.partition(|file| are_chosen || is_usual(&file.name));
-    let mut files = read_all(&usual, findings)?;
+    let mut files = read_all(&usual, &scan.budget, findings)?;
     if !files.is_empty() {
         let names = others.iter().map(|file| &file.name);
         findings.notes.add_all(
@@ -43,7 +46,7 @@ pub(super) fn read<'a>(
     }
     others.sort_by_key(|file| folder_of(file.path()).len());
     let rest = others.split_off(others.len().min(TRIED_MAX));
-    files = read_all(&others, findings)?;
+    files = read_all(&others, &scan.budget, findings)?;
     let names = rest.iter().map(|file| &file.name).filter(|_| !files.is_empty());
     findings
         .notes
@@ -59,12 +62,17 @@ fn is_usual(name: &str) -> bool {
 /// The annotation files among these; empty if none of them has a box or a mask.
 fn read_all<'a>(
     entries: &[&'a Entry],
+    budget: &Budget,
     findings: &mut Findings,
 ) -> anyhow::Result<Vec<(&'a Entry, Annotated)>> {
     let (mut files, mut count, mut doubt, mut others) = (Vec::new(), 0, None, Vec::new());
     for &entry in entries {
-        match read_one(entry, findings)? {
+        let used = budget.memory_used();
+        let json = read_one(entry, budget, findings)?;
+        budget.release_to(used);
+        match json {
             Json::Annotations(file) => {
+                budget.take_memory(&entry.name, GROWTH * entry.blob.bytes)?;
                 count += file.annotations.len();
                 ensure!(
                     count <= INSTANCES_MAX,
@@ -91,7 +99,7 @@ fn read_all<'a>(
 }
 
 /// Fails if the file is certainly meant for detection but cannot be used.
-fn read_one(entry: &Entry, findings: &mut Findings) -> anyhow::Result<Json> {
+fn read_one(entry: &Entry, budget: &Budget, findings: &mut Findings) -> anyhow::Result<Json> {
     let name = &entry.name;
     let locates = |one: &Annotation| one.has_mask() || one.bbox.as_ref().is_some_and(|bbox| !bbox.is_empty());
     // A file without annotations lists images of the background.
@@ -102,10 +110,13 @@ fn read_one(entry: &Entry, findings: &mut Findings) -> anyhow::Result<Json> {
             Json::Other
         }
     };
+    if entry.blob.bytes <= FILE_BYTES_MAX {
+        budget.check_memory(name, GROWTH * entry.blob.bytes)?;
+    }
     if let Some(file) = streamed(entry) {
         return Ok(judged(file));
     }
-    let (text, encoding) = match text::read(entry, FILE_BYTES_MAX) {
+    let (text, encoding) = match text::read(entry, FILE_BYTES_MAX, budget) {
         Err(error) if !is_usual(name) => return Ok(Json::Doubtful(error)),
         text => text?,
     };

@@ -4,7 +4,9 @@ use super::Cells;
 use super::columns::is_known_heading;
 use crate::files::image_file;
 use crate::labels::index::{Index, Match, Scope};
+use crate::sources::budget::{CELL_BYTES, ROW_BYTES};
 use crate::sources::names::{ends_in, is_number, plain};
+use crate::sources::text::count;
 use csv::{ReaderBuilder, StringRecord, Trim};
 use std::collections::BTreeMap;
 
@@ -19,6 +21,11 @@ enum Separator {
     Spaces,
     /// Spaces, except in the file name at the start of a line and in a class after it.
     AfterName,
+}
+
+/// About the memory that [`cells`] needs beside the text, whichever separator it chooses.
+pub(super) fn memory(text: &str) -> u64 {
+    ROW_BYTES * count(text, b"\n").max(count(text, b"\r")) + 2 * CELL_BYTES * count(text, b" |,;\t")
 }
 
 pub(super) fn cells(text: &str, index: &Index<'_>, scope: Scope<'_>) -> Cells {

@@ -2,9 +2,15 @@
 //! pandas writes by default.
 
 use super::{COLUMNS_MAX, Cells};
+use crate::sources::budget::{Budget, CELL_BYTES, ROW_BYTES};
+use crate::sources::text::count;
 use anyhow::{Context, ensure};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::collections::HashMap;
+
+/// The memory of a parsed key or value, without its text.
+const VALUE_BYTES: u64 = 100;
 
 /// Collects records whose fields may differ.
 #[derive(Default)]
@@ -14,6 +20,11 @@ pub(super) struct Records {
 }
 
 impl Records {
+    /// The memory of so many rows, without their text. Each counts as long as the longest.
+    pub(super) fn memory(&self, rows: usize) -> u64 {
+        rows as u64 * (ROW_BYTES + CELL_BYTES * self.columns.len() as u64)
+    }
+
     pub(super) fn push(&mut self, record: &Map<String, Value>) -> anyhow::Result<()> {
         let mut row = Vec::new();
         for (field, value) in record {
@@ -28,7 +39,9 @@ impl Records {
             row.resize(row.len().max(column + 1), String::new());
             row[column] = cell(value);
         }
-        self.cells.rows.push(row.into());
+        let mut cells = csv::StringRecord::with_capacity(row.iter().map(String::len).sum(), row.len());
+        cells.extend(row);
+        self.cells.rows.push(cells);
         Ok(())
     }
 }
@@ -36,41 +49,61 @@ impl Records {
 /// Rows are as long as their last field is far, so the limit is lower than for other tables.
 const FIELDS_MAX: usize = COLUMNS_MAX / 66;
 
+/// About the memory that this JSON text takes once it is parsed.
+pub(super) fn memory(text: &str) -> u64 {
+    VALUE_BYTES * (count(text, b",:") + 3 * count(text, b"[{"))
+}
+
 /// `None` if the file holds something other than a table.
-pub(super) fn cells(name: &str, text: &str) -> anyhow::Result<Option<Cells>> {
+pub(super) fn cells(name: &str, text: &str, budget: &Budget) -> anyhow::Result<Option<Cells>> {
     let mut records = Records::default();
     let mut values = serde_json::Deserializer::from_str(text)
-        .into_iter::<Value>()
+        .into_iter::<&RawValue>()
         .peekable();
     let mut is_first = true;
     while let Some(value) = values.next() {
-        let value = value.with_context(|| format!("{name} is not valid JSON"))?;
+        let invalid = || format!("{name} is not valid JSON");
+        let value = value.with_context(invalid)?.get();
+        let parsed = memory(value);
+        budget.check_memory(name, parsed)?;
+        let value = serde_json::from_str(value).with_context(invalid)?;
         let is_alone = std::mem::take(&mut is_first) && values.peek().is_none();
-        for record in if is_alone { records_of(value) } else { vec![value] } {
+        let more = if is_alone { records_of(value) } else { one(value) };
+        let rows = records.cells.rows.len() + more.len();
+        for record in more {
             let Value::Object(record) = record else {
                 return Ok(None);
             };
             records
                 .push(&record)
                 .with_context(|| format!("{name} cannot be used"))?;
+            budget.check_memory(name, parsed + records.memory(rows))?;
         }
     }
+    budget.take_memory(name, records.memory(records.cells.rows.len()))?;
     Ok(Some(records.cells))
 }
 
+/// Records are made one at a time, because all together can be far larger than their file.
+type LazyRecords = Box<dyn ExactSizeIterator<Item = Value>>;
+
+fn one(record: Value) -> LazyRecords {
+    Box::new(std::iter::once(record))
+}
+
 /// The records of a file that is one value.
-fn records_of(value: Value) -> Vec<Value> {
+fn records_of(value: Value) -> LazyRecords {
     let pair = |file: Value, label: Value| serde_json::json!({"file": file, "label": label});
     let object = match value {
         Value::Array(items) => {
-            let record = |item: Value| match item {
+            let record = move |item: Value| match item {
                 Value::Array(cells) if cells.len() == 2 => pair(cells[0].clone(), cells[1].clone()),
                 other => other,
             };
-            return items.into_iter().map(record).collect();
+            return Box::new(items.into_iter().map(record));
         }
         Value::Object(object) => object,
-        other => return vec![other],
+        other => return one(other),
     };
     let lists = Vec::from_iter(object.values().filter_map(Value::as_array));
     if let ([list], 1..=3) = (&lists[..], object.len())
@@ -78,16 +111,19 @@ fn records_of(value: Value) -> Vec<Value> {
             .first()
             .is_some_and(|first| first.is_object() || first.is_array())
     {
-        return records_of(Value::Array(list.to_vec()));
+        return records_of(object.into_values().find(Value::is_array).unwrap_or_default());
     }
     let are_columns = object
         .keys()
         .any(|heading| super::link::is_file_heading(&crate::sources::names::plain(heading)));
     match object.values().next().filter(|_| are_columns) {
-        Some(Value::Object(rows)) => rows.keys().map(|row| row_of(&object, row)).collect(),
-        Some(Value::Array(rows)) => (0..rows.len()).map(|row| row_of(&object, row)).collect(),
-        Some(_) => vec![Value::Object(object)],
-        None => Vec::from_iter(object.into_iter().map(|(file, value)| match value {
+        Some(Value::Object(rows)) => {
+            let rows: Vec<String> = rows.keys().cloned().collect();
+            Box::new(rows.into_iter().map(move |row| row_of(&object, row)))
+        }
+        Some(Value::Array(rows)) => Box::new((0..rows.len()).map(move |row| row_of(&object, row))),
+        Some(_) => one(Value::Object(object)),
+        None => Box::new(object.into_iter().map(move |(file, value)| match value {
             Value::Object(mut record) => {
                 record.insert("file".into(), file.into());
                 Value::Object(record)

@@ -1,8 +1,9 @@
 //! Labels in files of their own beside each image, as in WebDataset's shards: `000017.jpg`, `000017.cls`, `000017.json`.
 
 use super::Table;
-use super::json::Records;
+use super::json::{self, Records};
 use crate::labels::index::Match;
+use crate::sources::budget::Budget;
 use crate::sources::names::{ends_in, last, plain, without_extension};
 use crate::sources::note::{Findings, listed};
 use crate::sources::options::Labels;
@@ -17,6 +18,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 const BYTES_MAX: u64 = 1 << 20;
 /// Number of samples whose files are read at a time.
 const AT_ONCE: usize = 4096;
+const NAME: &str = "the files beside the images";
 
 /// Removes from the scan the texts that belong to one image each. Returns those that hold labels as a table.
 pub(in crate::labels) fn take_sidecars(
@@ -77,11 +79,14 @@ pub(in crate::labels) fn take_sidecars(
     if samples.is_empty() {
         return Ok(None);
     }
+    let budget = &scan.budget;
     let mut records = Records::default();
     for samples in samples.chunks(AT_ONCE) {
+        let used = budget.memory_used();
+        let first = records.cells.rows.len();
         for record in samples
             .par_iter()
-            .map(|(_, files)| record(files))
+            .map(|(_, files)| record(files, budget))
             .collect::<Vec<_>>()
         {
             let record = record.unwrap_or_else(|error| {
@@ -94,9 +99,19 @@ pub(in crate::labels) fn take_sidecars(
                 .push(&record)
                 .context("the files beside the images cannot be used")?;
         }
+        budget.release_to(used);
+        budget.take_memory(
+            NAME,
+            records.cells.rows[first..]
+                .iter()
+                .map(|row| row.as_slice().len() as u64)
+                .sum(),
+        )?;
+        budget.check_memory(NAME, records.memory(records.cells.rows.len()))?;
     }
+    budget.take_memory(NAME, records.memory(samples.len()))?;
     Ok(Some(Table {
-        name: "the files beside the images".into(),
+        name: NAME.into(),
         part: None,
         cells: records.cells,
         images: samples.iter().map(|(image, _)| Match::Image(*image)).collect(),
@@ -126,15 +141,16 @@ fn chosen(numbers: &[u32], images: &[Entry], key_end: usize, choice: &Labels) ->
     })
 }
 
-fn record(files: &[(String, Entry)]) -> anyhow::Result<Map<String, Value>> {
+fn record(files: &[(String, Entry)], budget: &Budget) -> anyhow::Result<Map<String, Value>> {
     let mut record = Map::new();
     for (field, file) in files {
-        let (text, _) = text::read(file, BYTES_MAX)?;
+        let (text, _) = text::read(file, BYTES_MAX, budget)?;
         if !ends_in(&file.name, &["json"]) {
             let is_class = ends_in(&file.name, &["cls", "cls.txt"]);
             record.insert(if is_class { "cls".into() } else { field.clone() }, text.into());
             continue;
         }
+        budget.take_memory(&file.name, json::memory(&text))?;
         match serde_json::from_str(&text).with_context(|| format!("{} is not valid JSON", file.name))? {
             Value::Object(fields) => record.extend(fields),
             other => drop(record.insert(field.clone(), other)),

@@ -1,12 +1,13 @@
 //! Reads Parquet files. On the Hugging Face Hub, an image is a group of `bytes` and `path`, and the names of the classes are in
 //! the file's metadata.
 
-use super::Opener;
-use super::spool::Room;
+use super::{Opener, Room};
 use crate::sources::blob::{Blob, Place, Reader};
+use crate::sources::budget::{Budget, CELL_BYTES, ROW_BYTES};
 use crate::sources::cells::Cells;
 use crate::sources::names::{last, plain};
 use crate::sources::note::listed;
+use crate::sources::scan::Entry;
 use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use csv::StringRecord;
@@ -22,8 +23,8 @@ use std::sync::Arc;
 
 /// Number of rows that are decoded at a time.
 const BATCH_ROWS: usize = 16;
-/// Memory that an empty row takes.
-const ROW_BYTES: u64 = 128;
+/// Memory that a value of a list takes while it is decoded.
+const VALUE_BYTES: u64 = 64;
 /// Longer cells are cut, because no class or path is that long.
 const CELL_BYTES_MAX: usize = 4096;
 
@@ -36,13 +37,15 @@ pub(crate) struct Rows {
     pub(crate) cells: Cells,
 }
 
-pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: &mut Room) -> anyhow::Result<Rows> {
+pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: Room<'_>) -> anyhow::Result<Rows> {
     guarded(|| {
         let file = File::open(blob)?;
         opener.go_on(file.rows())?;
+        let column = file.image_column(opener.options.labels.file_column.as_deref())?;
+        room.list(column.map_or(0, |_| file.rows()), 0)?;
         let mut cells = file.cells(room)?;
         let mut images = Vec::new();
-        if let Some(column) = file.image_column(opener.options.labels.file_column.as_deref())? {
+        if let Some(column) = column {
             file.images(column, opener, room, &mut images)?;
             ensure!(images.len() == cells.rows.len(), "its columns differ in length");
             let path = cells
@@ -51,6 +54,7 @@ pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: &mut Room) -> an
                 .position(|heading| *heading == file.heading(column) + ".path");
             for ((name, _), row) in images.iter_mut().zip(&cells.rows) {
                 let file = path.map_or(String::new(), |path| row[path].replace('\\', "/"));
+                room.hold(4 * file.len() as u64)?;
                 *name = format!("{name} {}", printable(last(&file))).trim_end().into();
             }
             cells.files = path;
@@ -69,9 +73,9 @@ pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: &mut Room) -> an
 }
 
 /// The cells of a Parquet file that holds no images; `None` if it does.
-pub(crate) fn table_of(blob: &Blob, spool: &super::Spool) -> anyhow::Result<Option<Cells>> {
+pub(crate) fn table_of(entry: &Entry, budget: &Budget) -> anyhow::Result<Option<Cells>> {
     guarded(|| {
-        let file = File::open(&Arc::new(blob.clone()))?;
+        let file = File::open(&Arc::new(entry.blob.clone()))?;
         ensure!(
             file.rows() <= crate::sources::scan::FILES_MAX,
             "it has too many rows"
@@ -79,7 +83,11 @@ pub(crate) fn table_of(blob: &Blob, spool: &super::Spool) -> anyhow::Result<Opti
         if file.columns().any(|(_, column)| is_binary(column)) {
             return Ok(None);
         }
-        file.cells(&mut spool.room(blob.bytes)).map(Some)
+        file.cells(Room {
+            budget,
+            name: &entry.name,
+        })
+        .map(Some)
     })
 }
 
@@ -157,7 +165,7 @@ impl File {
         &self,
         number: usize,
         opener: &Opener<'_>,
-        room: &mut Room,
+        room: Room<'_>,
         images: &mut Vec<(String, Blob)>,
     ) -> anyhow::Result<()> {
         for group in 0..self.0.num_row_groups() {
@@ -181,14 +189,15 @@ impl File {
             each_row(reader, &self.column(number), |values| {
                 let mut file = values.first().map_or(&[][..], |value| value.data());
                 let bytes = file.len() as u64;
-                push(opener.spool.keep(&mut file, bytes, room)?);
+                room.unpack(bytes)?;
+                push(opener.spool.keep(&mut file, bytes)?);
                 Ok(())
             })?;
         }
         Ok(())
     }
 
-    fn cells(&self, room: &mut Room) -> anyhow::Result<Cells> {
+    fn cells(&self, room: Room<'_>) -> anyhow::Result<Cells> {
         let is_plain = |column: &ColumnDescriptor| {
             !is_binary(column) && !matches!(column.physical_type(), Type::INT96 | Type::FIXED_LEN_BYTE_ARRAY)
         };
@@ -197,16 +206,32 @@ impl File {
                 .filter(|(_, column)| is_plain(column))
                 .map(|(number, _)| number),
         );
+        room.hold(self.rows() as u64 * (ROW_BYTES + CELL_BYTES * numbers.len() as u64))?;
         let mut cells = Cells::headed(numbers.iter().map(|&number| self.heading(number)).collect());
         for group in 0..self.0.num_row_groups() {
             let group = self.0.get_row_group(group)?;
-            room.take((group.metadata().num_rows() as u64).saturating_mul(ROW_BYTES))?;
+            // Pages and lists are unpacked whole, before their values can be counted.
+            for column in group.metadata().columns() {
+                let growth = column
+                    .uncompressed_size()
+                    .saturating_sub(column.compressed_size())
+                    .max(0) as u64;
+                let in_lists = column
+                    .num_values()
+                    .saturating_sub(group.metadata().num_rows())
+                    .max(0) as u64;
+                room.budget.check_memory(
+                    room.name,
+                    in_lists.saturating_mul(VALUE_BYTES).saturating_add(growth),
+                )?;
+            }
             let mut rows = vec![StringRecord::new(); group.metadata().num_rows() as usize];
             for &number in &numbers {
                 let (mut rest, column) = (rows.iter_mut(), &self.column(number));
                 let mut push = |values: Vec<String>| {
                     let cell = values.join("|");
-                    room.take(cell.len() as u64 + 8)?;
+                    room.unpack(cell.len() as u64)?;
+                    room.hold(2 * cell.len().min(CELL_BYTES_MAX) as u64)?;
                     let row = rest.next().context("its columns differ in length")?;
                     row.push_field(cell[..cell.floor_char_boundary(CELL_BYTES_MAX)].trim());
                     Ok(())
@@ -228,6 +253,8 @@ impl File {
                         each_row(reader, column, |row| push(texts(row)))
                     }
                     ColumnReader::ByteArrayColumnReader(reader) => each_row(reader, column, |row| {
+                        room.budget
+                            .check_memory(room.name, row.iter().map(|text| 2 * text.len() as u64).sum())?;
                         push(
                             row.iter()
                                 .map(|text| String::from_utf8_lossy(text.data()).into())

@@ -10,9 +10,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// A container may unpack to this multiple of its size, plus [`GROWTH_BYTES`].
-const GROWTH_MAX: u64 = 100;
-const GROWTH_BYTES: u64 = 1 << 30;
 /// A dry run keeps only this many bytes of images, to look at a few.
 const DRY_BYTES_MAX: u64 = 64 << 20;
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -23,18 +20,6 @@ pub(crate) struct Spool {
     /// Made when it is first needed.
     file: Mutex<Option<Arc<Blob>>>,
     end: AtomicU64,
-}
-
-/// How many more bytes a container may unpack to.
-pub(super) struct Room(u64);
-
-impl Room {
-    pub(super) fn take(&mut self, bytes: u64) -> anyhow::Result<()> {
-        self.0 = self.0.checked_sub(bytes).with_context(|| {
-            format!("it unpacks to more than {GROWTH_MAX} times its size plus 1 GiB; if you trust it, unpack it yourself")
-        })?;
-        Ok(())
-    }
 }
 
 impl Spool {
@@ -48,21 +33,12 @@ impl Spool {
         }
     }
 
-    pub(super) fn room(&self, packed_bytes: u64) -> Room {
-        Room(
-            packed_bytes
-                .saturating_mul(GROWTH_MAX)
-                .saturating_add(GROWTH_BYTES),
-        )
-    }
-
     pub(super) fn wants_images(&self) -> bool {
         !self.is_dry || self.end.load(Relaxed) < DRY_BYTES_MAX
     }
 
     /// Appends the next `bytes` bytes of a stream.
-    pub(super) fn keep(&self, from: &mut dyn Read, bytes: u64, room: &mut Room) -> anyhow::Result<Blob> {
-        room.take(bytes)?;
+    pub(super) fn keep(&self, from: &mut dyn Read, bytes: u64) -> anyhow::Result<Blob> {
         let failed = || {
             format!(
                 "a temporary file in {} cannot be written",

@@ -1,7 +1,6 @@
 //! Lists tar files, which include WebDataset's shards.
 
-use super::spool::Room;
-use super::{Member, Opener, SMALL_BYTES_MAX};
+use super::{Member, Opener, Room, SMALL_BYTES_MAX};
 use crate::files::image_file;
 use crate::sources::blob::{Blob, Place};
 use crate::sources::names::ends_in;
@@ -14,13 +13,17 @@ use tar::{Archive, Entries, Entry};
 /// Maximum size of the headers of a member, with its name. The library reads them into memory.
 const HEADERS_BYTES_MAX: u64 = 1 << 20;
 
-pub(super) fn in_place(archive: &Arc<Blob>, opener: &Opener<'_>) -> anyhow::Result<Vec<Member>> {
+pub(super) fn in_place(
+    archive: &Arc<Blob>,
+    opener: &Opener<'_>,
+    room: Room<'_>,
+) -> anyhow::Result<Vec<Member>> {
     let left = &Cell::new(0);
     let mut tar = Archive::new(Rationed {
         inner: archive.reader(),
         left,
     });
-    members(tar.entries_with_seek()?, left, opener, |entry| {
+    members(tar.entries_with_seek()?, left, opener, room, |entry| {
         let (start, bytes) = (entry.raw_file_position(), entry.size());
         ensure!(
             start.saturating_add(bytes) <= archive.bytes,
@@ -33,20 +36,20 @@ pub(super) fn in_place(archive: &Arc<Blob>, opener: &Opener<'_>) -> anyhow::Resu
 pub(super) fn unpacked(
     stream: impl Read,
     opener: &Opener<'_>,
-    room: &mut Room,
+    room: Room<'_>,
 ) -> anyhow::Result<Vec<Member>> {
     let left = &Cell::new(0);
     let mut tar = Archive::new(Rationed { inner: stream, left });
-    let members = members(tar.entries()?, left, opener, |entry| {
+    let members = members(tar.entries()?, left, opener, room, |entry| {
         let bytes = entry.size();
         let is_image = ends_in(
             &String::from_utf8_lossy(&entry.path_bytes()),
             &image_file::EXTENSIONS,
         );
+        room.unpack(bytes)?;
         if !is_image || opener.spool.wants_images() {
-            return opener.spool.keep(entry, bytes, room);
+            return opener.spool.keep(entry, bytes);
         }
-        room.take(bytes)?;
         io::copy(entry, &mut io::sink())?;
         Ok(Blob {
             place: Place::Unread,
@@ -63,6 +66,7 @@ fn members<R: Read>(
     mut entries: Entries<'_, R>,
     left: &Cell<u64>,
     opener: &Opener<'_>,
+    room: Room<'_>,
     mut blob: impl FnMut(&mut Entry<'_, R>) -> anyhow::Result<Blob>,
 ) -> anyhow::Result<Vec<Member>> {
     let mut members = Vec::new();
@@ -72,6 +76,8 @@ fn members<R: Read>(
         let Some(entry) = entries.next() else { break };
         let mut entry = entry.context("it is damaged or truncated, or is no tar file")?;
         let (kind, path) = (entry.header().entry_type(), entry.path_bytes().into_owned());
+        room.list(1, path.len())?;
+        room.unpack(HEADERS_BYTES_MAX - left.get())?;
         left.set(u64::MAX);
         if kind.is_dir() || kind.is_pax_global_extensions() || path.ends_with(b"/") {
             continue;

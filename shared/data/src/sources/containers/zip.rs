@@ -1,12 +1,16 @@
 //! Lists zip files.
 
-use super::{Member, Opener};
+use super::{Member, Opener, Room};
 use crate::sources::blob::{Blob, Place};
 use anyhow::{Context, bail, ensure};
 use std::sync::Arc;
 use zip::{CompressionMethod, ZipArchive};
 
-pub(super) fn members(archive: &Arc<Blob>, opener: &Opener<'_>) -> anyhow::Result<Vec<Member>> {
+pub(super) fn members(
+    archive: &Arc<Blob>,
+    opener: &Opener<'_>,
+    room: Room<'_>,
+) -> anyhow::Result<Vec<Member>> {
     let mut zip =
         ZipArchive::new(archive.reader()).context("it is damaged or truncated; download it again")?;
     let (mut members, mut packed_bytes) = (Vec::new(), 0_u64);
@@ -18,6 +22,7 @@ pub(super) fn members(archive: &Arc<Blob>, opener: &Opener<'_>) -> anyhow::Resul
             Ok(path) => path.to_string(),
             Err(_) => entry.name()?.into_owned(),
         };
+        room.list(1, path.len())?;
         if entry.is_dir() {
             continue;
         }

@@ -1,5 +1,6 @@
 //! Reads one IDX file.
 
+use crate::sources::budget::Budget;
 use anyhow::{Context, bail, ensure};
 use flate2::bufread::MultiGzDecoder;
 use imgcalc_shared::dataset::SIDE_MAX;
@@ -44,22 +45,27 @@ impl Values {
 }
 
 /// Reads the array in a file, which must have this many dimensions.
-pub(super) fn read(path: &Path, dimensions: u8) -> anyhow::Result<Array> {
+pub(super) fn read(path: &Path, dimensions: u8, budget: &Budget) -> anyhow::Result<Array> {
     let open = || -> anyhow::Result<Array> {
         let mut file = BufReader::new(File::open(path)?);
         // Recognised by content, because decompressed files often keep their .gz extension.
         if file.fill_buf()?.starts_with(&[0x1F, 0x8B]) {
-            parse(&mut MultiGzDecoder::new(file), dimensions, None)
+            parse(&mut MultiGzDecoder::new(file), dimensions, None, budget)
         } else {
             let stored = file.get_ref().try_clone()?;
-            parse(&mut file, dimensions, Some(stored))
+            parse(&mut file, dimensions, Some(stored), budget)
         }
     };
     open().with_context(|| format!("{} cannot be used", path.display()))
 }
 
 /// `stored` is the file itself if it is not compressed.
-fn parse(file: &mut impl Read, dimensions: u8, stored: Option<File>) -> anyhow::Result<Array> {
+fn parse(
+    file: &mut impl Read,
+    dimensions: u8,
+    stored: Option<File>,
+    budget: &Budget,
+) -> anyhow::Result<Array> {
     let magic = number(file)?;
     let start = magic.to_be_bytes();
     ensure!(
@@ -112,7 +118,11 @@ fn parse(file: &mut impl Read, dimensions: u8, stored: Option<File>) -> anyhow::
     let mut values = Vec::new();
     // Reads one byte more than expected, to detect trailing data. The buffer grows as bytes arrive,
     // whatever the header claims.
-    match file.take(bytes + 1).read_to_end(&mut values) {
+    let read = file
+        .take(bytes.min(budget.memory_left()) + 1)
+        .read_to_end(&mut values);
+    budget.take_memory("its values", values.len() as u64)?;
+    match read {
         Err(error) if error.kind() != ErrorKind::UnexpectedEof => return Err(error).context("it is damaged"),
         _ if (values.len() as u64) < bytes => {
             bail!(
