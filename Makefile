@@ -85,6 +85,7 @@ lint: setup-lint
 	.deps/lint/bin/hadolint cluster/image/Dockerfile
 	cargo fmt --all --check
 	cargo fmt --manifest-path shared/codec/fuzz/Cargo.toml --check
+	cargo fmt --manifest-path shared/data/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path worker/host/fuzz/Cargo.toml --check
 # The check of advisories needs their database from GitHub: .deps/lint-programs/cargo-deny check advisories
 	.deps/lint-programs/cargo-deny --locked check --hide-inclusion-graph bans licenses sources

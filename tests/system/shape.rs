@@ -53,7 +53,8 @@ const TEST_ARROWS: [(&str, &str); 8] = [
 ];
 
 /// Crates with their own workspace, and what each may use.
-const APART: [(&str, &str); 2] = [
+const APART: [(&str, &str); 3] = [
+    ("shared/data/fuzz", "data"),
     ("shared/codec/fuzz", "shared codec"),
     ("worker/host/fuzz", "shared codec"),
 ];

@@ -11,7 +11,7 @@ set -eu
 minutes=${MINUTES:-10}
 case $minutes in 0 | *[!0-9]*) echo "MINUTES must be a whole number above 0" >&2; exit 2 ;; esac
 root=$(cd "$(dirname "$0")/../../.." && pwd)
-crates="$root/shared/codec/fuzz $root/worker/host/fuzz"
+crates="$root/shared/codec/fuzz $root/shared/data/fuzz $root/worker/host/fuzz"
 out=${CARGO_TARGET_DIR:-$root/target}/fuzz
 # With an explicit target, cargo does not instrument build scripts and procedural macros.
 host=$(rustc -vV | sed -n 's/^host: //p')

@@ -14,6 +14,7 @@
 //! `found-DESCRIPTION`. The tests then replay it, and `make fuzz MERGE=1`, which rebuilds the rest of the corpus, keeps it.
 
 mod batch;
+mod codebook;
 mod column;
 mod image;
 mod input;
@@ -30,7 +31,7 @@ pub use target::{Target, named};
 use twox_hash::XxHash3_64;
 
 /// All targets.
-pub const TARGETS: [Target; 8] = [
+pub const TARGETS: [Target; 10] = [
     Target {
         name: "run",
         check: run::check,
@@ -70,6 +71,16 @@ pub const TARGETS: [Target; 8] = [
         name: "package",
         check: package::check,
         seeds: seeds::packages,
+    },
+    Target {
+        name: "codebook",
+        check: codebook::check,
+        seeds: codebook::seeds,
+    },
+    Target {
+        name: "small",
+        check: codebook::check_small,
+        seeds: codebook::small_seeds,
     },
 ];
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of files and bytes in the committed corpus, which every test run replays.
-const CORPUS_MAX: (usize, usize) = (200, 500_000);
+const CORPUS_MAX: (usize, usize) = (260, 500_000);
 
 /// Allows only one test at a time, because the targets measure the memory use of the whole process.
 fn alone() -> MutexGuard<'static, ()> {

@@ -7,6 +7,7 @@ mod base_credentials;
 mod base_faults;
 mod base_refusals;
 mod base_support;
+mod corpus;
 mod data_bad_images;
 mod data_budget;
 mod data_columns;
