@@ -3,7 +3,7 @@
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_imgcalc-host.
 set -eu
 
-# 1. For clippy, cargo checks every dependency, although compiling it has left the same metadata. So a check gets a link to the
+# 1. For clippy, cargo checks every dependency, although compiling it has left the same metadata. So a check gets a copy of the
 #    metadata of the compilation that had the same arguments, if there was one. Only crates from the registry have capped lints.
 if [[ " $* " == *" --cap-lints "* && " $* " == *" --emit=dep-info,metadata"* ]]; then
     inputs=
@@ -14,19 +14,25 @@ if [[ " $* " == *" --cap-lints "* && " $* " == *" --emit=dep-info,metadata"* ]];
         "--out-dir "*) out=$argument ;;
         "-C extra-filename="*) name=$CARGO_CRATE_NAME${argument#*=} ;;
         "-C metadata="*) ;;
-        "--extern "*=*) inputs+=" ${argument%%=*}=$(realpath "${argument#*=}")" ;;
+        "--extern "*=*)
+            file=${argument#*=}
+            [[ ! -f $file.origin ]] || file=$(<"$file.origin")
+            inputs+=" ${argument%%=*}=$file"
+            ;;
         *) inputs+=" $argument" ;;
         esac
         previous=$argument
     done
     digest=$(sha256sum <<<"$inputs")
     note=$out/compiled-${digest%% *}
-    rm -f "$out/lib$name.rmeta"
+    rm -f "$out/lib$name.rmeta.origin"
     if [[ $emit == *,link ]]; then
         echo "$name" >"$note"
     elif [[ -f $note && -f $out/lib$(<"$note").rmeta ]]; then
         cp "$out/$(<"$note").d" "$out/$name.d"
-        exec ln -s "lib$(<"$note").rmeta" "$out/lib$name.rmeta"
+        echo "$out/lib$(<"$note").rmeta" >"$out/lib$name.rmeta.origin"
+        # Cargo updates the time of this file. Through a link, that would make the compiled crates look stale.
+        exec cp "$out/lib$(<"$note").rmeta" "$out/lib$name.rmeta"
     fi
 fi
 
