@@ -10,8 +10,13 @@ const SEEDS_MAX: u64 = 200;
 
 /// Runs seeds until one fails with the expected finding from the oracle.
 fn find(finding: &str, options: Options) {
+    find_from(1, finding, options);
+}
+
+/// Tries the same seeds, but begins with one that is known to show a rare fault.
+fn find_from(first: u64, finding: &str, options: Options) {
     let mut others = Vec::new();
-    for seed in 1..=SEEDS_MAX {
+    for seed in (first..=SEEDS_MAX).chain(1..first) {
         let run = AssertUnwindSafe(|| simulate(seed, options));
         let Err(panic) = catch_unwind(run) else {
             continue;
@@ -63,7 +68,7 @@ fn an_unconfirmed_read_is_found() {
         peers_apart: true,
         ..with(bugs)
     };
-    find(STALE, options);
+    find_from(98, STALE, options);
 }
 
 #[test]
