@@ -91,7 +91,14 @@ struct Alarm {
 }
 
 /// Every warning and error that may appear, with the faults that cause it.
-const ALARMS: [Alarm; 7] = [
+const ALARMS: [Alarm; 8] = [
+    Alarm {
+        line: Expected {
+            text: "; still trying",
+            why: "a runner reports that a request to the store has gone unanswered",
+        },
+        by: &[Fault::FreezeWorker, Fault::StoreHangs],
+    },
     Alarm {
         line: Expected {
             text: "failed: pre-empted: the task is no longer leased to this attempt",
