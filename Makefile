@@ -27,7 +27,7 @@ help:
 	@echo "                     SECTIONS='…' runs only these sections, QUICK=1 gives rough figures sooner. The top of its main file"
 	@echo "                     lists further settings"
 
-setup: set-up-libtorch set-up-onnxruntime
+setup: set-up-libtorch set-up-onnxruntime set-up-avif
 setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
 setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
 	set-up-azurite set-up-seaweedfs set-up-qemu
@@ -123,9 +123,12 @@ python-release: setup
 	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host -p imgcalc-python
 	@cluster/setup/python-release.sh
 
-find-for-bench: build
+find-for-bench: export IMGCALC_PYTHON := $(CURDIR)/.deps/pytorch-cpu/bin/python3
+find-for-bench: export PYTHONPATH := $(CURDIR)/.deps/pretrained:$(CURDIR)/.deps/onnxruntime
+find-for-bench: build set-up-pretrained set-up-pytorch-cpu
 	@test -n "$(PHOTOS)" || { echo "give the datasets as PHOTOS='folder …'" >&2; exit 2; }
-	for photos in $(PHOTOS); do target/release/imgcalc --data-dir target/bench/design find "$$photos" --size 64 || exit; done
+	for photos in $(PHOTOS); do target/release/imgcalc --data-dir target/bench/design find "$$photos" \
+		--net timm/mobilenetv4_conv_small.e2400_r224_in1k || exit; done
 
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats
@@ -133,7 +136,7 @@ bench-accuracy:
 bench-segments:
 	@$(MAKE) bench-search SECTIONS=segments
 
-$(addprefix set-up-,axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
+$(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
 $(addprefix set-up-,dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:

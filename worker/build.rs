@@ -1,4 +1,4 @@
-//! Lets this package's programs and tests find libtorch and ONNX Runtime without LD_LIBRARY_PATH.
+//! Lets this package's programs and tests find libtorch, ONNX Runtime and libavif without LD_LIBRARY_PATH.
 
 use std::path::{Path, PathBuf};
 
@@ -20,6 +20,6 @@ fn main() {
     };
     // Use the real folder, not one that contains symlinks: libtorch looks for its other libraries next to its own file.
     println!("cargo:rustc-link-arg=-Wl,-rpath,{}", folder.display());
-    let runtime = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/onnxruntime");
-    println!("cargo:rustc-link-arg=-Wl,-rpath,{runtime}");
+    let deps = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps");
+    println!("cargo:rustc-link-arg=-Wl,-rpath,{deps}/onnxruntime:{deps}/avif");
 }

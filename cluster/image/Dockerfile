@@ -30,6 +30,8 @@ FROM torch
 COPY --from=registry.k8s.io/kubectl:v1.34.3 /bin/kubectl /usr/local/bin/
 COPY --from=build /source/target/release/imgcalc /source/target/release/imgcalc-worker /source/target/release/imgcalc-host \
     /usr/local/bin/
+COPY --from=build /source/.deps/avif /usr/local/lib/avif
+ENV IMGCALC_LIBAVIF=/usr/local/lib/avif/libavif.so.16
 ENV ORT_DYLIB_PATH=/usr/local/lib/python3.11/site-packages/onnxruntime/capi/libonnxruntime.so.1.32.0
 # GKE mounts the driver in the first folder. ONNX Runtime does not find the others on its own.
 ARG NVIDIA=/usr/local/lib/python3.11/site-packages/nvidia

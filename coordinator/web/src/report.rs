@@ -227,6 +227,10 @@ fn files_name(files: Files) -> String {
         Files::Encoded(encoding) => encoding,
     };
     let codec = match codec {
+        Codec::Jpeg444(quality) => format!("JPEG {quality} in 4:4:4"),
+        Codec::WebpSharp(quality) => format!("WebP {quality} with sharp YUV"),
+        Codec::Avif(quality) => format!("AVIF {quality}"),
+        Codec::Avif444(quality) => format!("AVIF {quality} in 4:4:4"),
         Codec::Jpeg(quality) => format!("JPEG q{quality}"),
         Codec::JpegScaled(quality) => format!("JPEG q{quality} scaled by the decoder"),
         Codec::JpegDct(quality) => format!("JPEG q{quality}, coefficients"),

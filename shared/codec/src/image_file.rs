@@ -43,13 +43,33 @@ pub struct Decoded {
 }
 
 /// A picture as stored in its file.
-struct Source {
+pub struct Source {
     picture: Picture,
     orientation: Orientation,
     bytes: usize,
     few_bits: bool,
     /// Held while a large image is in memory.
     alone: Option<MutexGuard<'static, ()>>,
+}
+
+impl Source {
+    /// The picture of a file of `bytes` bytes. `decode` runs only if this size is within the limits.
+    pub fn of(
+        size: Size,
+        bytes: usize,
+        decode: impl FnOnce() -> Result<(DynamicImage, Orientation), String>,
+    ) -> Result<Source, String> {
+        let alone = admit(size.width, size.height)?;
+        let (image, orientation) = decode()?;
+        let (picture, few_bits) = levels::eight_bits(image);
+        Ok(Source {
+            picture,
+            orientation,
+            bytes,
+            few_bits,
+            alone,
+        })
+    }
 }
 
 /// Decodes the first picture of a file, puts it on a white background if it is transparent, turns it upright and scales it
@@ -66,6 +86,22 @@ pub fn decode_fitted(
     fit: Fit,
     channels: Option<u16>,
 ) -> Result<Decoded, String> {
+    let read = if jpeg::is_jpeg(file) {
+        jpeg::read
+    } else {
+        others::read
+    };
+    decode_with(read, file, size, fit, channels)
+}
+
+/// Like [`decode_fitted`], with the reader for the file's type.
+pub fn decode_with(
+    read: fn(&[u8]) -> Result<Source, String>,
+    file: &[u8],
+    size: Option<Size>,
+    fit: Fit,
+    channels: Option<u16>,
+) -> Result<Decoded, String> {
     let decode = || -> Result<Decoded, String> {
         let Source {
             picture,
@@ -73,10 +109,7 @@ pub fn decode_fitted(
             bytes,
             few_bits,
             alone: _alone,
-        } = match jpeg::is_jpeg(file) {
-            true => jpeg::read(file)?,
-            false => others::read(file)?,
-        };
+        } = read(file)?;
         let source_pixels = u64::from(picture.size.height) * u64::from(picture.size.width);
         let turned = |size: Size| {
             if swaps_sides(orientation) {

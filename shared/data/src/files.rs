@@ -1,5 +1,6 @@
 //! Ordinary files: images as users have them, the kinds that formats are compared with, and `.ic` files.
 
+pub mod avif;
 pub mod baseline;
 mod container;
 pub mod decode;

@@ -61,13 +61,22 @@ pub enum Codec {
     Raw,
     /// The pixel values compressed with DEFLATE.
     Gzip,
+    /// Like [`Codec::Jpeg`], with chroma at full resolution (4:4:4).
+    Jpeg444(u8),
+    /// Lossy WebP with libwebp's sharp YUV conversion, which keeps more of the colours. WebP has no 4:4:4.
+    WebpSharp(u8),
+    /// AVIF with chroma at half resolution (4:2:0).
+    Avif(u8),
+    /// AVIF with chroma at full resolution (4:4:4).
+    Avif444(u8),
 }
 
 /// The text does not name a kind of file that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is not a known kind of file; write jpeg-source, jpeg-source-scaled, jpeg-75, jpeg-scaled-75/2, jpeg-dct-75, \
-     jpeg-dct-75-top24, webp-75, tfrecord-75, png, jxl, npz, raw, gzip, or webp-75/2 and webp-75x3/4 for a half \
+     jpeg-dct-75-top24, jpeg444-75, webp-75, webp-sharp-75, avif-50, avif444-50, tfrecord-75, \
+     png, jxl, npz, raw, gzip, or webp-75/2 and webp-75x3/4 for a half \
      and three quarters of the height and width"
 )]
 pub struct BadFiles(String);
@@ -86,6 +95,10 @@ impl Files {
             | Codec::JpegDct(_)
             | Codec::JpegDctTop { .. }
             | Codec::Webp(_)
+            | Codec::Jpeg444(_)
+            | Codec::WebpSharp(_)
+            | Codec::Avif(_)
+            | Codec::Avif444(_)
             | Codec::Raw => encoding.codec,
         };
         match (codec, encoding.divisor) {
@@ -101,6 +114,43 @@ impl Files {
             Files::Encoded(Encoding { divisor, codec, .. }) => {
                 divisor == 1 && matches!(codec, Codec::Jpeg(_))
             }
+        }
+    }
+}
+
+impl Codec {
+    /// The quality of JPEG, WebP and AVIF files that are read as pictures; `None` for all others.
+    pub fn quality(mut self) -> Option<u8> {
+        self.quality_mut().copied()
+    }
+
+    /// The same codec with another [`Codec::quality`], if it has one.
+    pub fn with_quality(mut self, quality: u8) -> Codec {
+        if let Some(own) = self.quality_mut() {
+            *own = quality;
+        }
+        self
+    }
+
+    /// Whether it needs libavif.
+    pub fn is_avif(self) -> bool {
+        matches!(self, Codec::Avif(_) | Codec::Avif444(_))
+    }
+
+    /// Whether release e82cca72 does not know it.
+    pub fn is_revised(self) -> bool {
+        self.is_avif() || matches!(self, Codec::Jpeg444(_) | Codec::WebpSharp(_))
+    }
+
+    fn quality_mut(&mut self) -> Option<&mut u8> {
+        match self {
+            Codec::Jpeg(quality)
+            | Codec::Jpeg444(quality)
+            | Codec::Webp(quality)
+            | Codec::WebpSharp(quality)
+            | Codec::Avif(quality)
+            | Codec::Avif444(quality) => Some(quality),
+            _ => None,
         }
     }
 }
@@ -154,6 +204,10 @@ impl fmt::Display for Codec {
             Codec::JpegDctTop { quality, channels } => write!(f, "jpeg-dct-{quality}-top{channels}"),
             Codec::Webp(quality) => write!(f, "webp-{quality}"),
             Codec::Tfrecord(quality) => write!(f, "tfrecord-{quality}"),
+            Codec::Jpeg444(quality) => write!(f, "jpeg444-{quality}"),
+            Codec::WebpSharp(quality) => write!(f, "webp-sharp-{quality}"),
+            Codec::Avif(quality) => write!(f, "avif-{quality}"),
+            Codec::Avif444(quality) => write!(f, "avif444-{quality}"),
             Codec::Png => f.write_str("png"),
             Codec::Jxl => f.write_str("jxl"),
             Codec::Npz => f.write_str("npz"),
@@ -213,6 +267,10 @@ impl FromStr for Encoding {
                             None => Codec::JpegDct(quality),
                         },
                         "webp" => Codec::Webp(quality),
+                        "jpeg444" => Codec::Jpeg444(quality),
+                        "webp-sharp" => Codec::WebpSharp(quality),
+                        "avif" => Codec::Avif(quality),
+                        "avif444" => Codec::Avif444(quality),
                         "tfrecord" => Codec::Tfrecord(quality),
                         _ => return None,
                     }
@@ -227,8 +285,9 @@ impl FromStr for Encoding {
                 codec,
             };
             let divisors: &[u8] = match codec {
-                Codec::Jpeg(_) | Codec::Webp(_)
-                    if multiplier % 2 == 1 && (3..divisor).contains(&multiplier) =>
+                _ if codec.quality().is_some()
+                    && multiplier % 2 == 1
+                    && (3..divisor).contains(&multiplier) =>
                 {
                     &[4, 8, 16]
                 }

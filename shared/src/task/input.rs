@@ -1,6 +1,6 @@
 //! The inputs of tasks: what a net sees, and the initial weights.
 
-use super::{Encoding, TaskId};
+use super::{Codec, Encoding, TaskId};
 use crate::digest::Digest;
 use crate::format::{Family, Format, Size};
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,14 @@ impl Input {
         match self {
             Input::Format(format) => Some(format.family()),
             Input::Pixels | Input::Encoded(_) => None,
+        }
+    }
+
+    /// The codec of the files that it comes from, if any.
+    pub fn codec(self) -> Option<Codec> {
+        match self {
+            Input::Encoded(encoding) => Some(encoding.codec),
+            Input::Format(_) | Input::Pixels => None,
         }
     }
 

@@ -38,6 +38,10 @@ if runtime:
     if nvidia and os.path.exists(os.path.join(libraries, "libonnxruntime_providers_cuda.so")):
         folders = [os.environ.get("LD_LIBRARY_PATH"), *sorted(glob.glob(os.path.join(glob.escape(nvidia), "*", "lib")))]
         os.environ["LD_LIBRARY_PATH"] = ":".join(filter(None, folders))
+pillow = folder("PIL")
+if pillow:
+    for file in glob.glob(os.path.join(glob.escape(os.path.dirname(pillow)), "pillow.libs", "libavif-*")):
+        os.environ.setdefault("IMGCALC_LIBAVIF", file)
 if name == "imgcalc":
     # `imgcalc` starts workers through this launcher too, so that the torch version is checked.
     worker = os.path.join(os.path.dirname(os.path.abspath(sys.argv[0])), "imgcalc-worker")

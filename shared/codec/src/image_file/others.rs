@@ -1,8 +1,9 @@
 //! PNG, WebP, BMP, GIF and TIFF files.
 
-use super::{Source, admit, levels, unread};
+use super::{Source, unread};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader};
+use imgcalc_shared::format::Size;
 use std::borrow::Cow;
 use std::io::Cursor;
 use tiff::tags::Tag;
@@ -36,17 +37,11 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     let reader = ImageReader::with_format(Cursor::new(&bytes[..]), format);
     let mut decoder = reader.into_decoder().map_err(reason)?;
     let (width, height) = decoder.dimensions();
-    let alone = admit(width, height)?;
-    // A damaged EXIF block does not mean that the pixels are damaged.
-    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-    let image = DynamicImage::from_decoder(decoder).map_err(reason)?;
-    let (picture, few_bits) = levels::eight_bits(image);
-    Ok(Source {
-        picture,
-        orientation,
-        bytes: file.len(),
-        few_bits,
-        alone,
+    Source::of(Size { height, width }, file.len(), || {
+        // A damaged EXIF block does not mean that the pixels are damaged.
+        let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
+        let image = DynamicImage::from_decoder(decoder).map_err(reason)?;
+        Ok((image, orientation))
     })
 }
 

@@ -5,6 +5,7 @@ pub mod dct;
 mod npz;
 mod tfrecord;
 
+use crate::files::avif::{self, Chroma};
 use crate::files::decode::png;
 use crate::files::image_file;
 use anyhow::{Context, Error, anyhow};
@@ -45,7 +46,11 @@ pub fn encode(pictures: &[Picture], encoding: Encoding) -> Result<Vec<Vec<u8>>, 
             | Codec::JpegScaled(quality)
             | Codec::JpegDct(quality)
             | Codec::JpegDctTop { quality, .. } => each(&|picture| jpeg(picture, quality)),
-            Codec::Webp(quality) => each(&|picture| webp(picture, quality)),
+            Codec::Jpeg444(quality) => each(&|picture| sampled_jpeg(picture, quality, SamplingFactor::F_1_1)),
+            Codec::Webp(quality) => each(&|picture| webp(picture, quality, false)),
+            Codec::WebpSharp(quality) => each(&|picture| webp(picture, quality, true)),
+            Codec::Avif(quality) => each(&|picture| avif::encode(picture, quality, Chroma::Half)),
+            Codec::Avif444(quality) => each(&|picture| avif::encode(picture, quality, Chroma::Full)),
             Codec::Tfrecord(quality) => Ok(vec![tfrecord::write(each(&|picture| jpeg(picture, quality))?)]),
             Codec::Png => each(&|picture| Ok(png(picture)?)),
             Codec::Jxl => each(&jxl),
@@ -60,12 +65,16 @@ pub fn encode(pictures: &[Picture], encoding: Encoding) -> Result<Vec<Vec<u8>>, 
 }
 
 fn jpeg(picture: &Picture, quality: u8) -> anyhow::Result<Vec<u8>> {
-    let file = standard_jpeg(picture, quality)?;
+    sampled_jpeg(picture, quality, SamplingFactor::F_2_2)
+}
+
+fn sampled_jpeg(picture: &Picture, quality: u8, sampling: SamplingFactor) -> anyhow::Result<Vec<u8>> {
+    let file = standard_jpeg(picture, quality, sampling)?;
     dct::optimised(&file, picture.size, picture.channels).context("its Huffman tables cannot be optimised")
 }
 
 /// A JPEG file with the Huffman tables of the standard.
-fn standard_jpeg(picture: &Picture, quality: u8) -> anyhow::Result<Vec<u8>> {
+fn standard_jpeg(picture: &Picture, quality: u8, sampling: SamplingFactor) -> anyhow::Result<Vec<u8>> {
     let Size { height, width } = picture.size;
     let colour = match picture.channels {
         1 => ColorType::Luma,
@@ -73,16 +82,19 @@ fn standard_jpeg(picture: &Picture, quality: u8) -> anyhow::Result<Vec<u8>> {
     };
     let mut file = Vec::new();
     let mut encoder = Encoder::new(&mut file, quality);
-    encoder.set_sampling_factor(SamplingFactor::F_2_2);
+    encoder.set_sampling_factor(sampling);
     encoder.encode(&picture.samples, width.try_into()?, height.try_into()?, colour)?;
     Ok(file)
 }
 
-fn webp(picture: &Picture, quality: u8) -> anyhow::Result<Vec<u8>> {
+fn webp(picture: &Picture, quality: u8, is_sharp: bool) -> anyhow::Result<Vec<u8>> {
     // WebP has no grey images. Three equal channels take hardly any more bytes.
     let colours = picture.clone().with_channels(3)?.samples;
     let encoder = webp::Encoder::from_rgb(&colours, picture.size.width, picture.size.height);
-    let file = encoder.encode_simple(false, quality.into());
+    let mut settings = webp::WebPConfig::new().map_err(|()| anyhow!("libwebp has no default settings"))?;
+    settings.quality = quality.into();
+    settings.use_sharp_yuv = is_sharp.into();
+    let file = encoder.encode_advanced(&settings);
     Ok(file.map_err(|error| anyhow!("{error:?}"))?.to_vec())
 }
 
@@ -123,7 +135,13 @@ fn decoded(file: &[u8], files: Files, size: Size, channels: u16) -> anyhow::Resu
         Files::Encoded(encoding) => encoding.codec,
     };
     let samples = match codec {
-        Codec::Jpeg(_) | Codec::JpegDct(_) | Codec::JpegDctTop { .. } | Codec::Png => {
+        Codec::Jpeg(_)
+        | Codec::JpegDct(_)
+        | Codec::JpegDctTop { .. }
+        | Codec::Jpeg444(_)
+        | Codec::Avif(_)
+        | Codec::Avif444(_)
+        | Codec::Png => {
             return Ok(vec![whole(file)?]);
         }
         Codec::JpegScaled(_) => return Ok(vec![scaled_jpeg(file, size, channels)?]),
@@ -137,7 +155,7 @@ fn decoded(file: &[u8], files: Files, size: Size, channels: u16) -> anyhow::Resu
             let images = images.map(|samples| Ok(Picture::new(size, channels, samples.to_vec())?));
             return images.collect();
         }
-        Codec::Webp(_) => {
+        Codec::Webp(_) | Codec::WebpSharp(_) => {
             // Uses the reference library, as most programs do. Imports use a different decoder.
             let image = webp::Decoder::new(file).decode().context("it is not WebP")?;
             match channels {
@@ -222,6 +240,21 @@ mod tests {
     }
 
     #[test]
+    fn full_chroma_and_sharp_yuv_keep_more_of_fine_colours() {
+        let samples = (0..64 * 48).flat_map(|at| if at % 6 < 3 { [220, 30, 30] } else { [30, 30, 220] });
+        let picture = Picture::new(SIZE, 3, samples.collect()).unwrap();
+        for names in [
+            ["jpeg-90", "jpeg444-90"],
+            ["webp-90", "webp-sharp-90"],
+            ["avif-80", "avif444-80"],
+        ] {
+            let [plain, better] = names
+                .map(|name| psnr(&picture, &stored(&picture, name.parse().unwrap()).unwrap().0).unwrap());
+            assert!(better > plain + 0.3, "{names:?}: {plain} and {better} dB");
+        }
+    }
+
+    #[test]
     fn files_hold_the_scaled_image_and_shrink_with_quality() {
         for channels in [1, 3] {
             let picture = picture(channels);
@@ -235,7 +268,16 @@ mod tests {
                 assert_eq!(bytes, file.len());
                 (bytes, found)
             };
-            for codec in ["jpeg", "jpeg-scaled", "webp", "tfrecord"] {
+            for codec in [
+                "jpeg",
+                "jpeg-scaled",
+                "jpeg444",
+                "webp",
+                "webp-sharp",
+                "avif",
+                "avif444",
+                "tfrecord",
+            ] {
                 let (fine, found) = stored(&format!("{codec}-95/2"));
                 let (coarse, _) = stored(&format!("{codec}-10/2"));
                 assert!(coarse < fine, "{codec}: {coarse} {fine}");
@@ -256,7 +298,8 @@ mod tests {
             let noise = Picture::new(size, channels, noise.collect()).unwrap();
             for picture in [noise, picture(channels).scaled(size).unwrap()] {
                 for quality in [0, 75, 100] {
-                    let files = [standard_jpeg, jpeg].map(|encode| encode(&picture, quality).unwrap());
+                    let files = [standard_jpeg, sampled_jpeg]
+                        .map(|encode| encode(&picture, quality, SamplingFactor::F_2_2).unwrap());
                     assert!(files[1].len() + 100 < files[0].len(), "{size:?} at {quality}");
                     for decoder in [Files::Source, Files::SourceScaled] {
                         let pixels = |file: &[u8]| decode(file, decoder, size, channels).unwrap();

@@ -173,7 +173,14 @@ def others():
     put("turned.tiff", saved(photo(), "TIFF", tiffinfo={274: 8}))
     # As in the raw files of many cameras, the first picture is only a thumbnail.
     put("raw.tiff", saved(photo(), "TIFF", tiffinfo={254: 1}), read=False)
-    put("modern.avif", saved(photo(), "AVIF"), read=False)
+    for mode in "L", "RGB", "RGBA":
+        put(f"{mode}.avif", saved(photo(mode=mode), "AVIF"))
+    put("animated.avif", saved(photo(), "AVIF", **two))
+    put("cut.avif", saved(photo(), "AVIF")[:-40], read=False)
+    for orientation in range(2, 9):
+        tags = Image.Exif()
+        tags[274] = orientation
+        put(f"turned-{orientation}.avif", saved(photo(), "AVIF", exif=tags, subsampling="4:4:4"))
 
 
 jpegs()
