@@ -46,12 +46,13 @@ class Passes(torch.nn.Module):  # type: ignore[misc]
 
 
 class Traced(torch.nn.Module):  # type: ignore[misc]
-    def __init__(self, passes: torch.jit.ScriptModule, channels: int, sides: list[int], only_squares: bool) -> None:
+    def __init__(self, passes: torch.jit.ScriptModule, channels: int, sides: list[int], only_squares: bool, interleaves: bool) -> None:
         super().__init__()
         self.net = passes
         self.channels = channels
         self.sides = sides
         self.only_squares = only_squares
+        self.interleaves = interleaves
 
     def forward(self, pictures: torch.Tensor) -> torch.Tensor:
         height, width = pictures.size(2), pictures.size(3)
@@ -59,9 +60,12 @@ class Traced(torch.nn.Module):  # type: ignore[misc]
             raise ValueError("the net does not take pictures of this size")
         if self.only_squares and height != width:
             raise ValueError("the net takes only square pictures")
+        pictures = pictures.expand(-1, self.channels, -1, -1)
+        if self.interleaves:
+            pictures = pictures.contiguous(memory_format=torch.channels_last)
         if self.training:
-            return self.net.in_training(pictures.expand(-1, self.channels, -1, -1))
-        return self.net.in_evaluation(pictures.expand(-1, self.channels, -1, -1))
+            return self.net.in_training(pictures)
+        return self.net.in_evaluation(pictures)
 
 
 def converted(net: HubNet, side_max: int) -> bytes:
@@ -81,13 +85,16 @@ def converted(net: HubNet, side_max: int) -> bytes:
     if not sides:
         raise Refused(f"it takes no side of up to {side_max} pixels; it was trained on {net.side}, so try --side-max {net.side}")
 
-    script = torch.jit.script(Traced(trace, net.channels, sides, only_squares))
+    has_batch_norm = any(isinstance(part, torch.nn.BatchNorm2d) for part in net.module.modules())
+    # Convolutions are faster with channels last, but a view of such a tensor may fail.
+    interleaves = has_batch_norm and not trace.in_training.graph.findAllNodes("aten::view")
+    script = torch.jit.script(Traced(trace, net.channels, sides, only_squares, interleaves))
     head = {id(parameter) for layer in net.head for parameter in layer.parameters()}
     names = [f"net.{name}" for name, parameter in passes.named_parameters() if id(parameter) in head]
     script.define(f"def imgcalc_export(self) -> int:\n    return {VERSION}\n")
     if names and net.channels == 3:
         script.define(f"def imgcalc_head(self) -> str:\n    return {' '.join(names)!r}\n")
-    if not any(isinstance(part, torch.nn.BatchNorm2d) for part in net.module.modules()):
+    if not has_batch_norm:
         is_scaled = any(type(part).__name__.endswith("LayerScale") for part in net.module.modules())
         rate = GENTLEST_LEARNING_RATE if is_scaled else GENTLE_LEARNING_RATE
         script.define(f"def imgcalc_learning_rate(self) -> float:\n    return {rate}\n")

@@ -21,3 +21,10 @@ pub fn now_ms() -> u64 {
         .duration_since(UNIX_EPOCH)
         .map_or(0, |since| since.as_millis() as u64)
 }
+
+/// The environment for a process that trains. Every step allocates the same large buffers. By default, glibc returns them to the
+/// kernel and faults them in again, which takes half of the time at 224 pixels. See mallopt(3).
+pub const KEEP_MEMORY: [(&str, &str); 2] = [
+    ("MALLOC_MMAP_MAX_", "0"),
+    ("MALLOC_TRIM_THRESHOLD_", "4294967296"),
+];

@@ -10,6 +10,10 @@ use std::ops::Range;
 use tch::{Device, Kind, Tensor};
 
 const BATCH_IMAGES: usize = 512;
+/// On a CPU, a batch has at most this many values. Larger ones are slower, because their activations do not fit into the caches.
+const CPU_BATCH_VALUES: usize = CPU_BATCH_IMAGES_MIN * 3 * 224 * 224;
+/// With fewer images, libtorch uses slower convolutions.
+const CPU_BATCH_IMAGES_MIN: usize = 16;
 /// First batch and stride for a process that works alone.
 pub(crate) const ALL: (usize, usize) = (0, 1);
 
@@ -129,10 +133,15 @@ pub(crate) fn for_each_batch(
     (first, every): (usize, usize),
     mut take: impl FnMut(&Tensor, Range<usize>) -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
+    let images = if device::device().is_cuda() {
+        BATCH_IMAGES
+    } else {
+        (CPU_BATCH_VALUES / planes.shape().values()).clamp(CPU_BATCH_IMAGES_MIN, BATCH_IMAGES)
+    };
     tch::no_grad(|| {
-        let starts = (0..planes.len()).step_by(BATCH_IMAGES);
+        let starts = (0..planes.len()).step_by(images);
         for start in starts.skip(first).step_by(every) {
-            let batch = start..planes.len().min(start + BATCH_IMAGES);
+            let batch = start..planes.len().min(start + images);
             let forward = |values| network.forward(&input.prepare(values)?, Pass::Evaluate);
             in_fitting_parts(network, planes, batch, forward, |logits, part| {
                 take(&logits, part)

@@ -94,12 +94,7 @@ impl Runner {
             // Without this, cuBLAS has no deterministic algorithms, which a training may request.
             .env("CUBLAS_WORKSPACE_CONFIG", ":4096:8")
             .env("OMP_NUM_THREADS", &threads)
-            // A training allocates the same few megabytes repeatedly. By default, glibc returns them to
-            // the kernel and faults them in again each time, which costs a tenth to a fifth of a training's
-            // time on a CPU. 32 MiB is the largest threshold that glibc accepts (mallopt(3),
-            // M_MMAP_THRESHOLD).
-            .env("MALLOC_MMAP_THRESHOLD_", "33554432")
-            .env("MALLOC_TRIM_THRESHOLD_", "4294967296")
+            .envs(imgcalc_program::KEEP_MEMORY)
             .env("RAYON_NUM_THREADS", &threads)
             // NCCL would print its diagnostics to stdout, which carries the events.
             .env(
