@@ -1,6 +1,7 @@
-//! Learns a table by gradient descent on the loss of a frozen net, while the estimated bytes stay those of the flat factor.
+//! Learns a table for a frozen net, while the estimated bytes stay those of the flat factor: from the net's sensitivity, or by
+//! gradient descent on its loss.
 //!
-//! Rounding passes gradients through unchanged. Each step first scales all factors so that the batch takes the right
+//! In a descent, rounding passes gradients through unchanged. Each step first scales all factors so that the batch takes the right
 //! number of bytes, and then moves only in directions that keep this number.
 
 use super::{SharedNet, classes};
@@ -16,6 +17,8 @@ const RATE: f64 = 0.12;
 const DECAYS: [f64; 2] = [0.9, 0.999];
 /// Newton steps that restore the bytes.
 const CORRECTIONS: usize = 3;
+/// The logarithm of the smallest multiplier, before the bytes are restored.
+const FINEST: f64 = -2.0;
 
 pub struct TableLearner {
     pub(super) net: SharedNet,
@@ -30,12 +33,16 @@ pub struct TableLearner {
     /// The base 2 logarithm of each multiplier, channel by channel.
     octaves: Vec<f64>,
     moments: Vec<[f64; 2]>,
+    /// The sum of the images' squared gradients: channels × values of a plane.
+    sensitivity: Option<Tensor>,
+    /// Side of the kept part of a block.
+    side: i64,
     done: u32,
     steps: u32,
 }
 
 impl TableLearner {
-    /// `format` has one factor for all coefficients.
+    /// `format` has one factor for all coefficients. With 0 steps, the table follows the sensitivity.
     pub fn new(net: SharedNet, format: Format, steps: u32) -> Result<Self, EngineError> {
         let (shape, device) = (net.shape, device::device());
         let (side, family, quant) = (format.side(), format.family(), format.quant());
@@ -64,6 +71,8 @@ impl TableLearner {
             kept: each(&|cell| f64::from(family.ring_of(cell).0 < format.keep()))?,
             octaves: vec![0.0; knots],
             moments: vec![[0.0; 2]; knots],
+            sensitivity: None,
+            side: side.into(),
             done: 0,
             steps,
         })
@@ -82,17 +91,11 @@ impl TableLearner {
         debug_assert_eq!(planes.blocks().quant, Blocks::PIXELS.quant);
         let batch = planes.range(0, planes.len())?.f_to_kind(Kind::Float)?;
         let coefficients = batch.f_flatten(2, 3)?.f_mul(&self.kept)?;
-        let wanted = bytes(&coefficients.f_div_scalar(self.factor)?)?.f_double_value(&[])?;
-        let mut of_bytes = Vec::new();
-        for _ in 0..CORRECTIONS {
-            let (octaves, steps) = self.steps()?;
-            let found = bytes(&coefficients.f_div(&steps)?)?;
-            of_bytes = gradient(&found, &octaves)?;
-            // The shares add up to 1, so this is the derivative by a common multiplier. It is 0 for blank images.
-            let slope = of_bytes.iter().sum::<f64>().min(-f64::EPSILON);
-            let shift = ((wanted - found.f_double_value(&[])?) / slope).clamp(-1.0, 1.0);
-            self.change(|_| shift);
+        if self.steps == 0 {
+            self.follow_sensitivity(&batch, weights)?;
+            return self.restore_bytes(&coefficients).map(drop);
         }
+        let of_bytes = self.restore_bytes(&coefficients)?;
 
         let (octaves, steps) = self.steps()?;
         let exact = coefficients.f_div(&steps)?;
@@ -125,6 +128,90 @@ impl TableLearner {
             });
         }
         self.descend(&gradient);
+        Ok(())
+    }
+
+    /// Scales all steps so that these coefficients take the bytes of the flat factor. Returns the gradient of the bytes.
+    fn restore_bytes(&mut self, coefficients: &Tensor) -> Result<Vec<f64>, EngineError> {
+        let wanted = bytes(&coefficients.f_div_scalar(self.factor)?)?.f_double_value(&[])?;
+        let mut of_bytes = Vec::new();
+        for _ in 0..CORRECTIONS {
+            let (octaves, steps) = self.steps()?;
+            let found = bytes(&coefficients.f_div(&steps)?)?;
+            of_bytes = gradient(&found, &octaves)?;
+            // The shares add up to 1, so this is the derivative by a common multiplier. It is 0 for blank images.
+            let slope = of_bytes.iter().sum::<f64>().min(-f64::EPSILON);
+            let shift = ((wanted - found.f_double_value(&[])?) / slope).clamp(-1.0, 1.0);
+            self.change(|_| shift);
+        }
+        Ok(of_bytes)
+    }
+
+    /// Makes each step inverse to the root mean square gradient of the margin between the net's two best classes. The
+    /// rounding of every coefficient then disturbs that margin equally.
+    fn follow_sensitivity(&mut self, batch: &Tensor, weights: &[f32]) -> Result<(), EngineError> {
+        let leaf = batch.f_detach()?.f_requires_grad_(true)?;
+        // Preparing may overwrite its input, so it gets a copy.
+        let pictures = self.input.prepare(leaf.f_mul_scalar(1.0)?)?;
+        let (best, _) = self
+            .net
+            .network
+            .forward(&pictures, Pass::Evaluate)?
+            .f_topk(2, 1, true, true)?;
+        let margin = best
+            .f_select(1, 0)?
+            .f_sub(&best.f_select(1, 1)?)?
+            .f_sum(Kind::Float)?;
+        let squares = Tensor::f_run_backward(&[&margin], &[&leaf], false, false)?
+            .swap_remove(0)
+            .f_square()?;
+        let sum = |tensor: &Tensor, axes: &[i64]| tensor.f_sum_dim_intlist(axes, true, Kind::Float);
+        // Without this, a few images with steep gradients would decide.
+        let shares = squares
+            .f_div(&sum(&squares, &[1, 2, 3])?)?
+            .f_nan_to_num(0.0, 0.0, 0.0)?;
+        let weights = Tensor::f_from_slice(weights)?.f_to_device(shares.device())?;
+        let (images, channels, height, width) = batch.size4()?;
+        let blocks = [
+            images,
+            channels,
+            height / self.side,
+            self.side,
+            width / self.side,
+            self.side,
+        ];
+        let weighted = shares.f_mul(&weights.f_view([-1, 1, 1, 1])?)?.f_reshape(blocks)?;
+        let mut total = sum(&weighted, &[0, 2, 4])?
+            .f_get(0)?
+            .f_expand(&blocks[1..], false)?
+            .f_reshape([channels, -1])?;
+        if let Some(before) = &self.sensitivity {
+            total = total.f_add(before)?;
+        }
+        self.fit(&total.f_clamp_min(1e-20)?.f_log2()?.f_mul_scalar(-0.5)?)?;
+        self.sensitivity = Some(total);
+        Ok(())
+    }
+
+    /// Sets each digit to the mean of these logarithms around its knot. A knot without kept values repeats the one before.
+    fn fit(&mut self, logarithms: &Tensor) -> Result<(), EngineError> {
+        let shares = self.shares.f_mul(&self.kept)?.f_tr()?;
+        let means = logarithms
+            .f_matmul(&shares)?
+            .f_div(&logarithms.f_ones_like()?.f_matmul(&shares)?)?;
+        self.octaves = Vec::try_from(
+            means
+                .f_view([-1])?
+                .f_to_kind(Kind::Double)?
+                .f_to_device(Device::Cpu)?,
+        )?;
+        for at in 1..self.octaves.len() {
+            if self.octaves[at].is_nan() {
+                self.octaves[at] = self.octaves[at - 1];
+            }
+        }
+        let finest = self.octaves.iter().copied().fold(f64::INFINITY, f64::min);
+        self.change(|_| FINEST - finest);
         Ok(())
     }
 

@@ -110,10 +110,19 @@ fn calibration_gives_the_statistics_that_many_passes_converge_to() {
 
 #[test]
 fn a_table_spends_its_bytes_on_what_the_task_needs() {
+    check_table(40, 40);
+}
+
+#[test]
+fn one_pass_finds_such_a_table_too() {
+    check_table(0, 4);
+}
+
+fn check_table(steps: u32, batches: u64) {
     let flat: Format = "1x1-b8-square-k8-q60".parse().unwrap();
     let exact = TableLearner::undivided(flat);
-    let mut learner = TableLearner::new(trained(exact), flat, 40).unwrap();
-    for seed in 10..50 {
+    let mut learner = TableLearner::new(trained(exact), flat, steps).unwrap();
+    for seed in 10..10 + batches {
         let (planes, labels) = images(exact, seed, 32);
         learner.step(&planes, &labels, &[1.0; 32]).unwrap();
     }
