@@ -29,6 +29,9 @@ pub struct BuildView {
     /// Tasks in its plan that were leased or adopted.
     pub attempts: Vec<TaskAttempts>,
     pub running: Vec<RunningAttempt>,
+    /// Number of confirmations of other builds on the same dataset.
+    #[serde(default)]
+    pub other_looks: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -148,7 +151,19 @@ impl BuildView {
         tasks: &[Planned],
     ) -> Option<BuildView> {
         let build = state.builds().get(id)?;
+        // The same images at another size are another dataset, but they keep their name and their splits.
+        let own = &build.build;
+        let has_same_images = |other: &Build| {
+            other.dataset == own.dataset
+                || (&other.base, &other.dataset_name) == (&own.base, &own.dataset_name)
+        };
+        let others = state.builds().iter().filter(|(other_id, other)| {
+            let has_run =
+                matches!(other.phase, BuildPhase::Ended { .. }) || !other.build.amendments.is_empty();
+            *other_id != id && has_run && has_same_images(&other.build)
+        });
         let mut view = BuildView {
+            other_looks: others.map(|(_, other)| other.build.looks()).sum(),
             id: id.clone(),
             build: build.build.clone(),
             phase: build.phase.clone(),
@@ -185,7 +200,11 @@ impl BuildView {
 
     /// Derives the plan from this view.
     pub fn plan(&self) -> Plan {
-        plan(&self.build, &self.results)
+        let mut plan = plan(&self.build, &self.results);
+        if let Some(found) = &mut plan.findings.confirmation {
+            found.looks += self.other_looks;
+        }
+        plan
     }
 
     /// Tasks that used up a failure budget.

@@ -94,6 +94,12 @@ pub struct Manifest {
     /// The names of the images in the source; not part of the digest. Release af1066c7 did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<ObjectRef>,
+    /// The group of each image, such as its patient, as 32-bit little-endian integers; not part of the digest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<ObjectRef>,
+    /// The median height and width of a sample of the source's images; not part of the digest. `None` if it is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_size: Option<Size>,
     /// Up to 100 of the images that the import skipped, with reasons.
     pub skipped: Vec<Skipped>,
     /// Total number of skipped images.
@@ -219,6 +225,12 @@ impl Manifest {
         ensure(
             self.labels.bytes == 2 * total,
             "the labels do not cover the images",
+        )?;
+        ensure(
+            self.groups
+                .as_ref()
+                .is_none_or(|groups| groups.bytes == 4 * total),
+            "the groups do not cover the images",
         )?;
         ensure(
             self.computed_digest() == self.digest,

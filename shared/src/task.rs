@@ -209,6 +209,29 @@ impl Task {
         }
     }
 
+    /// Whether it has inputs that a worker of release e82cca72 cannot read, or would misread.
+    pub fn has_revised_inputs(&self) -> bool {
+        let is_revised = |input: Input| input.codec().is_some_and(Codec::is_revised);
+        match self {
+            Task::Train(task) => is_revised(task.input),
+            Task::ProfileFiles(task) => is_revised(task.files.input()),
+            Task::Evaluate(task) => is_revised(task.input) || task.groups.is_some(),
+            Task::Score(task) => is_revised(task.input) || task.counts_scored_images,
+            Task::Table(task) => task.steps == 0,
+            Task::Sizes(SizesTask { storages, .. })
+            | Task::ProfileAlternating(AlternatingTask { storages, .. }) => {
+                storages.iter().any(|storage| is_revised(storage.input()))
+            }
+            Task::Columns(_)
+            | Task::ProfileAccess(_)
+            | Task::ProfileExecute(_)
+            | Task::ProfileTraining(_)
+            | Task::Proxies(_)
+            | Task::Supernet(_)
+            | Task::Embed(_) => false,
+        }
+    }
+
     /// Its id at the version that this program runs. A build may use another version, so coordinators ask the build.
     pub fn id(&self) -> TaskId {
         self.id_at(Versions::current().of(self.kind_name()))

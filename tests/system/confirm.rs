@@ -108,7 +108,7 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
     );
     for (field, expected) in [
         ("/format/name", json!("1x1-b8-k8-q20")),
-        ("/reference/name", json!("jpeg-75")),
+        ("/reference/name", json!("png")),
         ("/images", json!(120)),
         ("/guessing", json!(0.95)),
         ("/unequal_classes", json!(true)),

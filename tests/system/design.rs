@@ -53,7 +53,10 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     let expected = calm.json();
     let format = text(&expected["format"], "name");
     assert!(
-        format.contains("-z30-t") && expected["use"] == "format" && expected["images"] == 60,
+        format.contains("-z30-t")
+            && expected["use"] == "format"
+            && expected["images"] == 60
+            && expected["avif"] == "compared",
         "{expected:#}"
     );
     assert!(
@@ -94,7 +97,7 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     let [calm, killed] =
         ["calm", "data"].map(|data_dir| sandbox.ask(data_dir, &["status", "my-photos", "--json"]).json());
     assert_eq!(calm["design"], killed["design"], "{replay}");
-    assert_eq!(list(&killed["design"]["tables"]).len(), 36);
+    assert_eq!(list(&killed["design"]["tables"]).len(), 18);
 
     // The next two commands work as they are printed, and the spec gives the same build.
     for line in printed.lines().rev().take(2) {
@@ -114,10 +117,7 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         .imgcalc(&["plan", "data/specs/my-photos.toml"])
         .ok()
         .stdout;
-    assert!(
-        plan.contains("then 9 tables and 110 scores in parallel"),
-        "{plan}"
-    );
+    assert!(plan.contains("then 3 tables and 97 scores in parallel"), "{plan}");
     let report = sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok().stdout;
     assert!(report.contains("What the task needs") && report.contains("Cr, red against green, frequency 0"));
     assert!(
@@ -170,6 +170,76 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         "{notes}"
     );
     sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok();
+}
+
+/// Two in five are dark, two are light, and one is light with stripes of one pixel. Each patient has five images.
+fn write_striped(sandbox: &Sandbox) {
+    let mut dice = Dice::new(0);
+    let mut table = "file,label,patient\n".to_string();
+    std::fs::create_dir(sandbox.path("cloth")).unwrap();
+    for number in 0..400 {
+        let (class, grey, stripe) =
+            [("dark", 60, 0), ("light", 170, 0), ("striped", 170, 50)][number % 5 / 2];
+        let grey = grey + dice.below(20);
+        let pixel =
+            |x: u32, _| Rgb([(grey + dice.below(5) + 2 * stripe * u64::from(x % 2) - stripe) as u8; 3]);
+        RgbImage::from_fn(32, 32, pixel)
+            .save(sandbox.path(&format!("cloth/{number}.jpg")))
+            .unwrap();
+        table += &format!("{number}.jpg,{class},p{}\n", number / 5);
+    }
+    std::fs::write(sandbox.path("cloth/labels.csv"), table).unwrap();
+}
+
+#[test]
+fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks() {
+    let sandbox = Sandbox::new();
+    write_striped(&sandbox);
+    let find = |more: &[&str]| {
+        let usual = [
+            "--data-dir=data",
+            "find",
+            "cloth",
+            NET,
+            "--epochs=8",
+            "--group-column=patient",
+            "--label-column=label",
+            "--workers=2",
+        ];
+        let mut command = sandbox.command(&[&usual, more].concat());
+        programs::run(command.env("IMGCALC_LIBAVIF", "absent.so")).ok()
+    };
+    let found = find(&["--lose=8%", "--json"]).json();
+    let used = &found[text(&found, "use")];
+    assert!(
+        used["decision"] == "holds" && number(used, "accuracy") > 0.95,
+        "{found:#}"
+    );
+    for (field, expected) in [
+        ("/reference/name", json!("jpeg-source")),
+        ("/reference/size", json!({"height": 32, "width": 32})),
+        ("/scaled", json!(false)),
+        ("/order/0", json!("jpeg444-98")),
+        ("/groups", json!(16)),
+        ("/looks", json!(1)),
+    ] {
+        assert_eq!(found.pointer(field), Some(&expected), "{field} in {found:#}");
+    }
+
+    // Eighty images cannot prove one point.
+    let printed = find(&[]).stdout;
+    for words in [
+        "Undecided: the best guess is",
+        "It is proved to lose at most",
+        "in 16 groups",
+        "more likely confirm than refute",
+        "have had 2 looks",
+        "AVIF was not compared",
+    ] {
+        assert!(printed.contains(words), "{words}: {printed}");
+    }
+    let sampled = find(&["--limit=100", "--name=sample", "--spec-only"]).stderr;
+    assert!(sampled.contains("sample of 100 of the 400 images"), "{sampled}");
 }
 
 #[test]

@@ -77,6 +77,15 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
     ])
     .ok();
 
+    let spec = imgcalc(&["find", "photos", "--net=models/timm-conv", "--spec-only"])
+        .ok()
+        .stdout;
+    let planned = imgcalc(&["plan", spec.trim()]).ok().stdout;
+    assert!(
+        planned.contains("40x48") && planned.contains("fine-tuning"),
+        "{planned}"
+    );
+
     for kind in KINDS {
         let added = imgcalc(&["nets", "add", &format!("models/{kind}"), "--base=base"]).ok();
         assert!(!added.stderr.contains("warning"), "{added:?}");

@@ -1,6 +1,8 @@
 //! Measures how fast this machine trains a net. `imgcalc find` starts this program to do so.
 
+use crate::stages::definition;
 use anyhow::Context;
+use imgcalc_data::Base;
 use imgcalc_shared::training::{InputShape, Net, Precision};
 use std::time::Duration;
 
@@ -11,27 +13,38 @@ const BATCH: u32 = 32;
 pub struct Args {
     /// The net, as JSON.
     net: String,
+    /// The base that has the net, if that is a script.
+    #[arg(long)]
+    base: Option<String>,
     #[arg(long)]
     height: u16,
     #[arg(long)]
     width: u16,
     #[arg(long)]
     threads: u16,
+    #[arg(long, default_value_t = 3)]
+    channels: u16,
+    #[arg(long, default_value_t = 10)]
+    classes: u16,
 }
 
 /// The seconds that a training takes per image.
 pub fn measure(args: &Args) -> anyhow::Result<f64> {
     let net: Net = serde_json::from_str(&args.net).context("the net")?;
+    let net = match &args.base {
+        Some(base) => definition::of(&Base::open(base)?, &net)?,
+        None => (&net).into(),
+    };
     imgcalc_engine::set_threads(args.threads.into());
     let shape = InputShape {
-        channels: 3,
+        channels: args.channels,
         height: args.height,
         width: args.width,
     };
     let times = imgcalc_engine::step_times(
         &net,
         shape,
-        10,
+        args.classes,
         Precision::F32,
         BATCH,
         (1, 5),

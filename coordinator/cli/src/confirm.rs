@@ -24,7 +24,7 @@ use std::path::PathBuf;
 pub(super) struct Args {
     /// The build: its id, a prefix of its id, or its name.
     build: String,
-    /// Maximum loss of accuracy against JPEG; 1% is one percentage point [default: 1%].
+    /// Maximum loss of accuracy against your images; 1% is one percentage point [default: 1%].
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
     lose: Option<f64>,
     /// The cost to minimise [default: bytes].
@@ -160,6 +160,7 @@ impl Args {
             images: self.images,
             cores: self.cores,
             link_gbit: self.link_gbit,
+            ..ConfirmSpec::default()
         }
     }
 }

@@ -99,7 +99,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .as_ref()
         .and_then(|found| arguments.confirmed(&before, found, format, &manifest));
     let confirmation = confirmation.filter(|_| confirmed.is_some());
-    let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose);
+    let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
     arguments.check(&before, format, &manifest, &standard)?;
     let small = arguments.first_format(&before, format)?;
     if manifest.splits.test == 0 && confirmed.is_none() {

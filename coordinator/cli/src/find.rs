@@ -2,46 +2,58 @@
 //! and builds that. Every step continues or is cheap when it is run again.
 
 mod duration;
+mod net;
 mod spec;
 
+use super::build;
 use super::confirm::{self, Cost};
 use super::data::import;
 use super::data::source::SourceArgs;
 use super::output::Output;
-use super::{build, worker_program};
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, parse_size};
 use imgcalc_cluster::hardware_class;
+use imgcalc_data::files::avif;
 use imgcalc_data::import::{Survey, survey};
-use imgcalc_data::{Base, dataset, local_files, nets};
+use imgcalc_data::{Base, dataset, local_files};
+use imgcalc_planning::confirm::USUAL_SIDE;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::{NAME_RULE, Splits, Truth, is_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::net::WeightsFacts;
-use imgcalc_shared::training::Net;
+
+use net::Named;
 use spec::Recipe;
 use std::path::{Path, PathBuf};
 use tokio::task::block_in_place;
 
 /// Percentages of the images for validation and for testing, where the source has no such split.
 const HELD_OUT: u32 = 20;
+/// The default limit on the images from each of the source's splits, and the least that it allows for an average class.
+const LIMIT: u32 = 10_000;
+const CLASS_IMAGES: u32 = 20;
+/// A longer run gets advice on how to shorten it, in seconds.
+const PATIENCE: f64 = 3600.0;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
     images: SourceArgs,
-    /// Size that the images are scaled to, HEIGHTxWIDTH or one number for both [default: that of the last run; otherwise the
-    /// largest from 64 to 224 that takes at most an hour here and does not enlarge them].
+    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     size: Option<Size>,
-    /// The net: a name from `imgcalc nets`, or JSON with the fields that it has in a spec.
-    #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = parse_net)]
-    net: Net,
-    /// Maximum loss of accuracy against JPEG; 1% is one percentage point.
+    /// Use at most this many images from each of the source's splits [default: 10,000, or 20 a class if that is more; twice as many
+    /// if the source has no test images].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
+    /// The net: a name from `imgcalc nets`; a model on the Hugging Face Hub such as timm/mobilenetv4_conv_small.e2400_r224_in1k, or
+    /// its folder; or JSON with the fields that a net has in a spec.
+    #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = Named::parse)]
+    net: Named,
+    /// Maximum loss of accuracy against your images; 1% is one percentage point.
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE", default_value = "1%")]
     lose: f64,
     /// The cost to minimise.
@@ -50,7 +62,7 @@ pub(super) struct Args {
     /// Pretrained weights, as for `imgcalc weights add`, or `none` [default: the net's ImageNet weights, if it has any].
     #[arg(long, value_name = "FILE")]
     weights: Option<String>,
-    /// Epochs of the shared net [default: enough to see 32,000 images, from 4 to 30; at least 20 without weights].
+    /// Epochs of the first trainings [default: enough to see 16,000 images, from 4 to 30; at least 20 without weights].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     epochs: Option<u32>,
     /// Name of the dataset and the build [default: that of the folder].
@@ -59,7 +71,7 @@ pub(super) struct Args {
     /// Base for the dataset and the nets: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
     #[arg(long)]
     base: Option<String>,
-    /// Number of local workers [default: one with a GPU; otherwise the square root of the number of cores].
+    /// Number of local workers [default: one with a GPU; otherwise two].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: Option<u16>,
     /// Import the images and write the spec, but do not build it.
@@ -71,7 +83,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let target = &target.here();
-    let spec = block_in_place(|| arguments.prepare(&target.data_dir.0))?;
+    let (spec, is_sample) = block_in_place(|| arguments.prepare(&target.data_dir.0))?;
     if arguments.spec_only {
         return super::output::line(printable_path(&spec));
     }
@@ -87,8 +99,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         } else {
             "To use the format all the same"
         };
+        let what = if is_sample { "sample" } else { "dataset" };
         format!(
-            "{heading}, store the dataset in it and package its net:\n  {store} {}\n  imgcalc deploy {} {}",
+            "{heading}, store the {what} in it and package its net:\n  {store} {}\n  imgcalc deploy {} {}",
             found.format.name,
             view.id,
             target.flag()
@@ -98,7 +111,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 impl Args {
-    fn prepare(&self, data_dir: &Path) -> anyhow::Result<PathBuf> {
+    /// Returns the spec, and whether the dataset is only a sample of the source.
+    fn prepare(&self, data_dir: &Path) -> anyhow::Result<(PathBuf, bool)> {
         let name = self.name()?;
         let base = self
             .base
@@ -106,13 +120,16 @@ impl Args {
             .unwrap_or_else(|| data_dir.join("base").display().to_string());
         let base = Base::open(&base)?;
         let mut options = self.images.options(name.clone());
-        let found = survey(&base, &options)?;
+        let mut found = survey(&base, &options)?;
+        options.limit = self.sample(&mut found);
+        let size = self.size.unwrap_or_else(|| usual_size(found.size));
         let (workers, threads) = self.workers()?;
         let mut recipe = Recipe {
             name,
             base: base.url().into(),
-            net: self.net.clone(),
+            net: self.net.in_spec(),
             weights: None,
+            is_pretrained: false,
             epochs: self.epochs,
             lose: self.lose,
             goal: self.goal.goal(),
@@ -120,29 +137,21 @@ impl Args {
             threads,
         };
         // What is wrong with the options is said before anything is downloaded.
-        recipe.file(&expected(&found, 3))?;
-        let weights = self.weights(&base)?;
-        let channels = weights
-            .as_ref()
-            .map_or(if found.grey { 1 } else { 3 }, |(_, facts)| facts.channels);
-        recipe.weights = weights.map(|(name, _)| name);
-
-        let before = || {
-            dataset::load_by_name(&base, &recipe.name)
-                .ok()
-                .map(|manifest| manifest.size)
-        };
-        let (size, seconds) = duration::size(
-            &recipe,
-            expected(&found, channels),
-            self.size.or_else(before),
-            found.side,
-        )?;
+        recipe.file(&expected(&found, size, 3))?;
+        let channels = self.net.add(&base, self.weights.as_deref(), size, &mut recipe)?;
+        let channels = channels.unwrap_or(if found.grey { 1 } else { 3 });
+        let seconds = duration::seconds(&recipe, &expected(&found, size, channels))?;
         let Size { height, width } = size;
         note!(
-            "at {height}×{width} pixels, a first run takes about {} here; --size changes that. After Ctrl-C, the same command continues",
+            "at {height}×{width} pixels, a first run takes about {} here. After Ctrl-C, the same command continues",
             units::time_left(seconds)
         );
+        if seconds > PATIENCE {
+            note!("{}", self.net.how_to_save_time());
+        }
+        if !avif::is_available() {
+            note!("AVIF will not be compared, because libavif is missing; `pip install pillow` brings it");
+        }
         let split = if found.images.test > 0 {
             format!("{}/{HELD_OUT}", 100 - HELD_OUT)
         } else {
@@ -160,6 +169,7 @@ impl Args {
         );
         let facts = DatasetFacts {
             labels: dataset::load_labels(&base, manifest)?,
+            has_avif: avif::is_available(),
             ..manifest.into()
         };
         let spec = data_dir.join("specs").join(format!("{}.toml", recipe.name));
@@ -170,7 +180,7 @@ impl Args {
             "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
             printable_path(&spec)
         );
-        Ok(spec)
+        Ok((spec, options.limit.is_some()))
     }
 
     fn name(&self) -> anyhow::Result<String> {
@@ -191,57 +201,39 @@ impl Args {
         Ok(if is_name(&name) { name } else { "images".into() })
     }
 
-    /// The number of workers, and the threads of each. The shared net is one task, so threads shorten it and workers the rest.
+    /// The limit of the import, if the source exceeds it. `found` then describes the sample.
+    fn sample(&self, found: &mut Survey) -> Option<u32> {
+        let all = found.images;
+        let usual = LIMIT.max(CLASS_IMAGES * found.classes) * if all.test == 0 { 2 } else { 1 };
+        let limit = self.limit.unwrap_or(usual);
+        let [train, validation, test] = [all.train, all.validation, all.test].map(|images| images.min(limit));
+        found.images = Splits {
+            train,
+            validation,
+            test,
+        };
+        (found.images != all).then(|| {
+            note!(
+                "using a random sample of {} of the {} images; --limit changes that",
+                units::grouped(found.images.total().into()),
+                units::grouped(all.total().into())
+            );
+            limit
+        })
+    }
+
+    /// The number of workers, and the threads of each. There are two threads for each core: a lone task then uses them
+    /// all, and a second one fills the gaps in which the first uses only one.
     fn workers(&self) -> anyhow::Result<(u16, u16)> {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16);
         let has_gpu = !hardware_class(1, 1)?.starts_with("cpu-");
-        let usual = if has_gpu {
-            1
-        } else {
-            f64::from(cores).sqrt().ceil() as u16
-        };
-        let workers = self.workers.unwrap_or(usual);
-        Ok((workers, (cores / workers).max(1)))
-    }
-
-    /// Adds the pretrained weights to the base, unless a download is there already. Returns their name.
-    fn weights(&self, base: &Base) -> anyhow::Result<Option<(String, WeightsFacts)>> {
-        let published = match &self.net {
-            Net::Resnet18 {} => Some("timm/resnet18.a1_in1k"),
-            Net::Resnet50 {} => Some("timm/resnet50.a1_in1k"),
-            net => Net::PUBLISHED.contains(net).then_some("torchvision:DEFAULT"),
-        };
-        let Some(source) = self
-            .weights
-            .as_deref()
-            .or(published)
-            .filter(|source| *source != "none")
-        else {
-            note!("the net starts from random weights; --weights gives it pretrained ones");
-            return Ok(None);
-        };
-        let name = format!("{}-{}", self.net.name(), Digest::of(source.as_bytes()).short());
-        if let (Ok(facts), false) = (nets::weights_by_name(base, &name), Path::new(source).exists()) {
-            return Ok(Some((name, facts)));
-        }
-        note!(
-            "getting the weights {}; --weights takes a file instead",
-            imgcalc_program::printable(source)
-        );
-        let options = [
-            ("base", base.url().into()),
-            ("name", name.clone()),
-            ("net", serde_json::to_string(&self.net)?),
-        ];
-        Ok(Some((
-            name,
-            worker_program::ask("add-weights", options, Path::new(source))?,
-        )))
+        let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });
+        Ok((workers, (2 * cores / workers).clamp(1, cores)))
     }
 }
 
-/// About what the import of a source will give, at a size that is yet to be chosen.
-fn expected(found: &Survey, channels: u16) -> DatasetFacts {
+/// About what the import of a source will give.
+fn expected(found: &Survey, size: Size, channels: u16) -> DatasetFacts {
     let own = found.images;
     let taken = |own_images: u32| {
         if own_images > 0 {
@@ -253,10 +245,7 @@ fn expected(found: &Survey, channels: u16) -> DatasetFacts {
     let (validation, test) = (taken(own.validation), taken(own.test));
     DatasetFacts {
         digest: Digest::of(b"expected"),
-        size: Size {
-            height: 64,
-            width: 64,
-        },
+        size,
         channels,
         classes: found.classes,
         splits: Splits {
@@ -265,24 +254,40 @@ fn expected(found: &Survey, channels: u16) -> DatasetFacts {
             test: (own.test + test).max(1),
         },
         has_jpeg_files: false,
+        source: Default::default(),
+        has_avif: avif::is_available(),
         truth: Truth::Classes,
         labels: Vec::new(),
     }
 }
 
-fn parse_net(text: &str) -> Result<Net, String> {
-    let published = Net::PUBLISHED.into_iter().find(|net| net.name() == text);
-    let names = Net::PUBLISHED.map(|net| net.name()).join(", ");
-    let unknown = |_| {
-        format!(
-            "write one of {names}, or JSON such as {}",
-            r#"'{"name": "small_resnet", "width": 16, "blocks": [1, 1, 1]}'"#
-        )
+/// The size of the source, up to [`USUAL_SIDE`]. It is rounded up if no usual block tiles it, or if it is too small for most nets.
+fn usual_size(source: Size) -> Size {
+    let sides = [source.height, source.width].map(|side| side.clamp(32, USUAL_SIDE));
+    let is_tiled = (8..=16).any(|block| sides.iter().all(|side| side.is_multiple_of(block)));
+    let [height, width] = if is_tiled {
+        sides
+    } else {
+        sides.map(|side| side.next_multiple_of(8))
     };
-    match published.map_or_else(|| serde_json::from_str(text).map_err(unknown), Ok)? {
-        Net::Torchscript { .. } => {
-            Err("a script needs a spec of your own; --spec-only writes one to start from".into())
+    Size { height, width }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn images_are_never_shrunk_below_224_pixels() {
+        for ([height, width], expected) in [
+            ([64, 64], [64, 64]),
+            ([533, 400], [224, 224]),
+            ([100, 100], [100, 100]),
+            ([101, 640], [104, 224]),
+            ([28, 28], [32, 32]),
+        ] {
+            let size = usual_size(Size { height, width });
+            assert_eq!([size.height, size.width], expected);
         }
-        net => Ok(net),
     }
 }

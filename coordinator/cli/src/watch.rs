@@ -11,6 +11,10 @@ use imgcalc_shared::task::{Outcome, TaskId};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+/// Time between two lines of progress without a terminal.
+pub(super) const LINE_EVERY: Duration = Duration::from_secs(45);
 
 /// Displays successive views of a build.
 pub(super) struct Watch {
@@ -22,6 +26,7 @@ pub(super) struct Watch {
     waits: Option<(String, bool)>,
     /// Number of the build's raised versions that have been reported.
     raises: usize,
+    last_line: Instant,
 }
 
 struct Bars {
@@ -50,6 +55,7 @@ impl Watch {
             stages: BTreeMap::new(),
             waits: None,
             raises: 0,
+            last_line: Instant::now(),
         }
     }
 
@@ -81,6 +87,20 @@ impl Watch {
         }
         self.raises = view.build.versions.raises.len();
         self.report_finished(view, &plan);
+        if self.bars.is_none() && self.last_line.elapsed() >= LINE_EVERY {
+            self.last_line = Instant::now();
+            let running = view
+                .running
+                .iter()
+                .take(2)
+                .map(|running| format!("; {}", running_words(running)));
+            note!(
+                "{}{}{}",
+                stage_words(&plan),
+                left_words(view, &plan),
+                String::from_iter(running)
+            );
+        }
         let Some(bars) = &mut self.bars else { return };
         let left = left_words(view, &plan);
         let (done, expected) = plan.counts();

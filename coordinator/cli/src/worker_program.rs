@@ -28,12 +28,20 @@ pub(super) fn ask<T: DeserializeOwned>(
             .args(options)
             .arg("--")
             .arg(file)
+            .envs(imgcalc_program::KEEP_MEMORY)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("cannot start {}", program.display()))?;
+        let report = async {
+            loop {
+                tokio::time::sleep(super::watch::LINE_EVERY).await;
+                imgcalc_program::note!("still working: {verb}");
+            }
+        };
         let output = tokio::select! {
+            never = report => never,
             output = child.wait_with_output() => output?,
             _ = interrupt.recv() => bail!(Exit::INTERRUPTED),
             _ = terminate.recv() => bail!(Exit(143)),

@@ -1,4 +1,4 @@
-//! `make bench-design PHOTOS='folder …'`: runs `imgcalc find --size 64` on each folder, and then this program on the builds.
+//! `make bench-design PHOTOS='folder …'`: runs `imgcalc find` with MobileNetV4 on each folder, and then this program on the builds.
 //!
 //! It reports each confirmation, the curve of accuracy against bytes, and how long the build would take with more workers.
 //! For that, the real planner runs again, and each task takes as long as it really took.
@@ -7,13 +7,16 @@ use imgcalc_bench::{Bench, Table, short};
 use imgcalc_client::lead::Lead;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::design::{DesignFacts, Series};
 use imgcalc_planning::plan::{Ended, Planned, Readiness, plan};
 use imgcalc_shared::task::TaskId;
 use std::collections::BTreeMap;
 
 const WORKERS: [usize; 5] = [1, 2, 4, 8, 16];
-const BUDGETS: [f64; 9] = [100.0, 150.0, 200.0, 300.0, 450.0, 650.0, 1000.0, 1500.0, 2500.0];
+const BUDGETS: [f64; 9] = [
+    300.0, 500.0, 750.0, 1000.0, 1500.0, 2000.0, 3000.0, 5000.0, 8000.0,
+];
 
 fn main() -> anyhow::Result<()> {
     imgcalc_bench::run(file!(), &[("results", results)], |_| Ok(()))
@@ -38,15 +41,19 @@ fn results(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
     let mut tables = Vec::new();
     for view in &views {
         let (answer, name) = (view.plan().answer(&view.build), &view.build.name);
-        let (Some(lead), Some(facts), true) =
-            (Lead::of(&answer), &answer.design, answer.confirmation.is_some())
+        let (Some(lead), Some(facts), Some(found)) =
+            (Lead::of(&answer), &answer.design, &answer.confirmation)
         else {
             anyhow::bail!("{} is not a finished design with a confirmation", view.id);
         };
         let heads = lead.heads[1..].iter().map(|head| head.trim_start_matches('>'));
         let mut confirmed = Table::new(format!("**{name}.** {}", lead.headline), heads);
         lead.rows.iter().for_each(|row| confirmed.row(&row[0], &row[1..]));
-        tables.extend([confirmed, curve(name, facts)]);
+        tables.extend([
+            confirmed,
+            sequence(name, found, &lead.notes[0]),
+            curve(name, facts),
+        ]);
         let minutes = WORKERS.map(|workers| simulated_ms(view, workers) as f64 / 60e3);
         times.figures(name, &[&minutes[..], &[minutes[3] / minutes[0]]].concat());
     }
@@ -54,9 +61,34 @@ fn results(bench: &Bench, (): &mut ()) -> anyhow::Result<Vec<Table>> {
     Ok(tables)
 }
 
+fn sequence(name: &str, found: &Confirmation, note: &str) -> Table {
+    let mut table = Table::new(
+        format!("{note} All finalists of {name}, in the order of their tests"),
+        ["bytes", "difference", "at worst", "decision"],
+    );
+    let finalists = found
+        .order
+        .iter()
+        .filter_map(|name| found.finalists.iter().find(|one| one.name == *name));
+    for (one, own) in finalists.filter_map(|one| Some((one, one.comparison.as_ref()?))) {
+        let [difference, worst] =
+            [own.difference, own.difference_low].map(|share| format!("{:+.2}", 100.0 * share));
+        table.row(
+            one.name.to_string(),
+            [
+                format!("{:.0}", one.bytes),
+                difference,
+                worst,
+                format!("{:?}", own.decision).to_lowercase(),
+            ],
+        );
+    }
+    table
+}
+
 fn curve(name: &str, facts: &DesignFacts) -> Table {
     let title = format!(
-        "{name}: validation accuracy of the shared net in %, for the candidate that it is most confident in within so many bytes"
+        "{name}: scored validation accuracy in %, for the candidate with the highest confidence within so many bytes"
     );
     let mut table = Table::new(title, BUDGETS);
     for series in Series::ALL {

@@ -36,6 +36,7 @@ pub struct CandidateRow {
     top5_accuracy: Option<f64>,
     measured: bool,
     scored: bool,
+    score: Option<f64>,
     beats_guessing: Option<bool>,
     bucket: usize,
 }
@@ -63,6 +64,7 @@ pub fn value(candidate: &Candidate) -> CandidateRow {
         top5_accuracy: candidate.top5_accuracy,
         measured: candidate.measured,
         scored: candidate.scored,
+        score: candidate.score,
         beats_guessing: candidate.beats_guessing,
         bucket: candidate.bucket,
     }
@@ -71,17 +73,27 @@ pub fn value(candidate: &Candidate) -> CandidateRow {
 /// Accuracy, 95 % interval, and whether the accuracy was measured or predicted.
 pub fn accuracy(candidate: &Candidate) -> [String; 3] {
     let interval = units::interval(candidate.accuracy_low, candidate.accuracy_high);
-    [percent(candidate.accuracy), interval, basis(candidate).into()]
+    [percent(candidate.accuracy), interval, basis(candidate)]
 }
 
 /// Whether an accuracy was measured, scored or predicted, and whether it is not clearly better than guessing.
-pub fn basis(candidate: &Candidate) -> &'static str {
-    match (candidate.measured, candidate.beats_guessing) {
+pub fn basis(candidate: &Candidate) -> String {
+    if let Some(words) = ranked(candidate) {
+        return words;
+    }
+    let words = match (candidate.measured, candidate.beats_guessing) {
         (true, Some(false)) => "measured, like guessing",
         (true, _) => "measured",
         (false, Some(false)) if candidate.scored => "scored, like guessing",
         (false, _) if candidate.scored => "scored",
         (false, Some(false)) => "predicted, maybe guessing",
         (false, _) => "predicted",
-    }
+    };
+    words.into()
+}
+
+/// The format's own score, if a design of release e82cca72 has estimated another accuracy from its rank.
+pub fn ranked(candidate: &Candidate) -> Option<String> {
+    let own = candidate.score.filter(|score| Some(*score) != candidate.accuracy);
+    own.map(|_| format!("estimated from its rank; scored {}", percent(own)))
 }

@@ -7,6 +7,7 @@ use crate::units::grouped;
 use imgcalc_coordinator::view::{BuildView, Overview};
 use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
+use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::{Confirm, Goal};
 use imgcalc_planning::spec::ConfirmSpec;
 use imgcalc_shared::profile::class_serves;
@@ -37,7 +38,7 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
     })?;
     let mut request = asked.resolve(build, &facts)?;
     let known = view.plan().feasible;
-    if let Some(format) = request.formats.iter().find(|format| !known.contains(format)) {
+    if let Some(format) = request.formats.iter().find(|format| !spans(&known, **format)) {
         anyhow::bail!(
             "the design has not learned {format}; `imgcalc explore {} --all` lists its formats",
             view.id
@@ -83,7 +84,10 @@ impl Forecast {
             images: request.images.total(),
             unseen: request.is_unseen(build.images),
             images_wanted: request.images_wanted(),
-            cost_epochs_max: request.trainings_max() as f64 * f64::from(build.confirm_epochs()),
+            cost_epochs_max: request.trainings_max() as f64
+                * f64::from(build.confirm_epochs())
+                * f64::from(build.confirm_images())
+                / f64::from(build.images.train),
         }
     }
 

@@ -256,10 +256,12 @@ pub fn dry_run(
 }
 
 /// The cost of a design's shared net, in epochs on pixels. Nothing else of the design can run before it has ended.
-pub fn shared_cost(plan: &Plan) -> f64 {
-    let id = plan.findings.design.as_ref().map(|design| design.shared_net);
-    let shared = plan.tasks.iter().find(|planned| Some(planned.id) == id);
-    shared.map_or(0.0, |planned| planned.cost)
+fn shared_cost(plan: &Plan) -> f64 {
+    let nets = plan
+        .tasks
+        .iter()
+        .filter(|planned| planned.stage == Stage::Design && planned.task.has_checkpoints());
+    nets.map(|planned| planned.cost).fold(0.0, f64::max)
 }
 
 fn rehearse_in_time(build: &Build, stop: &dyn Fn() -> bool) -> anyhow::Result<Rehearsal> {
@@ -348,6 +350,8 @@ fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
         classes: 10,
         splits,
         has_jpeg_files: false,
+        source: Default::default(),
+        has_avif: imgcalc_data::files::avif::is_available(),
         truth: spec.net.truth(),
         labels: Vec::new(),
     }

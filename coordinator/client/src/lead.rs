@@ -3,6 +3,7 @@
 
 mod confirmed;
 mod estimate;
+mod headline;
 
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;

@@ -1,12 +1,13 @@
 //! Progress and cost of a build.
 
-use imgcalc_coordinator::view::BuildView;
+use imgcalc_coordinator::view::{BuildView, TaskStatus};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::explore::BytesRead;
-use imgcalc_planning::plan::{Plan, Planned, Results, Stage};
+use imgcalc_planning::plan::{Plan, Planned, Results, Stage, Work};
 use imgcalc_planning::search::{Halving, Search, brackets};
 use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
+use std::collections::BTreeSet;
 
 /// Bytes read by trainings: only columns and pixels for finished trainings, everything for running ones.
 pub fn bytes_read(view: &BuildView) -> u64 {
@@ -31,41 +32,89 @@ pub fn bytes_beside(view: &BuildView, plan: &Plan) -> BytesRead {
     BytesRead::of(&view.build, &plan.findings, trained)
 }
 
-/// Estimates the seconds until the build's current workers have completed all trainings, based on how long the finished
-/// trainings took. Known trainings are counted at their cost, and those not chosen yet at the mean cost of the chosen
-/// ones. `None` until a training has finished.
+/// What a build's tasks have taken so far, and the work that is left of those in its plan.
+#[derive(Default)]
+struct Measured {
+    /// Without AVIF, and with it.
+    done: [(Work, f64); 2],
+    left: Work,
+    /// The longest sequence of tasks that is left, in epochs.
+    longest: f64,
+}
+
+impl Measured {
+    fn of(view: &BuildView, plan: &Plan) -> Measured {
+        let mut measured = Measured::default();
+        for planned in &plan.tasks {
+            let work = Work::of(&view.build, &planned.task);
+            let (share, seconds) = done(view, planned).unwrap_or_default();
+            if work.epochs > 0.0 {
+                let sums = &mut measured.done[usize::from(work.avif_pixels > 0.0)];
+                sums.0.add(share, work);
+                sums.1 += seconds;
+            }
+            if !planned.has_ended() {
+                measured.left.add(1.0 - share, work);
+                measured.longest = measured
+                    .longest
+                    .max(planned.path - planned.cost + (1.0 - share) * work.epochs);
+            }
+        }
+        measured
+    }
+
+    /// The seconds that one worker takes for an epoch, and for a pixel of AVIF.
+    fn rates(&self) -> Option<(f64, f64)> {
+        let [(plain, plain_seconds), (avif, avif_seconds)] = self.done;
+        let epoch = (plain.epochs > 0.0).then(|| plain_seconds / plain.epochs)?;
+        let pixel = if avif.avif_pixels > 0.0 {
+            (avif_seconds - epoch * avif.epochs).max(0.0) / avif.avif_pixels
+        } else {
+            Work::AVIF_PIXEL_SECONDS
+        };
+        Some((epoch, pixel))
+    }
+}
+
+/// The share of a task that is done, and the seconds that this has taken.
+fn done(view: &BuildView, planned: &Planned) -> Option<(f64, f64)> {
+    if let Some(ended) = view.results.get(&planned.id) {
+        let trained = ended.outcome.as_ref()?.trained().map(|trained| trained.seconds);
+        return Some((
+            1.0,
+            trained.or_else(|| Some(ended.took.as_ref()?.1.device_ms() as f64 / 1e3))?,
+        ));
+    }
+    let Task::Train(task @ TrainTask { range: None, .. }) = &planned.task else {
+        return None;
+    };
+    let leased = view
+        .attempts
+        .iter()
+        .find(|one| one.task == planned.id && one.status == TaskStatus::Leased)?;
+    let worker = &leased.attempts.last()?.worker;
+    let progress = view
+        .running
+        .iter()
+        .find(|running| running.worker == *worker)?
+        .progress?;
+    let epochs = f64::from(progress.epoch) + progress.step as f64 / progress.steps.max(1) as f64;
+    let seconds = epochs * f64::from(task.images.train) / progress.images_per_second;
+    seconds
+        .is_finite()
+        .then(|| ((epochs / f64::from(task.hyper.epochs)).min(1.0), seconds))
+}
+
+/// Estimates the seconds until the build's current workers have completed its tasks, based on how long those so far have taken.
+/// Trainings of the chain that are not chosen yet count at the mean cost of the chosen ones. `None` until a training has begun.
 pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
     if plan.complete {
         return None;
     }
     let build = &view.build;
-    let trainings = || {
-        plan.tasks
-            .iter()
-            .filter(|planned| matches!(planned.task, Task::Train(_)))
-    };
-    let seconds = |id| Some(view.results.trained(id)?.seconds);
-    let (mut spent, mut cost_done, mut cost_left) = (0.0, 0.0, 0.0);
-    for planned in trainings() {
-        let cost = planned.cost;
-        match seconds(&planned.id) {
-            Some(seconds) => {
-                spent += seconds;
-                cost_done += cost;
-            }
-            // The build gave up on it.
-            None if planned.has_ended() => {}
-            None => cost_left += cost,
-        }
-    }
-    let is_designing =
-        |planned: &&Planned| matches!(planned.task, Task::Score(_) | Task::Table(_)) && !planned.has_ended();
-    cost_left += plan
-        .tasks
-        .iter()
-        .filter(is_designing)
-        .map(|planned| planned.cost)
-        .sum::<f64>();
+    let mut measured = Measured::of(view, plan);
+    let (epoch_seconds, pixel_seconds) = measured.rates()?;
+    measured.left.add(1.0, plan.confirm.ahead);
     let chain: Vec<f64> = plan
         .findings
         .chain
@@ -86,14 +135,23 @@ pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
         let epoch = found.map_or(mean, |found| build.epoch_cost(build.shape(found.facts.format)));
         plan.trials_unknown as f64 * epochs_per_trial(&search.search) * epoch
     });
-    let whole = plan.baselines_unknown + plan.confirm.trainings_unknown;
-    let whole = whole as f64 * f64::from(build.confirm_epochs());
+    let whole = plan.baselines_unknown as f64 * f64::from(build.confirm_epochs());
     let unknown = unknown * mean * epochs + nets.sum::<f64>() + trials + whole;
-    let left = cost_left + unknown;
-    let workers = view.running.len().max(1) as f64;
-    // Workers share the trainings, but those that depend on one another run in sequence.
-    let longest = plan.tasks.iter().map(|planned| planned.path).fold(0.0, f64::max);
-    (cost_done > 0.0 && left > 0.0).then(|| spent / cost_done * longest.clamp(left / workers, left))
+    let left = (measured.left.epochs + unknown) * epoch_seconds + measured.left.avif_pixels * pixel_seconds;
+    // The two searches of a confirmation will use a second worker, even if that is idle now.
+    let known = BTreeSet::from_iter(
+        view.attempts
+            .iter()
+            .filter_map(|task| Some(&task.attempts.last()?.worker)),
+    );
+    let least = if plan.confirm.is_over {
+        1
+    } else {
+        known.len().clamp(1, 2)
+    };
+    let workers = view.running.len().max(least) as f64;
+    // Workers share the tasks, but those that depend on one another run in sequence.
+    (left > 0.0).then(|| (measured.longest * epoch_seconds).clamp(left / workers, left))
 }
 
 /// Expected mean number of epochs per trial.
@@ -178,6 +236,7 @@ mod tests {
                 build: build.clone(),
                 phase: BuildPhase::Running,
                 submitted_at_ms: 0,
+                other_looks: 0,
                 results: testing::ended(&results),
                 attempts: Vec::new(),
                 running: vec![running; workers],
@@ -199,6 +258,7 @@ mod tests {
                 build,
                 phase: BuildPhase::Running,
                 submitted_at_ms: 0,
+                other_looks: 0,
                 results: testing::ended(&results),
                 attempts: Vec::new(),
                 running: Vec::new(),

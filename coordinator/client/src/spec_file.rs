@@ -67,6 +67,7 @@ pub fn dataset(file: &SpecFile) -> anyhow::Result<DatasetFacts> {
 pub(crate) fn facts(base: &Base, manifest: &Manifest) -> Result<DatasetFacts, Failure> {
     Ok(DatasetFacts {
         labels: dataset::load_labels(base, manifest)?,
+        has_avif: imgcalc_data::files::avif::is_available(),
         ..manifest.into()
     })
 }

@@ -93,6 +93,8 @@ fn build(sampled: u16, per_bucket: u16, more: &str) -> anyhow::Result<Build> {
             test: 0,
         },
         has_jpeg_files: false,
+        source: Default::default(),
+        has_avif: false,
         truth: Truth::Classes,
         labels: Vec::new(),
     };

@@ -7,6 +7,7 @@ pub use amendment::Amendment;
 use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
 use crate::confirm::Confirm;
+use crate::confirm::curve::spans;
 use crate::design::Design;
 use crate::embedding::EmbeddingSearch;
 use crate::search::{Budget, HyperSearch, NetSearch, Slots};
@@ -113,7 +114,13 @@ impl Build {
             images: self.images.at_start(),
             confirm: self.confirm.clone().map(|confirm| Confirm {
                 hardware: String::new(),
+                terms: None,
                 ..confirm
+            }),
+            design: self.design.clone().map(|design| Design {
+                is_revised: false,
+                has_avif: false,
+                ..design
             }),
             amendments: Vec::new(),
             versions: BuildVersions::default(),
@@ -133,12 +140,31 @@ impl Build {
             || self.baselines.iter().any(|files| files.input().is_multiplied())
     }
 
+    /// Whether release e82cca72 cannot read it.
+    pub fn has_revised_inputs(&self) -> bool {
+        self.confirm
+            .as_ref()
+            .is_some_and(|request| request.terms.is_some())
+            || self.design.as_ref().is_some_and(|design| design.is_revised)
+            || self
+                .baselines
+                .iter()
+                .any(|files| files.input().codec().is_some_and(Codec::is_revised))
+    }
+
+    /// The training images of each training in a confirmation.
+    pub fn confirm_images(&self) -> u32 {
+        let most = self.design.as_ref().and_then(|design| design.tuning_images);
+        most.unwrap_or(u32::MAX).min(self.images.train)
+    }
+
     /// The epochs of each training in a confirmation. After a design, they start from the shared net.
     pub fn confirm_epochs(&self) -> u32 {
         self.hyper(self.design.is_some(), None).epochs
     }
 
-    /// Whether a format is in the space and fits the images, or has a table and is otherwise like those of the design.
+    /// Whether a format fits the images and is in the space or between its factors, or has a table and is otherwise like those of
+    /// the design.
     pub fn can_have(&self, format: Format) -> bool {
         let is_like =
             |design: &Design| design.family() == format.family() && design.keeps.contains(&format.keep());
@@ -146,7 +172,7 @@ impl Build {
         if format.has_table() {
             return fits && self.design.as_ref().is_some_and(is_like);
         }
-        self.space.split(self.size).0.contains(&format)
+        spans(&self.space.split(self.size).0, format)
     }
 
     /// Whether a net can be deployed on a format. A net that answers first needs only a prefix of one of the build's.
@@ -160,9 +186,10 @@ impl Build {
             larger.any(|larger| self.can_have(larger))
         } else {
             let (feasible, _) = self.space.split(self.size);
-            feasible
-                .iter()
-                .any(|larger| larger.prefix(format.keep()) == Some(format))
+            spans(
+                &Vec::from_iter(feasible.iter().filter_map(|larger| larger.prefix(format.keep()))),
+                format,
+            )
         };
         is_prefix
             && self.space.takes(format.plane(self.size))
@@ -175,8 +202,11 @@ impl Build {
                 .is_ok()
     }
 
-    /// The files that a confirmation compares with: the first baseline, if that is JPEG of full size.
+    /// The files to compare with: those of the confirmation, or else the first baseline if that is JPEG of full size.
     pub fn reference(&self) -> Files {
+        if let Some(terms) = self.confirmation().and_then(|request| request.terms) {
+            return terms.reference;
+        }
         let first = self
             .baselines
             .first()

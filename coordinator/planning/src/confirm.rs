@@ -3,17 +3,22 @@
 //! ```text
 //! the build's estimates ─▶ ladder of formats ─▶ search ─▶ finalists ─┐
 //!                                                 ▲                  ├─▶ paired bounds ─▶ decision
-//! JPEG and WebP by size and quality ───────────▶ search ─▶ finalists ─┘
+//! AVIF, WebP and JPEG by size and quality ─────▶ search ─▶ finalists ─┘
 //!                                     equal trainings, validation images     unseen images
 //! ```
 //!
 //! - [`field`]: what each search chooses from.
-//! - [`search`]: which of those are trained, and which become finalists.
+//! - [`curve`]: the settings between those that were measured, and bytes at equal accuracy.
+//! - [`ladder`]: the candidates without gaps, which of them are trained, and which become finalists.
+//! - [`search`]: a coarser search, for files without estimates and for confirmations without [`Terms`].
 //! - [`paired`]: the difference between two nets, with its bounds.
 //! - [`result`]: the decisions, and what to use.
 //! - [`levers`]: the same check for quantisation and incremental inference.
 
+pub mod curve;
 pub mod field;
+mod groups;
+pub mod ladder;
 pub mod levers;
 pub mod paired;
 pub mod result;
@@ -21,16 +26,22 @@ pub mod search;
 #[cfg(test)]
 mod simulation;
 
-use imgcalc_shared::dataset::Subset;
+pub use groups::GROUPS_MIN;
+
+use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::field::{FieldError, ensure, within};
-use imgcalc_shared::format::Format;
-use imgcalc_shared::task::EvaluateTask;
+use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::task::{EvaluateTask, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 use std::ops::{Range, RangeInclusive};
 
 /// Maximum number of finalists that a search chooses.
 pub const FINALISTS_MAX: usize = 3;
+/// The trainings that close the gap after a search among files without estimates.
+pub const CLOSING_TRAININGS: u16 = 3;
+/// The side, in pixels, at which users are taken to run their nets on larger images.
+pub const USUAL_SIDE: u32 = 224;
 /// Maximum number of formats that a user names.
 const NAMED_MAX: usize = 8;
 /// Share of images that only one of two equally trained nets gets right. It is assumed until they have been compared.
@@ -71,6 +82,30 @@ pub struct Confirm {
     pub link_gbit: f64,
     /// Hardware class on which the finalists are timed. Not part of a build's identity.
     pub hardware: String,
+    /// Whether AVIF competes, if the user has said so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub avif: Option<bool>,
+    /// The groups of the dataset's images, such as patients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<ObjectRef>,
+    /// `None` in a confirmation of release e82cca72, which keeps that release's tasks and figures. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terms: Option<Terms>,
+}
+
+/// What the finalists are compared with.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Terms {
+    /// Files that give the dataset's pixels.
+    pub reference: Files,
+    /// The size of a typical image of the source, if it is known.
+    pub source_size: Option<Size>,
+    /// Whether the dataset's images may be smaller than those that the user runs.
+    pub is_scaled: bool,
+    /// The mean size of the source's files, if they are the reference.
+    pub source_bytes: Option<f64>,
+    pub has_avif: bool,
 }
 
 impl Goal {
@@ -106,6 +141,17 @@ impl Confirm {
         ensure(self.images.train == 0, "images", self.images.train, allowed)?;
         within("cores", self.cores, 1..=1024)?;
         within("link_gbit", self.link_gbit, 0.001..=10_000.0)
+    }
+
+    /// Whether two confirmations of one build ask the same of the unseen images.
+    pub fn is_same_look(&self, other: &Confirm) -> bool {
+        *other
+            == Confirm {
+                cores: other.cores,
+                link_gbit: other.link_gbit,
+                hardware: other.hardware.clone(),
+                ..self.clone()
+            }
     }
 
     /// Whether none of its images is among those that its searches use, or a build.
@@ -149,6 +195,12 @@ impl Confirm {
             (searched, FINALISTS_MAX)
         };
         let again = self.compared_seeds().filter(|seed| *seed > 0).count();
-        1 + searched + formats + again * (1 + FINALISTS_MAX + finalists)
+        // Closing the gap among files, and the nearly lossless files for each seed.
+        let more = if self.terms.is_some() && searched > 0 {
+            usize::from(CLOSING_TRAININGS) + self.compared_seeds().count()
+        } else {
+            0
+        };
+        1 + more + searched + formats + again * (1 + FINALISTS_MAX + finalists)
     }
 }

@@ -1,8 +1,9 @@
-//! A design: one shared net scores every candidate without further training, and tables are learned with it.
+//! A design: two nets score every candidate without further training, and tables are learned with them. One is trained on the
+//! pixels, and serves candidates of full size. The shared net is trained on a mix of all smaller ones.
 //!
 //! ```text
-//! mix of formats and files ─▶ shared net ─┬▶ scores of the space's formats, and of JPEG and WebP ─┬▶ confirmation
-//!                                         └▶ tables ─▶ scores of each table at four factors ──────┘
+//! pixels ───────────────────▶ net on pixels ─┬┬▶ scores of the space's formats, and of files ─┬▶ confirmation
+//! mix of formats and files ─▶ shared net ────┘└▶ tables ─▶ scores of each at several factors ─┘
 //! ```
 
 use imgcalc_shared::format::{BlockShape, Family, Format, QUANT_MAX, Quantisation, Sampling, Size, Table};
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 pub const DEAD_ZONE: u16 = 30;
 /// The factors at which a table is scored, in thousandths of the one that it was learned for. Each is 2^⅓ times the last.
 const SCALES: [u32; 4] = [707, 891, 1122, 1414];
+/// The same for a table that follows the sensitivity. It suits every factor.
+const WIDE_SCALES: [u32; 6] = [250, 500, 1000, 2000, 4000, 8000];
 /// Number of formats of each picture size in the mix. There are as many ordinary files, so that the net favours neither.
 const MIXED: usize = 3;
 const MIXED_FILES: [Codec; MIXED] = [Codec::Webp(85), Codec::Webp(35), Codec::Jpeg(75)];
@@ -28,12 +31,21 @@ pub struct Design {
     pub keeps: Vec<u16>,
     /// For each keep, one table is learned for the bytes that each of these factors takes without a table.
     pub factors: Vec<u16>,
-    /// Gradient steps for each table.
+    /// Gradient steps for each table. With 0, it follows the net's sensitivity.
     pub steps: u32,
     /// See [`imgcalc_shared::task::SharedNet::calibration`].
     pub calibration: u32,
-    /// Whether pixels, JPEG and WebP are in the mix, and JPEG and WebP are scored.
+    /// Whether ordinary files are in the mix, and are scored.
     pub rivals: bool,
+    /// Maximum number of images in the short trainings that follow; `None` for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tuning_images: Option<u32>,
+    /// False in a design of release e82cca72, which has no net on pixels and scores other files. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_revised: bool,
+    /// Whether AVIF files are scored. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_avif: bool,
 }
 
 /// What a design has found so far. The field names are part of the public interface.
@@ -61,6 +73,7 @@ pub struct Estimate {
 pub enum Series {
     Tables,
     Flat,
+    Avif,
     Webp,
     Jpeg,
 }
@@ -72,6 +85,11 @@ impl Design {
             shape: BlockShape::Square,
             ..Family::new(Sampling::Full, self.block)
         }
+    }
+
+    /// Whether candidates of full size have the net on pixels. Only a confirmation needs it, and that needs rivals.
+    pub fn has_net_on_pixels(&self) -> bool {
+        self.is_revised && self.rivals
     }
 
     /// The formats that a table is learned for, the largest pictures first.
@@ -125,12 +143,13 @@ impl Design {
                 }
             }
         }
+        mix.retain(|input| !self.has_net_on_pixels() || input.area_share(size) < 1.0);
         mix
     }
 }
 
 /// The formats that are scored once a table has been learned for `start`.
-pub fn with_table(start: Format, table: Table) -> Vec<Format> {
+pub fn with_table(start: Format, table: Table, steps: u32) -> Vec<Format> {
     let format = |scale: u32| {
         let factor = (u32::from(start.quant().factor()) * scale + 500) / 1000;
         let quant = Quantisation {
@@ -140,16 +159,26 @@ pub fn with_table(start: Format, table: Table) -> Vec<Format> {
         };
         start.family().format(start.keep(), quant).ok()
     };
-    SCALES.into_iter().filter_map(format).collect()
+    let scales = if steps == 0 { &WIDE_SCALES[..] } else { &SCALES };
+    let mut formats = Vec::from_iter(scales.iter().copied().filter_map(format));
+    formats.dedup_by(|a, b| steps == 0 && a == b);
+    formats
 }
 
 impl Series {
-    pub const ALL: [Series; 4] = [Series::Tables, Series::Flat, Series::Webp, Series::Jpeg];
+    pub const ALL: [Series; 5] = [
+        Series::Tables,
+        Series::Flat,
+        Series::Avif,
+        Series::Webp,
+        Series::Jpeg,
+    ];
 
     pub fn words(self) -> &'static str {
         match self {
             Series::Tables => "learned tables",
             Series::Flat => "flat factors",
+            Series::Avif => "AVIF",
             Series::Webp => "WebP",
             Series::Jpeg => "JPEG",
         }
@@ -159,8 +188,9 @@ impl Series {
         match storage.input() {
             Input::Format(format) if format.has_table() => Series::Tables,
             Input::Format(_) => Series::Flat,
+            Input::Encoded(encoding) if encoding.codec.is_avif() => Series::Avif,
             Input::Encoded(Encoding {
-                codec: Codec::Webp(_),
+                codec: Codec::Webp(_) | Codec::WebpSharp(_),
                 ..
             }) => Series::Webp,
             Input::Encoded(_) | Input::Pixels => Series::Jpeg,
@@ -169,8 +199,15 @@ impl Series {
 }
 
 impl DesignFacts {
-    /// The estimated accuracy of each format: the scored accuracies, handed out in the order of the net's confidence. Among
-    /// similar formats, the highest score is mostly luck, and the confidence has much less of it.
+    /// The scored accuracy of each format.
+    pub fn scores(&self) -> BTreeMap<Format, f64> {
+        self.scored
+            .iter()
+            .filter_map(|one| Some((one.name.format()?, one.scores.accuracy)))
+            .collect()
+    }
+
+    /// The estimates of release e82cca72: the scored accuracies, handed out in the order of the net's confidence.
     pub fn accuracies(&self) -> BTreeMap<Format, f64> {
         let mut formats = Vec::from_iter(
             self.scored

@@ -110,6 +110,8 @@ pub struct Candidate {
     pub measured: bool,
     /// Whether it is that of a design's shared net instead.
     pub scored: bool,
+    /// Its own score. It differs from `accuracy` only in a design of release e82cca72.
+    pub score: Option<f64>,
     /// Whether its whole interval is above what guessing would score. Absent if `accuracy` is.
     pub beats_guessing: Option<bool>,
     /// Top-5 accuracy, 0 to 1, if the format was trained and there are more than five classes. It is never predicted.

@@ -28,6 +28,7 @@ pub mod testing;
 mod tests;
 mod trial_format;
 mod trials;
+mod work;
 
 use crate::build::Build;
 use crate::explore::{Answer, Findings};
@@ -45,6 +46,7 @@ use serde::{Deserialize, Serialize};
 pub use stage::Stage;
 use std::collections::BTreeSet;
 pub use trials::Trials;
+pub use work::Work;
 
 /// A task of the plan.
 #[derive(Clone, Debug, PartialEq)]
@@ -312,7 +314,12 @@ fn baselines(draft: &mut Draft) {
     for input in build.baseline_inputs() {
         let reads_pictures = !matches!(input, Input::Encoded(encoding) if encoding.coefficients().is_some());
         let has_seen_files = build.design.as_ref().is_some_and(|design| design.rivals);
-        let parent = draft.shared_net().filter(|_| reads_pictures && has_seen_files);
+        let has_net_on_pixels = build
+            .design
+            .as_ref()
+            .is_some_and(|design| design.has_net_on_pixels());
+        let parent =
+            design::parent(draft, input, has_net_on_pixels).filter(|_| reads_pictures && has_seen_files);
         let task = training(build, input, parent, draft.findings.batch);
         let wanted = draft.want(task, Stage::Baseline);
         match (wanted.outcome, input) {
@@ -342,6 +349,9 @@ fn training(build: &Build, input: Input, parent: Option<TaskId>, batch: Option<u
         range: None,
         mix: Vec::new(),
     };
+    if parent.is_some() {
+        task.images.train = build.confirm_images();
+    }
     if let Input::Encoded(encoding) = input
         && encoding.coefficients().is_some()
     {

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use confirm::{ConfirmSpec, Share};
 pub use design::DesignSpec;
 pub use embedding::{EmbeddingSpec, Method};
-pub use resolve::{DatasetFacts, Surroundings};
+pub use resolve::{DatasetFacts, SourceFacts, Surroundings};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
 pub use sensitivity::SensitivitySpec;
 pub use syntax::toml_error;

@@ -106,6 +106,13 @@ impl Command {
     /// The first format of the ledger that can hold this command.
     pub fn format(&self) -> u32 {
         match self {
+            Command::Submit { build, .. } if build.has_revised_inputs() => 3,
+            Command::Amend { amendment, .. } if amendment.has_revised_inputs() => 3,
+            Command::Adopt { records, .. }
+                if records.iter().any(|record| record.task.has_revised_inputs()) =>
+            {
+                3
+            }
             Command::Submit { build, .. } if build.has_later_inputs() => 2,
             Command::Amend { amendment, .. } if amendment.has_later_inputs() => 2,
             Command::Submit { .. }

@@ -50,7 +50,8 @@ function axes(formats) {
   ];
 }
 
-function basis({ measured, scored, guesses }, at) {
+function basis({ measured, scored, guesses, score, accuracy }, at) {
+  if (scored[at] && score[at] !== accuracy[at]) return `estimated from its rank; scored ${percent(score[at])}`;
   const [known, doubt] = measured[at] || scored[at] ? [scored[at] ? 'scored' : 'measured', 'like guessing'] : ['predicted', 'maybe guessing'];
   return guesses[at] ? `${known}, ${doubt}` : known;
 }
@@ -199,7 +200,7 @@ export function Explore({ id, build, reload, query }) {
       <${Trouble} problem=${problem ? null : chart.problem} />
       <${Scatter} chart=${chart.value} names=${formats.format} admitted=${found} chosen=${chosen} pick=${pick} />
     </section>`}
-    ${formats.scored.includes(true) && html`<${Chart} heading="Tables, flat factors, WebP and JPEG" path=${`${place}/charts/design?results=${build.tasks_done}`} />`}
+    ${formats.scored.includes(true) && html`<${Chart} heading="Formats and ordinary files" path=${`${place}/charts/design?results=${build.tasks_done}`} />`}
     ${/-q.*-t/.test(formats.format[chosen]) && html`<${Chart} heading="What the task needs" path=${`charts/table?format=${formats.format[chosen]}`} />`}
     ${chosen !== undefined && html`<${Images} id=${id} format=${formats.format[chosen]} />`}
     <section>

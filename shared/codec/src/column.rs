@@ -264,6 +264,8 @@ mod tests {
             annotations: None,
             jpeg_files: None,
             names: None,
+            groups: None,
+            source_size: None,
             fit: Default::default(),
             skipped: Vec::new(),
             skipped_count: 0,

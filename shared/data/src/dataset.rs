@@ -4,6 +4,7 @@ pub mod append;
 pub(crate) mod catalogue;
 pub mod columns;
 pub(crate) mod commit;
+mod groups;
 mod keep;
 pub mod pixels;
 pub(crate) mod record;
@@ -11,6 +12,7 @@ pub mod sizes;
 mod snapshot;
 
 pub use commit::Replaced;
+pub use groups::load_groups_by_class;
 pub use keep::{Copied, copy, keep_formats};
 pub use record::{Part, Record};
 pub use snapshot::Snapshot;
@@ -159,7 +161,10 @@ pub fn count_images(parts: &[Manifest]) -> u64 {
 /// The objects of a part that a loader needs beside columns.
 pub(crate) fn label_objects(manifest: &Manifest) -> impl Iterator<Item = &ObjectRef> {
     let annotations = manifest.annotations.iter().map(|annotations| &annotations.object);
-    annotations.chain(&manifest.names).chain([&manifest.labels])
+    annotations
+        .chain(&manifest.names)
+        .chain(&manifest.groups)
+        .chain([&manifest.labels])
 }
 
 /// The objects of a part that only builds and new columns need.
@@ -390,6 +395,8 @@ mod tests {
             annotations: None,
             jpeg_files: None,
             names: None,
+            groups: None,
+            source_size: None,
             fit: Default::default(),
             skipped: Vec::new(),
             skipped_count: 0,

@@ -29,6 +29,8 @@ fn manifest() -> Manifest {
         annotations: None,
         jpeg_files: None,
         names: None,
+        groups: None,
+        source_size: None,
         fit: Default::default(),
         skipped: vec![],
         skipped_count: 0,

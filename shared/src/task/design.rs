@@ -38,6 +38,9 @@ pub struct ScoreTask {
     pub shared: SharedNet,
     /// How the images are stored.
     pub input: Input,
+    /// Whether bytes are counted on the validation images, which are encoded anyway, instead of training images.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_scored_images: bool,
 }
 
 /// The outcome of a [`ScoreTask`].
@@ -62,13 +65,25 @@ pub struct TableTask {
     pub shared: SharedNet,
     /// The format without a table.
     pub format: Format,
-    /// Number of gradient steps, each on [`TableTask::BATCH`] training images.
+    /// Number of gradient steps, each on [`TableTask::BATCH`] training images. With 0, the table follows the net's
+    /// sensitivity, which takes one pass over a few batches.
     pub steps: u32,
 }
 
 impl TableTask {
     /// Images per step.
     pub const BATCH: u32 = 32;
+    /// Batches on which the sensitivity is measured.
+    const SENSITIVITY_BATCHES: u32 = 4;
+
+    /// The number of batches that pass through the net.
+    pub fn batches(&self) -> u32 {
+        if self.steps == 0 {
+            TableTask::SENSITIVITY_BATCHES
+        } else {
+            self.steps
+        }
+    }
 }
 
 impl SharedNet {
@@ -128,7 +143,7 @@ impl Kind for TableTask {
 
     fn cost(&self, size: Size) -> f64 {
         let images = self
-            .steps
+            .batches()
             .saturating_mul(TableTask::BATCH.min(self.shared.images.train));
         self.shared.epochs(images.saturating_mul(2)) * self.format.area_share(size)
     }

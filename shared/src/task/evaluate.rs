@@ -2,7 +2,7 @@
 
 use super::kind::{Facts, Kind, is_share};
 use super::{Guess, Input, Outcome, Start, TaskId};
-use crate::dataset::Subset;
+use crate::dataset::{ObjectRef, Subset};
 use crate::detection::RESAMPLES;
 use crate::digest::Digest;
 use crate::format::Size;
@@ -27,6 +27,9 @@ pub struct EvaluateTask {
     pub threads: u16,
     /// Whether the outcome is to name the classes. Coordinators do not read the dataset.
     pub names: bool,
+    /// The dataset's groups, if the outcome is to list them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<ObjectRef>,
 }
 
 /// The outcome of an [`EvaluateTask`].
@@ -38,6 +41,9 @@ pub struct Evaluated {
     /// The names of the classes, shortened. Empty if they were not asked for, or if there are too many.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
+    /// The group of each image, in the order of the answers. Empty if they were not asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<u32>,
 }
 
 /// What a net got right, in a form that is small enough for the replicated log.
@@ -68,7 +74,7 @@ pub enum Answers {
 pub struct Bits(String);
 
 impl EvaluateTask {
-    /// Maximum number of images. An outcome then takes about 25 kB.
+    /// Maximum number of images. An outcome then takes about 25 kB, and up to 700 kB with groups.
     pub const IMAGES_MAX: u32 = 100_000;
     /// Maximum number of classes that an outcome names.
     pub const NAMES_MAX: usize = 4096;
@@ -118,7 +124,12 @@ impl Kind for EvaluateTask {
     }
 
     fn accepts(&self, outcome: &Outcome) -> bool {
-        let Outcome::Evaluate(Evaluated { answers, names }) = outcome else {
+        let Outcome::Evaluate(Evaluated {
+            answers,
+            names,
+            groups,
+        }) = outcome
+        else {
             return false;
         };
         let images = self.images.total();
@@ -140,7 +151,8 @@ impl Kind for EvaluateTask {
             }
             _ => false,
         };
-        is_possible && names.len() <= EvaluateTask::NAMES_MAX
+        let grouped = self.groups.as_ref().map_or(0, |_| images as usize);
+        is_possible && groups.len() == grouped && names.len() <= EvaluateTask::NAMES_MAX
     }
 
     fn guess(&self, guess: &Guess) -> Outcome {
@@ -158,7 +170,12 @@ impl Kind for EvaluateTask {
             },
         };
         let names = Vec::new();
-        Outcome::Evaluate(Evaluated { answers, names })
+        let groups = self.groups.iter().flat_map(|_| 0..images).collect();
+        Outcome::Evaluate(Evaluated {
+            answers,
+            names,
+            groups,
+        })
     }
 }
 
@@ -175,6 +192,7 @@ mod tests {
     #[test]
     fn an_outcome_needs_one_bit_for_each_image() {
         let task = EvaluateTask {
+            groups: None,
             dataset: Digest::of(b"d"),
             images: Subset::first(0, 0, 5),
             input: Input::Pixels,
@@ -189,7 +207,11 @@ mod tests {
         let accepts = |sizes: &[u32], digits: &str| {
             let (sizes, right, names) = (sizes.to_vec(), Bits(digits.into()), Vec::new());
             let answers = Answers::Classes { sizes, right };
-            task.accepts(&Outcome::Evaluate(Evaluated { answers, names }))
+            task.accepts(&Outcome::Evaluate(Evaluated {
+                answers,
+                names,
+                groups: Vec::new(),
+            }))
         };
         assert!(accepts(&[2, 0, 3], "b1"));
         assert!(!accepts(&[2, 2], "b1") && !accepts(&[u32::MAX, 6], "b1"));

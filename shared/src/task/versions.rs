@@ -7,13 +7,16 @@ use std::sync::OnceLock;
 
 /// Not a kind of task. Workers list it if they can read tasks with [`Task::has_later_inputs`].
 const LATER_INPUTS: &str = "later_inputs";
+/// The same for [`Task::has_revised_inputs`].
+const REVISED_INPUTS: &str = "revised_inputs";
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 15] = [
+const CURRENT: [(&str, u32); 16] = [
     ("columns", 1),
     ("embed", 1),
     ("evaluate", 1),
     (LATER_INPUTS, 1),
+    (REVISED_INPUTS, 1),
     ("profile_access", 2),
     ("profile_alternating", 1),
     ("score", 1),
@@ -80,7 +83,9 @@ impl Versions {
 
     /// Whether a worker with these versions can read this task, and run it at this version.
     pub fn takes(&self, task: &Task, version: u32) -> bool {
-        self.runs(task.kind_name(), version) && (self.runs(LATER_INPUTS, 1) || !task.has_later_inputs())
+        self.runs(task.kind_name(), version)
+            && (self.runs(LATER_INPUTS, 1) || !task.has_later_inputs())
+            && (self.runs(REVISED_INPUTS, 1) || !task.has_revised_inputs())
     }
 
     /// The same versions, without the newer kinds that are still at their first version. [`Versions::of`] implies those,

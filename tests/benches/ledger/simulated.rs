@@ -184,6 +184,8 @@ pub fn surroundings(base: &Path, side: u32, classes: u32, splits: Splits) -> Sur
         classes,
         splits,
         has_jpeg_files: false,
+        source: Default::default(),
+        has_avif: false,
         truth: Truth::Classes,
         labels: Vec::new(),
     };

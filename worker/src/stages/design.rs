@@ -31,27 +31,35 @@ pub(super) fn score(
     let sizes = class_sizes(images.labels(&images.validation));
     let weights = measure.weights(&sizes);
     let (mut right, mut confidence) = (vec![0; sizes.len()], 0.0);
+    let mut file_bytes = 0;
     for run in images.manifest.cut(&images.validation) {
         stop_if_asked(observer)?;
-        let (planes, labels) = (
-            images.planes(&images.pictures(&run)?, task.input)?,
-            images.labels(&run),
-        );
+        let (values, bytes) = stored::planes_and_bytes(&images.pictures(&run)?, task.input)?;
+        let planes = Planes::new(&values, shape(&images.manifest, task.input)?, blocks(task.input))?;
+        let labels = images.labels(&run);
+        file_bytes += bytes;
         for ((is_right, chance), &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
             right[usize::from(label)] += u32::from(is_right);
             confidence += chance * weights[usize::from(label)];
         }
     }
     // A whole row group, if there is one, because that is what a column holds.
-    let sample = images.pictures(&(0..images.train.end.min(images.manifest.row_group)))?;
+    let counted = if task.counts_scored_images {
+        &images.validation
+    } else {
+        &images.train
+    };
+    let sample =
+        || images.pictures(&(counted.start..counted.end.min(counted.start + images.manifest.row_group)));
     Ok(Outcome::Score(Scores {
         accuracy: measure.of(&right, &sizes),
         confidence: (confidence / images.validation.len() as f64).min(1.0),
         guessing: measure.guessing(&sizes),
         bytes: match task.input {
-            Input::Format(format) => sizes::in_columns(&sample, format)?,
-            Input::Encoded(encoding) => sizes::in_files(&sample, encoding)?,
-            Input::Pixels => sample[0].samples.len() as f64,
+            Input::Format(format) => sizes::in_columns(&sample()?, format)?,
+            Input::Encoded(_) if task.counts_scored_images => file_bytes as f64 / counted.len() as f64,
+            Input::Encoded(encoding) => sizes::in_files(&sample()?, encoding)?,
+            Input::Pixels => sample()?[0].samples.len() as f64,
         },
     }))
 }
@@ -69,7 +77,7 @@ pub(super) fn learn(
         .measure
         .weights(&class_sizes(images.labels(&images.train)));
     let undivided = Input::Format(TableLearner::undivided(task.format));
-    let (mut learner, mut left) = (TableLearner::new(net, task.format, task.steps)?, task.steps);
+    let (mut learner, mut left) = (TableLearner::new(net, task.format, task.steps)?, task.batches());
     // Training images are stored in random order, so any run of them is a fair batch.
     for run in Vec::from_iter(images.manifest.cut(&images.train)).iter().cycle() {
         if left == 0 {

@@ -43,7 +43,15 @@ pub(super) fn run(
     let is_named = task.names && manifest.classes.len() <= EvaluateTask::NAMES_MAX;
     let short = |name: &String| name.chars().take(EvaluateTask::NAME_CHARS_MAX).collect();
     let names = manifest.classes.iter().filter(|_| is_named).map(short).collect();
-    Ok(Outcome::Evaluate(Evaluated { answers, names }))
+    let groups = match &task.groups {
+        Some(groups) => dataset::load_groups_by_class(base, &manifest, groups, task.images)?,
+        None => Vec::new(),
+    };
+    Ok(Outcome::Evaluate(Evaluated {
+        answers,
+        names,
+        groups,
+    }))
 }
 
 /// What a net has found in each image.

@@ -17,17 +17,23 @@ pub(super) const PIXEL_SHIFT: i16 = 128;
 
 /// Images × channels × rows × columns. All pictures have the same shape.
 pub(crate) fn planes(pictures: &[Picture], input: Input) -> Result<Vec<i16>, Failure> {
-    let each = pictures.par_chunks(8).map(|pictures| match input {
-        Input::Format(format) => in_format(pictures, format).map_err(|error| {
-            Failure::application(format!("the images cannot be stored in {format}: {error}"))
-        }),
-        Input::Encoded(encoding) => {
-            let each = pictures.iter().map(|picture| in_file(picture, encoding));
-            Ok(each.collect::<Result<Vec<_>, _>>()?.concat())
-        }
-        Input::Pixels => Ok(pictures.iter().flat_map(levels).collect()),
+    planes_and_bytes(pictures, input).map(|(planes, _)| planes)
+}
+
+/// Like [`planes`], with the size of all files together if the input comes from ordinary files.
+pub(super) fn planes_and_bytes(pictures: &[Picture], input: Input) -> Result<(Vec<i16>, usize), Failure> {
+    let at_once = if input.codec().is_some() { 1 } else { 8 };
+    let each = pictures.par_chunks(at_once).map(|pictures| match input {
+        Input::Format(format) => in_format(pictures, format)
+            .map(|planes| (planes, 0))
+            .map_err(|error| {
+                Failure::application(format!("the images cannot be stored in {format}: {error}"))
+            }),
+        Input::Encoded(encoding) => in_file(&pictures[0], encoding),
+        Input::Pixels => Ok((pictures.iter().flat_map(levels).collect(), 0)),
     });
-    Ok(each.collect::<Result<Vec<_>, _>>()?.concat())
+    let (planes, bytes): (Vec<_>, Vec<usize>) = each.collect::<Result<_, _>>()?;
+    Ok((planes.concat(), bytes.iter().sum()))
 }
 
 /// The mix of these inputs, for a training on the dataset's pixels.
@@ -78,12 +84,12 @@ fn in_format(pictures: &[Picture], format: Format) -> Result<Vec<i16>, CodecErro
     Ok(planes)
 }
 
-fn in_file(picture: &Picture, encoding: Encoding) -> Result<Vec<i16>, Failure> {
+fn in_file(picture: &Picture, encoding: Encoding) -> Result<(Vec<i16>, usize), Failure> {
     if encoding.coefficients().is_some() {
         let file = baseline::encode(slice::from_ref(picture), encoding)?.concat();
-        return dct::read(&file, picture.size, picture.channels);
+        return Ok((dct::read(&file, picture.size, picture.channels)?, file.len()));
     }
-    Ok(levels(&baseline::stored(picture, encoding)?.0))
+    baseline::stored(picture, encoding).map(|(stored, bytes)| (levels(&stored), bytes))
 }
 
 pub(crate) fn levels(picture: &Picture) -> Vec<i16> {

@@ -4,6 +4,7 @@ use super::net::confirmed_answers;
 use anyhow::ensure;
 use imgcalc_client::units::percent;
 use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::{Base, dataset};
 use imgcalc_planning::confirm::levers::{Cascade, Check};
 use imgcalc_planning::confirm::paired::Score;
 use imgcalc_planning::confirm::result::Confirmation;
@@ -13,6 +14,7 @@ use imgcalc_shared::package::order::{Cost, Delivery, Order};
 use imgcalc_shared::task::{Answers, Storage};
 use imgcalc_shared::training::Measure;
 use serde::Serialize;
+use tokio::task::block_in_place;
 
 const LOSE: f64 = 0.01;
 /// A second package is written only if it brings the time or the bytes down to this share.
@@ -23,6 +25,8 @@ pub(super) struct Standard {
     /// The answers of the confirmation's reference. Without them, the deployed net in floats is the reference.
     jpeg: Option<Answers>,
     pub(super) images: Subset,
+    /// The group of each answer; empty if the images have none.
+    groups: Vec<u32>,
     measure: Measure,
     lose: f64,
 }
@@ -76,11 +80,12 @@ impl Standard {
         confirmation: Option<&Confirmation>,
         manifest: &Manifest,
         lose: Option<f64>,
-    ) -> Standard {
-        match confirmation.zip(view.build.confirmation()) {
+    ) -> anyhow::Result<Standard> {
+        let mut standard = match confirmation.zip(view.build.confirmation()) {
             Some((found, request)) => Standard {
                 jpeg: confirmed_answers(view, found.reference.task),
                 images: request.images,
+                groups: Vec::new(),
                 measure: request.measure,
                 lose: lose.unwrap_or(request.lose),
             },
@@ -88,9 +93,21 @@ impl Standard {
                 jpeg: None,
                 images: Subset::first(0, 0, manifest.splits.test),
                 measure: view.build.scratch.measure,
+                groups: Vec::new(),
                 lose: lose.unwrap_or(LOSE),
             },
+        };
+        if let Some(groups) = &manifest.groups {
+            standard.groups = block_in_place(|| {
+                dataset::load_groups_by_class(
+                    &Base::open_existing(&view.build.base)?,
+                    manifest,
+                    groups,
+                    standard.images,
+                )
+            })?;
         }
+        Ok(standard)
     }
 
     pub(super) fn check_provable(&self, dataset: &str) -> anyhow::Result<()> {
@@ -129,6 +146,7 @@ impl Levers {
                 reference,
                 measure: standard.measure,
                 images: standard.images.total(),
+                groups: &standard.groups,
                 lose: standard.lose,
             });
         // `at` is the index of a precision.
@@ -303,6 +321,7 @@ mod tests {
         };
         let standard = Standard {
             jpeg: is_confirmed.then(|| answers(0)),
+            groups: Vec::new(),
             images,
             measure: Measure::default(),
             lose: 0.01,

@@ -9,6 +9,7 @@ use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
 use imgcalc_planning::build::Amendment;
+use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::explore::Query;
 use imgcalc_planning::performance::is_better_than_guessing;
@@ -45,7 +46,7 @@ impl Args {
         let answer = plan.answer(&view.build);
         if let Some(format) = self.format {
             ensure!(
-                plan.feasible.contains(&format),
+                spans(&plan.feasible, format),
                 "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
             );
             return Ok((format, answer.confirmation));

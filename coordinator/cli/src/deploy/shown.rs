@@ -154,7 +154,8 @@ impl Row {
 
 fn name(input: Storage) -> &'static str {
     match input {
-        Storage::Files(_) => "JPEG files",
+        Storage::Files(files) if files.is_whole_jpeg() => "JPEG files",
+        Storage::Files(_) => "PNG files",
         Storage::Format(_) => "the format",
     }
 }

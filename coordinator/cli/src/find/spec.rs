@@ -7,10 +7,14 @@ use imgcalc_shared::dataset::{are_unequal, class_sizes};
 use imgcalc_shared::training::Net;
 use std::path::Path;
 
-/// The number of images that the shared net should see in all.
-const SEEN: u32 = 32_000;
-/// Maximum number of validation images. Each of about a hundred scores runs on them.
-const VALIDATION_MAX: u32 = 2_000;
+/// The number of images that the first trainings should see in all.
+const SEEN: u32 = 16_000;
+/// Maximum number of validation images for the scores, of which there are more than a hundred, and for the searches.
+const SCORED_MAX: u32 = 512;
+const SEARCHED_MAX: u32 = 2_000;
+/// The images of each candidate's own training, and the least for an average class.
+const TUNED: u32 = 1_536;
+const TUNED_PER_CLASS: u32 = 10;
 
 /// What the user and the machine decide about the spec.
 pub(super) struct Recipe {
@@ -19,6 +23,8 @@ pub(super) struct Recipe {
     pub(super) net: Net,
     /// The name of pretrained weights in the base.
     pub(super) weights: Option<String>,
+    /// Whether the net is a script with pretrained weights of its own.
+    pub(super) is_pretrained: bool,
     pub(super) epochs: Option<u32>,
     pub(super) lose: f64,
     pub(super) goal: Goal,
@@ -34,6 +40,7 @@ impl Recipe {
                 format!("start = {{ weights = \"{weights}\" }}\nlearning_rate = 0.002"),
                 4,
             ),
+            None if self.is_pretrained => ("preset = \"fine-tuning\"".into(), 4),
             None => ("preset = \"small-images\"".into(), 20),
         };
         let epochs = self
@@ -55,18 +62,26 @@ impl Recipe {
              name = \"{name}\"\nbase = {}\ndataset = \"{name}\"\nmethod = \"design\"\n\n{}\n\n\
              [training]\n{start}\nepochs = {epochs}\nwarmup_epochs = {}\nbatch_size = 32\nlabel_smoothing = 0.1\n\
              validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}\n\
-             [baselines]\nfiles = [\"{}\"]\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\n\n[workers]\ncount = {}\nthreads = {}\n",
+             [design]\nsteps = 0\nfactors = [24]\ncalibration = 128\ntuning_images = {}\n\n[space]\nquants = [4, 10, 24, 56, 128]\n\n\
+             [baselines]\nfiles = [\"{}\"]\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\nsearch_images = {SEARCHED_MAX}\n{}\n\
+             [workers]\ncount = {}\nthreads = {}\n",
             toml::Value::from(self.base.as_str()),
             net_table(&self.net).join("\n"),
             u32::from(epochs >= 4),
-            validation.min(VALIDATION_MAX),
+            validation.min(SCORED_MAX),
+            TUNED.max(TUNED_PER_CLASS * dataset.classes),
             if dataset.has_jpeg_files {
                 "jpeg-source"
             } else {
-                "jpeg-75"
+                "png"
             },
             self.lose,
             self.goal.name(),
+            if dataset.has_avif {
+                ""
+            } else {
+                "avif = false   # libavif is missing here\n"
+            },
             self.workers,
             self.threads
         )

@@ -65,8 +65,13 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
 /// What a design does. `shared` is the cost of its shared net.
 pub(super) fn design(design: &Design, facts: &DesignFacts, shared: f64) -> String {
     format!(
-        "one shared net, about {shared:.1} epochs on pixels that more workers will not shorten; then {} tables and {} scores \
+        "{} about {shared:.1} epochs on pixels that more workers will not shorten; then {} tables and {} scores \
          in parallel, for {} picture sizes in blocks of {}",
+        if design.has_net_on_pixels() {
+            "a net on pixels beside the shared net,"
+        } else {
+            "one shared net,"
+        },
         design.starts().len(),
         facts.scored.len(),
         design.keeps.len(),

@@ -1,11 +1,12 @@
 //! A confirmation in words.
 
-use super::{Lead, SIZE, SPEED, compared, points};
+use super::headline::{best_guess, described, headline};
+use super::{Lead, SIZE, SPEED, compared};
 use crate::classes::ADVICE;
 use crate::units::{self, grouped, percent};
-use imgcalc_planning::confirm::result::{Bottleneck, Comparison, Confirmation, Contender, Decision, Winner};
+use imgcalc_planning::confirm::GROUPS_MIN;
+use imgcalc_planning::confirm::result::{Avif, Bottleneck, Confirmation, Contender, Decision, Winner};
 use imgcalc_program::printable;
-use imgcalc_shared::format::Size;
 use imgcalc_shared::task::{Codec, Files, Storage};
 
 pub(super) fn lead(found: &Confirmation) -> Lead {
@@ -23,7 +24,7 @@ pub(super) fn lead(found: &Confirmation) -> Lead {
         ">as a file",
         ">small file",
     ];
-    let mut rows = Vec::from_iter(shown(found).map(row));
+    let mut rows = Vec::from_iter(shown(found).map(|one| row(one, found)));
     let mut guessing = vec!["guessing".into(), percent(Some(found.guessing))];
     guessing.resize(heads.len(), String::new());
     rows.push(guessing);
@@ -38,111 +39,18 @@ pub(super) fn lead(found: &Confirmation) -> Lead {
 }
 
 fn shown(found: &Confirmation) -> impl Iterator<Item = &Contender> {
-    [&found.reference]
+    let usual = [&found.reference]
         .into_iter()
         .chain(&found.rival)
-        .chain([&found.format])
+        .chain([&found.format]);
+    let guess = found
+        .most_promising()
+        .map(|(one, _)| one)
+        .filter(|one| usual.clone().all(|other| other.name != one.name));
+    usual.chain(guess)
 }
 
-fn headline(found: &Confirmation) -> String {
-    let (format, own) = (found.format.name, &found.comparison);
-    let reference = described(found.reference.name, found.size);
-    let images = if found.unseen {
-        "unseen images"
-    } else {
-        "images that were also used to choose"
-    };
-    let basis = format!(
-        "(95 %, {} {images}, equal training)",
-        grouped(found.images.into())
-    );
-    let loss = |comparison: &Comparison| loss(comparison, &reference, found.lose);
-    match (found.winner, own.decision, &found.rival) {
-        (Winner::Format, ..) => format!("Use {format}. It {} {basis}.", loss(own)),
-        (Winner::Rival, decision, Some(rival)) => {
-            let theirs = rival.comparison.as_ref().map_or(String::new(), loss);
-            let verdict = match decision {
-                Decision::Holds if found.format.beats_guessing => "holds too, but costs no less".into(),
-                Decision::Holds => "is no better than guessing".into(),
-                Decision::Fails => "loses too much".into(),
-                Decision::Undecided => format!("is undecided; {}", needed(own, found)),
-            };
-            let files = described(rival.name, found.size);
-            format!(
-                "Use ordinary files: {files}. That {theirs} {basis}. The best format, {format}, {verdict}."
-            )
-        }
-        (_, Decision::Holds, _) => {
-            let why = if found.format.beats_guessing {
-                "costs no less"
-            } else {
-                "is no better than guessing"
-            };
-            format!(
-                "Keep {reference}. The best format, {format}, {} {basis}, but it {why}.",
-                loss(own)
-            )
-        }
-        (_, Decision::Fails, _) => format!(
-            "Keep {reference}. Even the safest format, {format}, {} {basis}.",
-            loss(own)
-        ),
-        (_, Decision::Undecided, _) => format!(
-            "Undecided: the best candidate is {format}. It {} {basis}; {}.",
-            loss(own),
-            needed(own, found)
-        ),
-    }
-}
-
-/// The difference and its bound, to follow a subject.
-fn loss(comparison: &Comparison, reference: &str, lose: f64) -> String {
-    let (low, allowed) = (comparison.difference_low, points(lose));
-    let (verb, again) = if comparison.difference > 0.0 {
-        ("gains", "loses ")
-    } else {
-        ("loses", "")
-    };
-    let bound = match comparison.decision {
-        Decision::Holds if low > 0.0 => format!("and at least {}", points(low)),
-        Decision::Holds => format!("and {again}at most {}", points(low)),
-        Decision::Fails => format!(
-            "and at least {} where {allowed} is allowed",
-            points(comparison.difference_high)
-        ),
-        Decision::Undecided => format!("but may lose up to {} where {allowed} is allowed", points(low)),
-    };
-    format!(
-        "{verb} {} points against {reference}, {bound}",
-        points(comparison.difference)
-    )
-}
-
-fn needed(comparison: &Comparison, found: &Confirmation) -> String {
-    match (comparison.images_needed, found.seeds) {
-        (Some(images), _) => format!("about {} images would decide it", grouped(images)),
-        (None, 1) => "its loss is too close to the limit for any number of images to decide it".into(),
-        (None, _) => "more images alone would not decide it, but more seeds may".into(),
-    }
-}
-
-/// Ordinary files with the settings that make them.
-fn described(storage: Storage, size: Size) -> String {
-    let encoding = match storage {
-        Storage::Format(format) => return format.to_string(),
-        Storage::Files(Files::Source | Files::SourceScaled) => return "your JPEG files".into(),
-        Storage::Files(Files::Encoded(encoding)) => encoding,
-    };
-    let files = match encoding.codec {
-        Codec::Jpeg(quality) => format!("JPEG of quality {quality}"),
-        Codec::Webp(quality) => format!("WebP of quality {quality}"),
-        _ => return encoding.to_string(),
-    };
-    let Size { height, width } = encoding.scaled(size).unwrap_or(size);
-    format!("{files} at {height}×{width} pixels")
-}
-
-fn row(one: &Contender) -> Vec<String> {
+fn row(one: &Contender, found: &Confirmation) -> Vec<String> {
     let speed = one.speed;
     let signed = |share: f64| format!("{:+.2}", 100.0 * share);
     let [difference, worst, decision, faster] = one.comparison.as_ref().map_or_else(
@@ -165,21 +73,34 @@ fn row(one: &Contender) -> Vec<String> {
             ]
         },
     );
-    vec![
-        one.name.to_string(),
+    let is_source = found.reference.name == Storage::Files(Files::Source)
+        || found.reference.name == Storage::Files(Files::SourceScaled);
+    let is_reference = one.comparison.is_none();
+    // The costs of the source's files do not belong to the accuracy of scaled images.
+    let hides_source = is_source && found.scaled;
+    let mut cells = vec![
+        if is_reference && !is_source && !found.scaled {
+            "your files, timed as png".into()
+        } else {
+            one.name.to_string()
+        },
         percent(Some(one.accuracy)),
         difference,
         worst,
         decision,
         units::time(speed.time_us),
-        faster,
+        if hides_source { String::new() } else { faster },
         grouped(speed.images_per_second.round() as u64),
         grouped(one.bytes.round() as u64),
         grouped(one.file_bytes.round() as u64),
         one.name
             .format()
             .map_or(String::new(), |_| grouped(one.small_file_bytes.round() as u64)),
-    ]
+    ];
+    if hides_source && is_reference {
+        cells[5..].fill(String::new());
+    }
+    cells
 }
 
 fn warnings(found: &Confirmation) -> Vec<String> {
@@ -196,32 +117,56 @@ fn warnings(found: &Confirmation) -> Vec<String> {
     let unequal = found
         .unequal_classes
         .then(|| format!("{ADVICE}, or confirm with `--measure balanced`."));
+    let looks = (found.looks > 1).then(|| format!("These images have had {} looks, by confirmations with different settings. The 95 % is for one: if you pick among them, \
+             the chance of a wrong `holds` is up to {} %.", found.looks, (5 * found.looks).min(100)));
+    let groups = found.groups.filter(|_| found.comparison.difference_low <= -1.0).map(|groups| format!("The images come from only {groups} groups. A bound needs at least {GROUPS_MIN}, and none that outweighs the rest."));
     (!found.unseen)
         .then(|| seen.into())
         .into_iter()
         .chain(guessers)
         .chain(unequal)
+        .chain(groups)
+        .chain(looks)
         .collect()
+}
+
+/// How the format compares with ordinary files.
+fn against_files(found: &Confirmation) -> String {
+    let Some(rival) = &found.rival else {
+        return "No other files were compared; some may do as well.".into();
+    };
+    let which = if rival.is_usable() {
+        "the best ordinary files that hold"
+    } else {
+        "the safest ordinary files found"
+    };
+    let (own, theirs) = (found.format.speed, rival.speed);
+    let speed = if own.differs_from(&theirs) {
+        compared(own.time_us, theirs.time_us, SPEED)
+    } else {
+        "as fast, as far as the times can tell".into()
+    };
+    let bytes = found.equal_accuracy.map_or(String::new(), |equal| format!(" At an equal validation accuracy of {}, formats are about {} than files: {} against {} bytes, by interpolation.", percent(Some(equal.accuracy)), compared(equal.format_bytes, equal.rival_bytes, SIZE), grouped(equal.format_bytes.round() as u64), grouped(equal.rival_bytes.round() as u64)));
+    let avif = match found.avif {
+        Avif::Compared if rival.name.input().codec().is_some_and(Codec::is_avif) => {
+            " AVIF was written by libaom with speed 6 and tune=ssim."
+        }
+        Avif::Compared => "",
+        Avif::NotCompared if found.order.is_empty() => " AVIF was not compared.",
+        Avif::NotCompared => {
+            " AVIF was not compared: it is turned off in the spec, or libavif is missing, which `pip install pillow` brings."
+        }
+        Avif::TooSlow => " AVIF was not compared, nor was WebP, because JPEG decodes faster.",
+    };
+    format!(
+        "{} is {}: {which}. Against them, the format is {speed}.{bytes}{avif}",
+        rival.name,
+        described(rival)
+    )
 }
 
 fn notes(found: &Confirmation) -> Vec<String> {
     let format = &found.format;
-    let rival = found.rival.as_ref().map(|rival| {
-        let which = if rival.is_usable() {
-            "the best ordinary files that hold"
-        } else {
-            "the safest ordinary files found"
-        };
-        format!(
-            "{} is {}: {which}. Against them, the format is {}, {} in a dataset, {} as a file, and {} as a small file that shares a codebook with its reader.",
-            rival.name,
-            described(rival.name, found.size),
-            compared(rival.speed.speedup, format.speed.speedup, SPEED),
-            compared(format.bytes, rival.bytes, SIZE),
-            compared(format.file_bytes, rival.file_bytes, SIZE),
- compared(format.small_file_bytes, rival.file_bytes, SIZE)
-        )
-    });
     let winner = found
         .rival
         .as_ref()
@@ -239,25 +184,10 @@ fn notes(found: &Confirmation) -> Vec<String> {
             printable(&class.name)
         )
     });
-    let used = if found.winner == Winner::Reference {
-        &found.reference
-    } else {
-        winner
-    };
-    let is_tempting = |one: &&Contender| {
-        one.is_cheaper_than(used, found.goal) && shown(found).all(|other| other.name != one.name)
-    };
-    let open = found.finalists.iter().filter(is_tempting).filter_map(|one| {
-        let own = one
-            .comparison
-            .as_ref()
-            .filter(|own| own.decision == Decision::Undecided)?;
-        Some(format!(
-            "{} ({:+.2} at worst)",
-            one.name,
-            100.0 * own.difference_low
-        ))
-    });
+    let open = found
+        .tempting()
+        .filter(|(one, _)| shown(found).all(|other| other.name != one.name));
+    let open = open.map(|(one, own)| format!("{} ({:+.2} at worst)", one.name, 100.0 * own.difference_low));
     let open = Vec::from_iter(open).join(", ");
     let open = (!open.is_empty())
         .then(|| format!("Cheaper, but undecided: {open}. None can hold unless all safer ones do."));
@@ -265,17 +195,11 @@ fn notes(found: &Confirmation) -> Vec<String> {
         1 => "With one seed, the bounds cover these nets, not the luck of another training; `--seeds 3` includes that".into(),
         seeds => format!("The bounds include the spread between {seeds} seeds"),
     };
-    let start = found.shared_epochs.map_or(String::new(), |epochs| {
-        format!(
-            " The weights came from {epochs} epochs on a mix of formats, files and the images themselves."
-        )
-    });
-    let training = format!(
-        "Every net had the same initial weights, {} images, {} {} and seeds.{start} {covered}.",
-        grouped(found.train_images.into()),
-        found.epochs,
-        if found.epochs == 1 { "epoch" } else { "epochs" }
-    );
+    let training = format!("{} {covered}.", training(found));
+    let guess = best_guess(found)
+        .filter(|_| found.winner != Winner::Reference)
+        .map(|(name, rest)| format!("A cheaper best guess is {name}. {rest}"));
+    let size = found.source_size.filter(|source| !found.scaled && *source != found.size).map(|source| format!("Your images have about {}×{} pixels, and the reference's net runs at {}×{}. If yours runs at another size, use that.", source.height, source.width, found.size.height, found.size.width));
     let stage = |one: &Contender| match one.speed.limited_by {
         Bottleneck::Link => "the link",
         Bottleneck::Cores => "the cores",
@@ -295,9 +219,68 @@ fn notes(found: &Confirmation) -> Vec<String> {
         found.link_gbit,
         limits
     );
-    [rival.unwrap_or("No other JPEG or WebP files were compared; some may do as well.".into())]
+    [against_files(found)]
         .into_iter()
+        .chain(guess)
         .chain(open)
+        .chain(size)
         .chain([worst, training, times])
         .collect()
+}
+
+fn training(found: &Confirmation) -> String {
+    let epochs = |count: u32, images: u32| {
+        format!(
+            "{count} {} on {} images",
+            if count == 1 { "epoch" } else { "epochs" },
+            grouped(images.into())
+        )
+    };
+    let own = epochs(found.epochs, found.tuning_images);
+    let Some(first) = found.shared_epochs.map(|count| epochs(count, found.train_images)) else {
+        return format!("Every net had the same initial weights, seeds and {own}.");
+    };
+    let input = if found.order.is_empty() {
+        "in a mix of formats, files and pixels"
+    } else {
+        "as pixels or, for smaller pictures, in a mix of those"
+    };
+    format!(
+        "Every net had the same initial weights and seeds: first {first}, {input}; then {own} of its own kind."
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_planning::plan::testing;
+
+    #[test]
+    fn a_scaled_reference_is_named_in_the_first_sentence_and_the_source_gets_no_costs() {
+        let mut build = testing::build();
+        let mut stored = testing::confirmation(&build);
+        stored.terms = None;
+        build.confirm = Some(stored);
+        build.baselines = vec![Files::Source];
+        let mut found = testing::run(&build, |_| 0, |_| false)
+            .0
+            .findings
+            .confirmation
+            .unwrap();
+        for is_scaled in [true, false] {
+            let Lead { headline, rows, .. } = lead(&found);
+            let first = headline.split(". ").next().unwrap();
+            assert_eq!(
+                first.ends_with("was scaled to 32×32 pixels, and this loss was not measured"),
+                is_scaled,
+                "{headline}"
+            );
+            assert_eq!(
+                [rows[0][5..].concat().is_empty(), rows[1][6].is_empty()],
+                [is_scaled; 2],
+                "{rows:?}"
+            );
+            found.scaled = false;
+        }
+    }
 }

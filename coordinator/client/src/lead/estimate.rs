@@ -3,6 +3,7 @@
 use super::{Lead, SIZE, SPEED, compared};
 use crate::units::{self, percent};
 use imgcalc_planning::explore::{Answer, Baseline, Candidate, Query};
+use imgcalc_shared::task::Files;
 
 /// The loss against JPEG that the estimate allows. Rounding must not exclude a format that loses exactly this much.
 const LOSE: f64 = 0.01 + 1e-9;
@@ -41,10 +42,16 @@ pub(super) fn lead(answer: &Answer) -> Option<Lead> {
          `imgcalc confirm {}` decides.",
         answer.build
     );
+    let scaled = "The net saw your files at the dataset's size. If the import shrank them, the ratios include that saving, but its \
+                  loss was not measured.";
+    let is_source = reference.is_some_and(|(jpeg, _)| !matches!(jpeg.files, Files::Encoded(_)));
     Some(Lead {
         headline,
         warnings: Vec::from_iter((guessers > 0).then_some(warning)),
-        notes: vec![note],
+        notes: [note]
+            .into_iter()
+            .chain(is_source.then(|| scaled.into()))
+            .collect(),
         ..Lead::default()
     })
 }
@@ -81,6 +88,7 @@ pub fn accuracy_words(candidate: &Candidate) -> String {
         } else {
             "only predicted"
         };
+        let how = crate::candidate::ranked(candidate).unwrap_or(how.into());
         words += &format!(", {how}: {:.1}–{:.1}", 100.0 * low, 100.0 * high);
     }
     if candidate.beats_guessing == Some(false) {

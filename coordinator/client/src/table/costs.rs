@@ -30,7 +30,7 @@ pub fn formats(answer: &Answer, candidates: &[&Candidate], has_top5: bool) -> Ta
             candidate.format.to_string(),
             percent(candidate.accuracy),
             units::interval(candidate.accuracy_low, candidate.accuracy_high),
-            candidate.accuracy.map_or(NONE, |_| basis(candidate)).to_string(),
+            candidate.accuracy.map_or(NONE.into(), |_| basis(candidate)),
             candidate.bucket.to_string(),
             units::measured(candidate.time_us, candidate.doubtful),
             units::time(candidate.time_us_p95),

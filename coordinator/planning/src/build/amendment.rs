@@ -132,6 +132,22 @@ impl Build {
         latest.or(self.confirm.as_ref())
     }
 
+    /// The number of different confirmations that were requested. One that is repeated after a refinement may have other finalists.
+    pub fn looks(&self) -> usize {
+        let mut known = Vec::from_iter(&self.confirm);
+        let mut before = 0;
+        for amendment in &self.amendments {
+            match amendment {
+                Amendment::Refine { .. } => before += std::mem::take(&mut known).len(),
+                Amendment::Confirm(request) if !known.iter().any(|other| other.is_same_look(request)) => {
+                    known.push(request)
+                }
+                _ => {}
+            }
+        }
+        before + known.len()
+    }
+
     /// Returns an error if this build cannot be confirmed in this way.
     pub fn check_confirmation(&self, request: &Confirm) -> Result<(), FieldError> {
         request.check()?;
@@ -185,6 +201,11 @@ impl Amendment {
             self,
             Amendment::Confirm(_) | Amendment::Columns { .. } | Amendment::Deploy { train: Some(_), .. }
         )
+    }
+
+    /// Whether release e82cca72 cannot read it.
+    pub fn has_revised_inputs(&self) -> bool {
+        matches!(self, Amendment::Confirm(request) if request.terms.is_some())
     }
 
     /// Whether this refinement already includes another one.

@@ -18,6 +18,21 @@ const SCALES: [(u8, u8); 9] = [
 ];
 const WEBP_QUALITIES: [u8; 8] = [0, 10, 20, 35, 50, 75, 85, 95];
 const JPEG_QUALITIES: [u8; 6] = [10, 25, 50, 75, 85, 95];
+/// The files that are measured for colour images, and for grey ones. A search also tries the qualities in between.
+const COLOUR_RIVALS: &[(Codec, &[u8])] = &[
+    (Codec::Avif(0), &[20, 50, 80]),
+    (Codec::Avif444(0), &[10, 35, 60, 85]),
+    (Codec::WebpSharp(0), &[5, 50, 80, 95]),
+    (Codec::Jpeg(0), &[10, 50, 85]),
+    (Codec::Jpeg444(0), &[50, 95]),
+];
+const GREY_RIVALS: &[(Codec, &[u8])] = &[
+    (Codec::Avif(0), &[10, 35, 60, 85]),
+    (Codec::Webp(0), &[0, 20, 50, 80, 95]),
+    (Codec::Jpeg(0), &[10, 25, 50, 80, 95]),
+];
+/// About the bytes of an AVIF file that say nothing about its picture.
+const AVIF_HEADER_BYTES: f64 = 270.0;
 /// Maximum number of formats from the front.
 const FRONT_MAX: usize = 24;
 /// Number of formats beyond the front. The estimates may be wrong about them, since the chain trains dense formats least.
@@ -73,45 +88,78 @@ impl Ranking {
     }
 }
 
-/// JPEG and WebP files of every quality, in one list for each size.
-pub fn ordinary_files() -> impl Iterator<Item = Vec<Encoding>> {
-    SCALES.into_iter().map(|(multiplier, divisor)| {
-        let codecs = WEBP_QUALITIES
-            .map(Codec::Webp)
-            .into_iter()
-            .chain(JPEG_QUALITIES.map(Codec::Jpeg));
-        let encoding = |codec| Encoding {
-            divisor,
-            multiplier,
-            codec,
-        };
-        codecs.map(encoding).collect()
-    })
+/// The files of release e82cca72, in one list for each size.
+pub fn ordinary_files() -> Vec<Vec<Encoding>> {
+    at_every_size(&[
+        (Codec::Webp(0), &WEBP_QUALITIES),
+        (Codec::Jpeg(0), &JPEG_QUALITIES),
+    ])
+}
+
+/// The strongest ordinary files, in one list for each size.
+pub fn rival_files(channels: u16, has_avif: bool) -> Vec<Vec<Encoding>> {
+    let mut codecs = if channels == 1 { GREY_RIVALS } else { COLOUR_RIVALS }.to_vec();
+    codecs.retain(|(codec, _)| has_avif || !codec.is_avif());
+    at_every_size(&codecs)
+}
+
+/// The files with which the tests begin.
+pub fn nearly_lossless(channels: u16) -> Storage {
+    let codec = if channels == 1 {
+        Codec::Jpeg(98)
+    } else {
+        Codec::Jpeg444(98)
+    };
+    Storage::Files(Files::Encoded(Encoding::divided(codec, 1)))
+}
+
+fn at_every_size(codecs: &[(Codec, &[u8])]) -> Vec<Vec<Encoding>> {
+    let codecs = codecs
+        .iter()
+        .flat_map(|(codec, qualities)| qualities.iter().map(|&quality| codec.with_quality(quality)));
+    SCALES
+        .map(|(multiplier, divisor)| {
+            codecs
+                .clone()
+                .map(|codec| Encoding {
+                    divisor,
+                    multiplier,
+                    codec,
+                })
+                .collect()
+        })
+        .into()
+}
+
+/// Whether `strong` keeps at least as much as `weak`, because it has a better codec, the same size and no fewer bytes.
+fn outdoes(strong: &Candidate, weak: &Candidate) -> bool {
+    let header = match codec(strong).zip(codec(weak)) {
+        Some(
+            (Codec::Webp(_) | Codec::WebpSharp(_), Codec::Jpeg(_))
+            | (Codec::Avif444(_), Codec::Jpeg(_) | Codec::Jpeg444(_))
+            | (Codec::Avif(_), Codec::Jpeg(_)),
+        ) => 0.0,
+        Some((Codec::Avif(_) | Codec::Avif444(_), Codec::Webp(_) | Codec::WebpSharp(_))) => AVIF_HEADER_BYTES,
+        _ => return false,
+    };
+    strong.area == weak.area && strong.bytes - header >= weak.bytes
 }
 
 impl Field {
-    /// The field of some of the [`ordinary_files`].
+    /// The field of some ordinary files.
     pub fn of_files(mut candidates: Vec<Candidate>, ranking: Ranking) -> Field {
         candidates.sort_by(|a, b| ranking.order(a, b));
         let plainly = |above: &Candidate, one: &Candidate| match (codec(above), codec(one)) {
-            (Some(Codec::Webp(most)), Some(Codec::Webp(quality)))
-            | (Some(Codec::Jpeg(most)), Some(Codec::Jpeg(quality))) => {
-                quality <= most && one.area <= above.area
+            (Some(most), Some(own)) => {
+                most.with_quality(0) == own.with_quality(0) && own <= most && one.area <= above.area
             }
             _ => false,
         };
         let below = |above: &Candidate| {
             let direct: Vec<&Candidate> = candidates.iter().filter(|one| plainly(above, one)).collect();
-            // With the same bytes and size, WebP keeps at least as much as JPEG.
-            let by_webp = |one: &Candidate| {
-                let is_matched = |webp: &&Candidate| webp.area == one.area && webp.bytes >= one.bytes;
-                matches!(
-                    (codec(above), codec(one)),
-                    (Some(Codec::Webp(_)), Some(Codec::Jpeg(_)))
-                ) && direct.iter().any(is_matched)
-            };
+            let is_outdone = |one: &Candidate| direct.iter().any(|strong| outdoes(strong, one));
             let places = candidates.iter().enumerate();
-            let places = places.filter(|(_, one)| plainly(above, one) || by_webp(one));
+            let places = places.filter(|(_, one)| plainly(above, one) || is_outdone(one));
             places.fold(0, |set, (at, _)| set | 1 << at)
         };
         let below = candidates.iter().map(below).collect();

@@ -16,6 +16,8 @@ pub struct Check<'a> {
     pub reference: &'a Answers,
     pub measure: Measure,
     pub images: u32,
+    /// The group of each answer; empty if the images have none.
+    pub groups: &'a [u32],
     /// The largest acceptable loss, 0 to 1.
     pub lose: f64,
 }
@@ -31,11 +33,20 @@ pub struct Cascade<'a> {
 impl Check<'_> {
     /// The fewest images on which a net holds that gets the same ones right as the reference.
     pub fn images_min(lose: f64) -> f64 {
-        (Z * Z * (1.0 - lose) / lose).floor() + 1.0
+        // Solves n · lose − ½ = Z √(n · lose · (1 − lose)).
+        let spread = Z * (1.0 - lose).sqrt();
+        let root = (spread + (spread * spread + 2.0).sqrt()) / 2.0;
+        (root * root / lose).floor() + 1.0
     }
 
     pub fn paired(&self, answers: &Answers) -> Paired {
-        Paired::of(&[answers], &[self.reference], self.measure, self.images)
+        Paired::of(
+            &[answers],
+            &[self.reference],
+            self.measure,
+            self.images,
+            self.groups,
+        )
     }
 
     pub fn holds(&self, answers: &Answers) -> bool {
@@ -101,6 +112,7 @@ mod tests {
             reference,
             measure: Measure::default(),
             images: images as u32,
+            groups: &[],
             lose,
         }
     }

@@ -2,11 +2,13 @@
 //!
 //! | what | method |
 //! |---|---|
-//! | accuracy | Tango's score bound ("Equivalence test and confidence interval for the difference in proportions for the paired-sample design", Statistics in Medicine 17, 1998) |
+//! | accuracy | Tango's score bound ("Equivalence test and confidence interval for the difference in proportions for the paired-sample design", Statistics in Medicine 17, 1998), with a continuity correction |
 //! | balanced accuracy | that bound for each class, combined by the method of variance estimates recovery (MOVER) |
-//! | mAP | percentiles of a paired bootstrap over the images |
+//! | mAP | percentiles of a paired bootstrap over the images; the margin of two classifiers that always agree is added in quadrature |
+//! | groups of images | the counts divided by the design effect, and Student's t over the groups |
 //! | several seeds | the counts of all seeds, divided by their design effect; the margin of Student's t over the seeds is added in quadrature |
 
+use super::groups::Clustering;
 use imgcalc_shared::detection::GUESSED_MAP;
 use imgcalc_shared::task::Answers;
 use imgcalc_shared::training::Measure;
@@ -20,6 +22,10 @@ pub const SEEDS_MAX: u16 = 10;
 /// The 95 % quantiles of Student's t with 1, 2, … degrees of freedom.
 const STUDENT: [f64; SEEDS_MAX as usize - 1] =
     [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895, 1.860, 1.833];
+/// The normal quantiles that leave 5 % ÷ 1, 2, … above them, for as many finalists as there can be.
+const BONFERRONI: [f64; 12] = [
+    Z, 1.960, 2.128, 2.241, 2.326, 2.394, 2.450, 2.498, 2.539, 2.576, 2.609, 2.638,
+];
 /// [`Paired::images_needed`] looks no further.
 const NEEDED_MAX: f64 = 1e7;
 
@@ -43,6 +49,9 @@ pub struct Paired {
     spread: Spread,
     /// What the spread between the seeds adds to each side.
     seeds_margin: f64,
+    /// Whether it allows for counts being whole numbers, which matters if the nets seldom disagree.
+    is_corrected: bool,
+    clustering: Option<Clustering>,
 }
 
 /// How the difference varies with the images.
@@ -106,8 +115,43 @@ impl Score {
 }
 
 impl Paired {
-    /// Compares two lists of 1 to [`SEEDS_MAX`] nets, of the same seeds, on the same `images` images.
-    pub fn of(own: &[&Answers], reference: &[&Answers], measure: Measure, images: u32) -> Paired {
+    /// Compares two lists of 1 to [`SEEDS_MAX`] nets, of the same seeds, on the same `images` images. `groups` has the group
+    /// of each answer, or is empty.
+    pub fn of(
+        own: &[&Answers],
+        reference: &[&Answers],
+        measure: Measure,
+        images: u32,
+        groups: &[u32],
+    ) -> Paired {
+        let clustering = match own[0] {
+            Answers::Classes { sizes, .. } if !groups.is_empty() => {
+                let differences = Vec::from_iter(
+                    discordant(own, reference, images)
+                        .iter()
+                        .map(|image| image[0] - image[1]),
+                );
+                Some(Clustering::of(
+                    &differences,
+                    groups,
+                    if measure.is_plain() {
+                        std::slice::from_ref(&images)
+                    } else {
+                        sizes
+                    },
+                ))
+            }
+            _ => None,
+        };
+        Paired {
+            is_corrected: true,
+            clustering,
+            ..Paired::uncorrected(own, reference, measure, images)
+        }
+    }
+
+    /// The comparison of release e82cca72, without groups or a correction for small counts.
+    pub fn uncorrected(own: &[&Answers], reference: &[&Answers], measure: Measure, images: u32) -> Paired {
         let accuracy = |answers: &Answers| Score::of_one(answers, measure).accuracy;
         let pairs = || own.iter().zip(reference);
         let each: Vec<f64> = pairs()
@@ -128,12 +172,20 @@ impl Paired {
             images,
             spread,
             seeds_margin,
+            is_corrected: false,
+            clustering: None,
         }
     }
 
     /// The lower and the upper bound. Each is wrong in 5 % of comparisons.
     pub fn bounds(&self) -> [f64; 2] {
         self.bounds_at(Z, 1.0)
+    }
+
+    /// The most that it loses, with 95 % certainty, if it was picked from this many finalists after their test.
+    pub fn loss_proved(&self, finalists: usize) -> f64 {
+        let z = BONFERRONI[finalists.clamp(1, BONFERRONI.len()) - 1];
+        (-self.bounds_at(z, 1.0)[0]).max(0.0)
     }
 
     /// How many images would put a bound on the far side of `-lose` in four of five comparisons, if the difference
@@ -153,12 +205,35 @@ impl Paired {
 
     /// The bounds at `z` standard deviations, if there were `times` as many images of the same kind.
     fn bounds_at(&self, z: f64, times: f64) -> [f64; 2] {
+        let Some(z) = self
+            .clustering
+            .map_or(Some(z), |clustering| clustering.quantile(z))
+        else {
+            return [-1.0, 1.0];
+        };
+        let times = times / self.clustering.map_or(1.0, |clustering| clustering.effect);
+        let correction = if self.is_corrected { 0.5 } else { 0.0 };
         let [below, above] = match &self.spread {
             Spread::Counted(groups) => [1.0, -1.0].map(|side| {
-                let squares = groups.iter().map(|counts| counts.margin(side, z, times).powi(2));
+                let squares = groups
+                    .iter()
+                    .map(|counts| counts.margin(side, z, times, correction).powi(2));
                 squares.sum::<f64>().sqrt() / groups.len() as f64
             }),
-            Spread::Resampled(margins) => margins.map(|margin| margin * z / Z / times.sqrt()),
+            Spread::Resampled(margins) => {
+                // A bootstrap knows nothing of the disagreements that happen not to be in the sample.
+                let agreeing = Counts {
+                    better: 0.0,
+                    worse: 0.0,
+                    images: self.images.into(),
+                };
+                let unseen = if self.is_corrected {
+                    agreeing.margin(1.0, z, times, correction)
+                } else {
+                    0.0
+                };
+                margins.map(|margin| (margin * z / Z / times.sqrt()).hypot(unseen))
+            }
         };
         let whole = |margin: f64| margin.hypot(self.seeds_margin);
         [self.difference - whole(below), self.difference + whole(above)].map(|bound| bound.clamp(-1.0, 1.0))
@@ -167,7 +242,7 @@ impl Paired {
 
 impl Counts {
     /// The distance from the estimate to Tango's lower bound, or to the upper one if `side` is negative.
-    fn margin(self, side: f64, z: f64, times: f64) -> f64 {
+    fn margin(self, side: f64, z: f64, times: f64, correction: f64) -> f64 {
         let (b, c) = if side > 0.0 {
             (self.better, self.worse)
         } else {
@@ -180,7 +255,7 @@ impl Counts {
             let discriminant = linear * linear + 8.0 * n * c * difference * (1.0 - difference);
             let worse = (discriminant.max(0.0).sqrt() - linear) / (4.0 * n);
             let variance = n * (2.0 * worse + difference * (1.0 - difference));
-            b - c - n * difference > z * variance.max(0.0).sqrt()
+            b - c - n * difference - correction > z * variance.max(0.0).sqrt()
         };
         let estimate = (b - c) / n;
         let (mut low, mut high) = (-1.0, estimate);
@@ -192,10 +267,9 @@ impl Counts {
     }
 }
 
-/// The counts for consecutive groups of images of these sizes.
-fn counted(own: &[&Answers], reference: &[&Answers], sizes: &[u32]) -> Spread {
-    // For each image, the number of seeds in which only our net is right, and only the reference.
-    let mut images = vec![[0.0_f64; 2]; sizes.iter().sum::<u32>() as usize];
+/// For each image, the number of seeds in which only our net is right, and only the reference.
+fn discordant(own: &[&Answers], reference: &[&Answers], images: u32) -> Vec<[f64; 2]> {
+    let mut images = vec![[0.0_f64; 2]; images as usize];
     for pair in own.iter().zip(reference) {
         if let (Answers::Classes { right: own, .. }, Answers::Classes { right: other, .. }) = pair {
             for (image, (own, other)) in images.iter_mut().zip(own.iter().zip(other.iter())) {
@@ -203,6 +277,12 @@ fn counted(own: &[&Answers], reference: &[&Answers], sizes: &[u32]) -> Spread {
             }
         }
     }
+    images
+}
+
+/// The counts for consecutive groups of images of these sizes.
+fn counted(own: &[&Answers], reference: &[&Answers], sizes: &[u32]) -> Spread {
+    let images = discordant(own, reference, sizes.iter().sum());
     let (seeds, mut rest) = (own.len() as f64, images.as_slice());
     let of_group = |&size: &u32| {
         let group = rest
@@ -264,7 +344,7 @@ mod tests {
 
     fn paired(classes: &[(u32, u32, u32)], measure: Measure) -> Paired {
         let [own, reference] = answers(classes);
-        Paired::of(
+        Paired::uncorrected(
             &[&own],
             &[&reference],
             measure,
@@ -315,7 +395,8 @@ mod tests {
     #[test]
     fn seeds_that_agree_add_nothing_and_those_that_differ_widen_the_bounds() {
         let ([own, reference], [worse, _]) = (answers(&[(40, 60, 2000)]), answers(&[(40, 100, 2000)]));
-        let bounds = |own: &[&Answers]| Paired::of(own, &[&reference; 3], Measure::Accuracy, 2000).bounds();
+        let bounds =
+            |own: &[&Answers]| Paired::uncorrected(own, &[&reference; 3], Measure::Accuracy, 2000).bounds();
         assert_near(bounds(&[&own; 3]), [-0.01842, -0.00180]);
         // The differences are −1, −1 and −3 points, and Student's margin is 1.95.
         let [low, high] = bounds(&[&own, &own, &worse]);
@@ -350,7 +431,7 @@ mod tests {
             }
         };
         // Most of the spread is common to both, and cancels out.
-        let found = Paired::of(
+        let found = Paired::uncorrected(
             &[&detector(0.5, 0.22)],
             &[&detector(0.51, 0.2)],
             Measure::Accuracy,

@@ -1,6 +1,7 @@
 //! The result of a confirmation: a decision on each finalist, and what to use. The field names are part of the public
 //! interface.
 
+use super::curve::EqualAccuracy;
 use super::paired::{Paired, Score};
 use super::search::Tried;
 use super::{Confirm, Goal};
@@ -81,6 +82,8 @@ pub struct Confirmation {
     pub train_images: u32,
     /// The epochs of the shared net from which they all started, if the build is a design.
     pub shared_epochs: Option<u32>,
+    /// The training images of the last `epochs` epochs. After a design, they may be fewer than `train_images`.
+    pub tuning_images: u32,
     /// Size of the dataset's images in pixels.
     pub size: Size,
     /// Hardware class and batch size of the times.
@@ -88,12 +91,48 @@ pub struct Confirmation {
     pub batch: u32,
     pub cores: u16,
     pub link_gbit: f64,
+    /// Whether the reference may have had smaller images than the user runs. What that loses was not measured.
+    pub scaled: bool,
+    /// The size of a typical image of the source, if it is known.
+    pub source_size: Option<Size>,
+    /// The finalists in the order of their tests. Empty if formats and files were tested apart, as by release e82cca72.
+    pub order: Vec<Storage>,
+    pub avif: Avif,
+    pub equal_accuracy: Option<EqualAccuracy>,
+    pub best_guess: Option<BestGuess>,
+    /// Number of groups among the images, if they have any.
+    pub groups: Option<usize>,
+    /// Number of different confirmations on this dataset's unseen images, including this one.
+    pub looks: usize,
+}
+
+/// Whether AVIF competed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Avif {
+    Compared,
+    /// It was turned off, or libavif is missing.
+    NotCompared,
+    /// Time is the goal and decoding is a part of it, so only JPEG competed.
+    TooSlow,
+}
+
+/// The undecided finalist to bet on. It is cheaper than what has been proved.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BestGuess {
+    pub name: Storage,
+    /// The most that it loses, with 95 % certainty; 1 if there are too few groups to tell.
+    pub loss_proved: f64,
+    /// Whether more images would more likely confirm it than refute it.
+    pub likely_holds: bool,
 }
 
 /// The reference or a finalist.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Contender {
     pub name: Storage,
+    /// Size of the net's input in pixels.
+    pub size: Size,
     /// The mean over the seeds, 0 to 1.
     pub accuracy: f64,
     pub beats_guessing: bool,
@@ -147,7 +186,8 @@ pub struct Speed {
     pub limited_by: Bottleneck,
 }
 
-/// Compares finalists with the reference. Each has one set of answers per seed. `names` are those of the classes.
+/// Compares finalists with the reference. Each has one set of answers per seed. `names` are those of the classes, and
+/// `groups` those of the answers, if there are any.
 ///
 /// Finalists come in a fixed order, the safest first, and one can hold only if all before it do. A finalist that loses too much
 /// therefore holds in at most 5 % of confirmations, however many there are.
@@ -155,13 +195,14 @@ pub fn compare(
     finalists: &[Vec<&Answers>],
     reference: &[&Answers],
     names: &[String],
+    groups: &[u32],
     request: &Confirm,
 ) -> Vec<Comparison> {
     let (measure, lose) = (request.measure, request.lose);
     let theirs = Score::of(reference, measure);
     let mut all_held = true;
     let one = |own: &Vec<&Answers>| {
-        let paired = Paired::of(own, reference, measure, request.images.total());
+        let paired = request.paired(own, reference, groups);
         let [low, high] = paired.bounds();
         all_held &= low > -lose;
         let decision = match (all_held, high < -lose) {
@@ -180,6 +221,15 @@ pub fn compare(
         }
     };
     finalists.iter().map(one).collect()
+}
+
+impl Confirm {
+    pub fn paired(&self, own: &[&Answers], reference: &[&Answers], groups: &[u32]) -> Paired {
+        if self.terms.is_none() {
+            return Paired::uncorrected(own, reference, self.measure, self.images.total());
+        }
+        Paired::of(own, reference, self.measure, self.images.total(), groups)
+    }
 }
 
 fn worst_class(own: &Score, reference: &Score, names: &[String]) -> Option<ClassLoss> {
@@ -208,6 +258,16 @@ pub fn beats_guessing(seeds: &[&Answers], measure: Measure, images: u32) -> bool
 }
 
 impl Speed {
+    /// Whether the measurement can tell two times apart: their ranges over the rounds do not overlap.
+    pub fn differs_from(&self, other: &Speed) -> bool {
+        self.median_differs_from(other)
+            && (self.speedup_low > other.speedup_high || other.speedup_low > self.speedup_high)
+    }
+
+    fn median_differs_from(&self, other: &Speed) -> bool {
+        !(1.0 / EQUALLY_FAST..=EQUALLY_FAST).contains(&(self.speedup / other.speedup))
+    }
+
     /// From the times of a storage and of the reference in the same rounds.
     pub fn of(
         own: &[InferenceTime],
@@ -260,20 +320,25 @@ impl Contender {
         decision == Some(Decision::Holds) && self.beats_guessing
     }
 
-    pub fn is_cheaper_than(&self, other: &Contender, goal: Goal) -> bool {
-        let faster = self.speed.speedup / other.speed.speedup;
-        if goal == Goal::Time && !(1.0 / EQUALLY_FAST..=EQUALLY_FAST).contains(&faster) {
-            return faster > 1.0;
+    /// `uses_ranges` is false for a confirmation of release e82cca72, which looked only at the medians of times.
+    pub fn is_cheaper_than(&self, other: &Contender, goal: Goal, uses_ranges: bool) -> bool {
+        let differs = if uses_ranges {
+            Speed::differs_from
+        } else {
+            Speed::median_differs_from
+        };
+        if goal == Goal::Time && differs(&self.speed, &other.speed) {
+            return self.speed.speedup > other.speed.speedup;
         }
         self.bytes < other.bytes
     }
 
     /// The finalist that stands for a search: the cheapest that holds, or else the safest.
-    pub fn chosen(finalists: &[Contender], goal: Goal) -> Option<&Contender> {
+    pub fn chosen<'a>(finalists: &'a [Contender], request: &Confirm) -> Option<&'a Contender> {
         let holding = finalists.iter().filter(|one| one.is_usable());
         // Later finalists cost less by the profile, and only clearly different times overrule that.
         let cheapest = holding.reduce(|best, one| {
-            if best.is_cheaper_than(one, goal) {
+            if best.is_cheaper_than(one, request.goal, request.terms.is_some()) {
                 best
             } else {
                 one
@@ -283,14 +348,59 @@ impl Contender {
     }
 }
 
+impl Confirmation {
+    /// What it recommends.
+    pub fn used(&self) -> &Contender {
+        match (self.winner, &self.rival) {
+            (Winner::Format, _) => &self.format,
+            (Winner::Rival, Some(rival)) => rival,
+            _ => &self.reference,
+        }
+    }
+
+    /// The undecided finalists that would be cheaper than that.
+    pub fn tempting(&self) -> impl Iterator<Item = (&Contender, &Comparison)> {
+        let compared = self
+            .finalists
+            .iter()
+            .filter_map(|one| Some((one, one.comparison.as_ref()?)));
+        compared.filter(|(one, own)| {
+            own.decision == Decision::Undecided
+                && one.beats_guessing
+                && one.is_cheaper_than(self.used(), self.goal, !self.order.is_empty())
+        })
+    }
+
+    /// The cheapest of those whose measured loss is allowed, or else the most accurate.
+    pub fn most_promising(&self) -> Option<(&Contender, &Comparison)> {
+        let likely = self.tempting().filter(|(_, own)| own.difference > -self.lose);
+        let cheapest = likely.reduce(|best, one| {
+            if one.0.is_cheaper_than(best.0, self.goal, true) {
+                one
+            } else {
+                best
+            }
+        });
+        cheapest.or_else(|| {
+            self.tempting()
+                .max_by(|a, b| a.1.difference.total_cmp(&b.1.difference))
+        })
+    }
+}
+
 impl Winner {
     /// A format has to be cheaper than all ordinary files that hold.
-    pub fn among(format: &Contender, rival: Option<&Contender>, reference: &Contender, goal: Goal) -> Winner {
+    pub fn among(
+        format: &Contender,
+        rival: Option<&Contender>,
+        reference: &Contender,
+        request: &Confirm,
+    ) -> Winner {
         let mut best = (Winner::Reference, reference);
         for (winner, one) in [(Winner::Rival, rival), (Winner::Format, Some(format))] {
             if let Some(one) = one
                 .filter(|one| one.is_usable())
-                .filter(|one| one.is_cheaper_than(best.1, goal))
+                .filter(|one| one.is_cheaper_than(best.1, request.goal, request.terms.is_some()))
             {
                 best = (winner, one);
             }

@@ -10,7 +10,7 @@ use imgcalc_shared::task::Storage;
 use serde::{Deserialize, Serialize};
 
 /// The least that a training takes from the budget, however small its images are.
-const WORK_MIN: f64 = 0.25;
+pub(super) const WORK_MIN: f64 = 0.25;
 
 /// A finished training of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,6 +31,8 @@ pub struct Searched {
     pub finalists: Option<Vec<Storage>>,
     /// What is left of the budget, in trainings on images of full size.
     pub left: f64,
+    /// While it runs: a candidate like those that it will still train, and about how many those are.
+    pub ahead: Option<(Storage, f64)>,
 }
 
 struct Search<'a, F> {
@@ -38,6 +40,7 @@ struct Search<'a, F> {
     train: F,
     /// With their places in the field.
     tried: Vec<(usize, Tried)>,
+    ahead: Option<(Storage, f64)>,
     left: f64,
 }
 
@@ -53,6 +56,7 @@ pub fn search(
         field,
         train,
         tried: Vec::new(),
+        ahead: None,
         left: trainings.into(),
     };
     let finalists = search.run(free).map(|()| search.finalists());
@@ -60,6 +64,7 @@ pub fn search(
         tried: search.tried.iter().map(|(_, tried)| *tried).collect(),
         left: if finalists.is_some() { 0.0 } else { search.left },
         finalists,
+        ahead: search.ahead,
     }
 }
 
@@ -79,6 +84,9 @@ impl<F: FnMut(Storage) -> Option<Tried>> Search<'_, F> {
     }
 
     fn round(&mut self, places: &[usize]) -> Option<()> {
+        self.ahead = places
+            .first()
+            .map(|&at| (self.field.candidates[at].storage, self.left / self.work(at)));
         let mut train = |&at: &usize| Some((at, (self.train)(self.field.candidates[at].storage)?));
         // All are planned, even if the first one has no result yet.
         let results: Vec<_> = places.iter().map(&mut train).collect();
@@ -190,7 +198,10 @@ mod tests {
             )
         };
         let ranking = Ranking { goal, access_matters };
-        Field::of_files(ordinary_files().flatten().map(candidate).collect(), ranking)
+        Field::of_files(
+            ordinary_files().into_iter().flatten().map(candidate).collect(),
+            ranking,
+        )
     }
 
     fn quality(encoding: Encoding) -> f64 {

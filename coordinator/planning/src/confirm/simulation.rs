@@ -1,12 +1,15 @@
-//! The whole procedure on made-up nets: estimates of 40 formats, the search, and the decisions.
+//! The whole procedure on made-up nets: estimates of 40 formats and as many rivals, both searches, and the decisions.
 
-use super::field::{Candidate, Field, Ranking};
+use super::field::Candidate;
+use super::ladder::{bisect, order_of_tests, rungs};
+use super::paired::Paired;
 use super::result::{Decision, compare};
-use super::search::{Tried, search};
-use super::{Confirm, Goal};
+use super::search::Tried;
+use super::{Confirm, Goal, Terms};
 use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::detection::RESAMPLES;
 use imgcalc_shared::format::{Format, Sampling};
-use imgcalc_shared::task::{Answers, Bits, Storage};
+use imgcalc_shared::task::{Answers, Bits, Files, Storage};
 use imgcalc_shared::training::Measure;
 
 const FORMATS: usize = 40;
@@ -72,32 +75,57 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         cores: 1,
         link_gbit: 1.0,
         hardware: String::new(),
+        avif: None,
+        groups: None,
+        terms: Some(Terms {
+            reference: Files::Source,
+            source_size: None,
+            is_scaled: false,
+            source_bytes: None,
+            has_avif: true,
+        }),
     };
     let loss = |name: Storage| (world.loss)(usize::from(name.format().unwrap().keep()) - 1);
-    let estimated = |at: usize| {
+    let mut estimated = |at: usize| {
         let format = Format::new(Sampling::Full, 64, at as u16 + 1, 50).unwrap();
         let estimate = 0.9 - (world.loss)(at) + 0.01 * dice.normal();
-        (Candidate::of_format(format, 1.0, at as f64, 1.0), Some(estimate))
+        (
+            Candidate::of_format(format, 1.0, 100.0 * 1.1_f64.powi(at as i32), 1.0),
+            estimate,
+        )
     };
-    let ranking = Ranking {
-        goal: request.goal,
-        access_matters: false,
-    };
-    let field = Field::ladder((0..FORMATS).map(estimated).collect(), ranking, LOSE + 0.1);
+    let ladders = [0; 2].map(|_| {
+        rungs(
+            (0..FORMATS).map(&mut estimated).collect(),
+            request.goal,
+            LOSE + 0.1,
+        )
+    });
     let seen = Vec::from_iter((0..SEEN).map(|_| dice.share()));
     let mut accuracy = |loss: f64| {
         let right = right(&seen, loss + world.luck * dice.normal(), dice);
         right.into_iter().map(f64::from).sum::<f64>() / f64::from(SEEN)
     };
     let bar = accuracy(0.0) - request.search_loss();
-    let searched = search(&field, request.trainings, &[], |name| {
-        let accuracy = accuracy(loss(name));
-        Some(Tried {
-            name,
-            accuracy: Some(accuracy),
-            qualifies: accuracy >= bar,
+    let searches = ladders.map(|rungs| {
+        bisect(&rungs, request.trainings, &[], |name| {
+            let accuracy = accuracy(loss(name));
+            Some(Tried {
+                name,
+                accuracy: Some(accuracy),
+                qualifies: accuracy >= bar,
+            })
         })
     });
+    let [formats, rivals] = searches.map(|searched| {
+        let tried = |name| *searched.tried.iter().find(|tried| tried.name == name).unwrap();
+        Vec::from_iter(searched.finalists.iter().flatten().copied().map(tried))
+    });
+    let all = [&formats[..], &rivals].concat();
+    let order = order_of_tests(
+        &Vec::from_iter(all.iter().filter_map(|tried| tried.accuracy)),
+        formats.len(),
+    );
     let unseen = Vec::from_iter((0..request.images.total()).map(|_| dice.share()));
     let mut nets = |loss: f64| {
         let net = |_| Answers::Classes {
@@ -106,10 +134,10 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         };
         Vec::from_iter((0..world.seeds).map(net))
     };
-    let losses = Vec::from_iter(searched.finalists.unwrap().into_iter().map(loss));
+    let losses = Vec::from_iter(order.into_iter().map(|at| loss(all[at].name)));
     let (reference, finalists) = (nets(0.0), Vec::from_iter(losses.iter().copied().map(nets)));
     let finalists = Vec::from_iter(finalists.iter().map(Vec::from_iter));
-    let decisions = compare(&finalists, &Vec::from_iter(&reference), &[], &request);
+    let decisions = compare(&finalists, &Vec::from_iter(&reference), &[], &[], &request);
     losses
         .into_iter()
         .zip(decisions.iter().map(|one| one.decision))
@@ -157,7 +185,7 @@ fn a_format_that_loses_too_much_holds_in_at_most_one_of_twenty_runs() {
         .into_iter()
         .enumerate()
     {
-        let (wrong, _) = rates(world, 2000);
+        let (wrong, _) = rates(world, 1000);
         assert!(wrong <= 0.05, "world {at}: {wrong}");
     }
 }
@@ -171,4 +199,111 @@ fn with_enough_images_a_good_format_is_usually_found() {
     };
     let (wrong, any) = rates(world, 500);
     assert!(wrong <= 0.05 && any >= 0.75, "{wrong} {any}");
+}
+
+/// The share of runs in which a finalist holds. Its groups have these sizes, and lose `spread` more or less than `loss`.
+fn holding_in_groups(sizes: &[usize], loss: f64, spread: f64, measure: Measure, knows_groups: bool) -> f64 {
+    const RUNS: u32 = 1500;
+    let groups = Vec::from_iter((0..).zip(sizes).flat_map(|(group, &size)| vec![group; size]));
+    let images = groups.len() as u32;
+    let mut dice = Dice(1);
+    let holds = |_: &u32| {
+        let losses = Vec::from_iter(sizes.iter().map(|_| loss + spread.copysign(dice.share() - 0.5)));
+        // The nets disagree on 5 % of the images.
+        let image = |&group: &u32| {
+            let drawn = dice.share();
+            let is_worse = drawn < (0.05 + losses[group as usize]) / 2.0;
+            (!is_worse, is_worse || drawn >= 0.05)
+        };
+        let both: (Vec<bool>, Vec<bool>) = groups.iter().map(image).unzip();
+        let [own, reference] = [both.0, both.1].map(|right| Answers::Classes {
+            sizes: vec![images / 3, images - images / 3],
+            right: Bits::of(&right),
+        });
+        Paired::of(
+            &[&own],
+            &[&reference],
+            measure,
+            images,
+            if knows_groups { &groups } else { &[] },
+        )
+        .bounds()[0]
+            > -LOSE
+    };
+    (0..RUNS).filter(holds).count() as f64 / f64::from(RUNS)
+}
+
+#[test]
+fn patients_whose_losses_differ_do_not_make_a_finalist_hold_more_often() {
+    let unequal = Vec::from_iter((1..=30).map(|group| 3 + group * group / 4));
+    for (sizes, spread, measure) in [
+        (&[100; 30][..], 0.04, Measure::Accuracy),
+        (&[100; 30], 0.02, Measure::BalancedAccuracy),
+        (&[300; 10], 0.02, Measure::Accuracy),
+        (&unequal, 0.04, Measure::Accuracy),
+    ] {
+        let wrong = holding_in_groups(sizes, LOSE, spread, measure, true);
+        assert!(wrong <= 0.05, "{sizes:?}: {wrong}");
+    }
+    assert!(holding_in_groups(&[100; 30], LOSE, 0.04, Measure::Accuracy, false) > 0.15);
+    assert!(holding_in_groups(&[100; 30], 0.0, 0.0, Measure::Accuracy, true) > 0.6);
+    assert_eq!(
+        holding_in_groups(&[50; 9], -0.04, 0.0, Measure::Accuracy, true),
+        0.0
+    );
+}
+
+/// The hardest case for few images: the finalist is never better. The chances are exact.
+#[test]
+fn no_number_of_images_lets_a_finalist_at_the_limit_hold_more_often() {
+    for images in (20..1500).step_by(4) {
+        let answers = |wrong: u32| Answers::Classes {
+            sizes: vec![images],
+            right: Bits::of(&Vec::from_iter((0..images).map(|image| image >= wrong))),
+        };
+        let holds = |&wrong: &u32| {
+            Paired::of(&[&answers(wrong)], &[&answers(0)], Measure::Accuracy, images, &[]).bounds()[0] > -LOSE
+        };
+        let chance = |wrong: u32| {
+            (0..wrong)
+                .map(|at| LOSE * f64::from(images - at) / f64::from(at + 1))
+                .product::<f64>()
+                * (1.0 - LOSE).powf((images - wrong).into())
+        };
+        let rate: f64 = (0..images).take_while(holds).map(chance).sum();
+        assert!(rate <= 0.05 && (rate > 0.0 || images < 400), "{images}: {rate}");
+    }
+}
+
+/// Each image has one object, and the finalist misses one in a hundred more than the reference.
+#[test]
+fn detectors_that_agree_on_a_few_images_prove_nothing() {
+    let mut dice = Dice(1);
+    for images in [20, 268, 600] {
+        let mut answers = |missed: usize| {
+            let share = missed as f64 / f64::from(images);
+            let sample =
+                |_| 1.0 - (0..images).filter(|_| dice.share() < share).count() as f64 / f64::from(images);
+            Answers::Objects {
+                accuracy: 1.0 - share,
+                classes: Vec::new(),
+                resampled: (0..RESAMPLES).map(sample).collect(),
+            }
+        };
+        let holds = Vec::from_iter((0..10).map(|missed| {
+            Paired::of(
+                &[&answers(missed)],
+                &[&answers(0)],
+                Measure::Accuracy,
+                images,
+                &[],
+            )
+            .bounds()[0]
+                > -LOSE
+        }));
+        let wrong = (0..2000)
+            .filter(|_| holds[(0..images).filter(|_| dice.share() < LOSE).count().min(9)])
+            .count();
+        assert!(wrong <= 100 && holds[0] == (images == 600), "{images}: {wrong}");
+    }
 }

@@ -28,6 +28,7 @@ fn candidate(format: &str, time_us: f64, bytes: f64, accuracy: f64) -> Candidate
         map: None,
         accuracy_predicted: None,
         scored: false,
+        score: None,
         beats_guessing: None,
     }
 }

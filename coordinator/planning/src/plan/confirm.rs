@@ -5,15 +5,22 @@
 
 mod fields;
 mod judge;
+mod ladders;
 
 use super::draft::Draft;
-use super::{Stage, training};
+use super::{Stage, Work, design, training};
+use crate::confirm::field::nearly_lossless;
 use crate::confirm::paired::Score;
-use crate::confirm::result::beats_guessing;
+use crate::confirm::result::{Avif, beats_guessing};
 use crate::confirm::search::{Searched, Tried, search};
-use crate::confirm::{Confirm, FINALISTS_MAX};
+use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::task::{Answers, ColumnsTask, EvaluateTask, Evaluated, Outcome, Storage, Task, TaskId};
+use imgcalc_shared::task::{
+    Answers, Codec, ColumnsTask, Encoding, EvaluateTask, Evaluated, Input, Outcome, Storage, Task, TaskId,
+};
+
+/// Maximum number of validation images for the curve of a short training on files. Its net is scored on all of them afterwards.
+const CURVE_IMAGES: u32 = 128;
 
 /// How far a confirmation has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -22,6 +29,8 @@ pub struct ConfirmProgress {
     pub is_over: bool,
     /// The most that its trainings not yet planned can cost, in trainings on images of full size.
     pub trainings_unknown: usize,
+    /// The expected work of its tasks that are not planned yet.
+    pub ahead: Work,
 }
 
 /// Why a step has no result.
@@ -44,6 +53,9 @@ struct Confirming<'d, 'a> {
     draft: &'d mut Draft<'a>,
     request: &'a Confirm,
     unknown: usize,
+    /// For formats and for files.
+    ahead: [Work; 2],
+    avif: Avif,
 }
 
 /// Plans the confirmation, if the build has one. `is_profiled` says whether the profile is complete.
@@ -51,20 +63,28 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
     let Some(request) = draft.build.confirmation() else {
         return ConfirmProgress {
             is_over: true,
-            trainings_unknown: 0,
+            ..ConfirmProgress::default()
         };
     };
     let mut confirming = Confirming {
         draft,
         request,
         unknown: request.trainings_max(),
+        ahead: Default::default(),
+        avif: Avif::NotCompared,
     };
+    confirming.ahead = [0, 1].map(|side| confirming.expected(side, None));
     let found = if is_profiled {
         confirming.run()
     } else {
         Err(Lacking::Waits)
     };
     let (is_over, unknown) = (!matches!(found, Err(Lacking::Waits)), confirming.unknown);
+    let mut ahead = Work::default();
+    confirming
+        .ahead
+        .into_iter()
+        .for_each(|side| ahead.add(f64::from(!is_over), side));
     match found {
         Err(Lacking::Missing(what)) => draft
             .findings
@@ -75,6 +95,7 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
     ConfirmProgress {
         is_over,
         trainings_unknown: if is_over { 0 } else { unknown },
+        ahead,
     }
 }
 
@@ -99,11 +120,62 @@ impl<'a> Confirming<'_, 'a> {
             (_, nets) => nets,
         };
         self.unknown = 0;
-        let searches = [self.formats(), self.rivals()];
+        let mut searches = [self.formats(), self.rivals()];
+        for (side, searched) in searches.iter().enumerate() {
+            self.ahead[side] = self.expected(side, searched.as_ref().ok());
+        }
+        if self.request.terms.is_some() && self.request.trainings > 0 {
+            let first = nearly_lossless(self.draft.build.channels);
+            // Planned now, because it does not wait for the search.
+            let _ = self.nets(first, false);
+            if let Ok(Searched {
+                finalists: Some(finalists),
+                ..
+            }) = &mut searches[1]
+            {
+                finalists.insert(0, first);
+            }
+        }
         let sides = all(searches.into_iter().map(|searched| self.finalists(searched)));
         let (sides, reference) = (sides?, reference?);
         self.draft.findings.confirmation = Some(self.judge(&reference, &sides)?);
         Ok(())
+    }
+
+    /// The work that the search among formats (side 0) or files, and the tests of its finalists, will probably still add.
+    fn expected(&self, side: usize, searched: Option<&Searched>) -> Work {
+        let build = self.draft.build;
+        let request = self.request;
+        let mut work = Work::default();
+        if request.trainings == 0 || searched.is_some_and(|searched| searched.finalists.is_some()) {
+            return work;
+        }
+        let usual = match request.goal {
+            Goal::Bytes if side == 1 && request.terms.is_some_and(|terms| terms.has_avif) => {
+                Encoding::divided(Codec::Avif(50), 1)
+            }
+            Goal::Bytes => Encoding::divided(Codec::Raw, 1),
+            Goal::Time => Encoding::divided(Codec::Raw, 2),
+        };
+        let ahead = searched.and_then(|searched| searched.ahead);
+        let (input, trainings) = ahead.map_or(
+            (Input::Encoded(usual), request.trainings.min(5).into()),
+            |(storage, trainings)| (storage.input(), trainings),
+        );
+        let again = request.compared_seeds().filter(|seed| *seed > 0).count();
+        work.add(
+            trainings + (again * FINALISTS_MAX) as f64,
+            Work::of_training(build, input),
+        );
+        work.add(
+            trainings,
+            Work::of_running(build, input, request.search_images.total()),
+        );
+        work.add(
+            (again.max(1) * FINALISTS_MAX) as f64,
+            Work::of_running(build, input, request.images.total()),
+        );
+        work
     }
 
     fn formats(&mut self) -> Result<Searched, Lacking> {
@@ -118,11 +190,21 @@ impl<'a> Confirming<'_, 'a> {
             {
                 return Err(Lacking::Waits);
             }
-            let finalists = Some(self.named());
+            let named = self.named();
+            // Their scores say where they belong among the tests of the files.
+            let is_ranked = self.request.terms.is_some() && self.request.trainings > 0;
+            let tried = all(named
+                .iter()
+                .filter(|_| is_ranked)
+                .map(|&name| self.tried(name).ok_or(Lacking::Waits)))?;
             return Ok(Searched {
-                finalists,
+                tried,
+                finalists: Some(named),
                 ..Searched::default()
             });
+        }
+        if self.request.terms.is_some() {
+            return self.bisect_formats();
         }
         let field = self.field_of_formats()?;
         Ok(search(&field, self.request.trainings, &[], |name| {
@@ -136,6 +218,9 @@ impl<'a> Confirming<'_, 'a> {
                 finalists: Some(Vec::new()),
                 ..Searched::default()
             });
+        }
+        if let Some(terms) = self.request.terms {
+            return self.bisect_files(terms);
         }
         let (build, field) = (self.draft.build, self.field_of_files()?);
         let is_trained = |files: &_| build.baseline_input(*files) == files.input();
@@ -200,17 +285,17 @@ impl<'a> Confirming<'_, 'a> {
         if columns.is_some_and(|columns| columns.is_abandoned()) {
             return Err(missing());
         }
-        if draft.build.design.is_some() && draft.shared_net().is_none() {
+        let is_revised = self.request.terms.is_some();
+        let parent = design::parent(draft, storage.input(), is_revised);
+        if draft.build.design.is_some() && parent.is_none() {
             return Err(Lacking::Missing("the shared net".into()));
         }
-        let mut task = training(
-            draft.build,
-            storage.input(),
-            draft.shared_net(),
-            draft.findings.batch,
-        );
+        let mut task = training(draft.build, storage.input(), parent, draft.findings.batch);
         if let Task::Train(task) = &mut task {
             task.hyper.seed = task.hyper.seed.wrapping_add(seed);
+            if is_revised && parent.is_some() && task.input.codec().is_some() {
+                task.images.validation = task.images.validation.min(CURVE_IMAGES);
+            }
         }
         let wanted = draft.want(task, Stage::Confirm);
         if wanted.is_abandoned() {
@@ -262,6 +347,7 @@ impl<'a> Confirming<'_, 'a> {
             weights,
             threads: build.threads,
             names,
+            groups: self.request.groups.clone().filter(|_| names),
         });
         match self.outcome(columns.map(|columns| columns.id), task)? {
             Outcome::Evaluate(evaluated) => Ok((weights, evaluated)),

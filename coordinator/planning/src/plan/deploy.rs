@@ -73,13 +73,19 @@ struct Recipe {
 
 /// Uses the net and hyper-parameters that searches have found for this format, or else those in the spec. The weights
 /// come from the search over nets, or from the chain as it was when this training was requested.
-fn recipe(draft: &Draft, format: Format) -> Recipe {
+fn recipe(draft: &mut Draft, format: Format) -> Recipe {
+    let has_net_on_pixels = draft
+        .build
+        .design
+        .as_ref()
+        .is_some_and(|design| design.has_net_on_pixels());
+    let designed = super::design::parent(draft, Input::Format(format), has_net_on_pixels);
     let (build, findings) = (draft.build, &draft.findings);
     let link = draft.links_before.get(&format).copied().flatten();
     let mut recipe = Recipe {
         net: build.net.clone(),
         hyper: build.hyper(false, findings.batch),
-        start: link.or(draft.shared_net()).map_or(build.start, Start::Weights),
+        start: link.or(designed).map_or(build.start, Start::Weights),
     };
     let nets = findings.nets.as_ref().filter(|nets| nets.format == format);
     if let Some(best) = nets.and_then(|nets| nets.best()) {

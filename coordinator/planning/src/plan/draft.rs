@@ -142,7 +142,9 @@ impl<'a> Draft<'a> {
 
     /// The task that makes the columns that a training on this format reads.
     pub(super) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
-        if !format.has_table() {
+        // A design trains on few of its formats.
+        let is_revised = self.build.design.as_ref().is_some_and(|design| design.is_revised);
+        if !format.has_table() && !is_revised && self.feasible.contains(&format) {
             return self.columns(format.family());
         }
         let task = ColumnsTask {

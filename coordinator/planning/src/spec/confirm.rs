@@ -2,12 +2,12 @@
 
 use super::DatasetFacts;
 use crate::build::Build;
-use crate::confirm::{Confirm, Goal};
+use crate::confirm::{Confirm, Goal, Terms, USUAL_SIDE};
 use crate::time_budget::number_and_unit;
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::field::{FieldError, ensure};
-use imgcalc_shared::format::Format;
-use imgcalc_shared::task::EvaluateTask;
+use imgcalc_shared::field::{FieldError, ensure, within};
+use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::task::{Codec, Encoding, EvaluateTask, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +33,10 @@ pub struct ConfirmSpec {
     pub images: Option<u32>,
     pub cores: Option<u16>,
     pub link_gbit: Option<f64>,
+    /// Default: if this installation has libavif.
+    pub avif: Option<bool>,
+    /// Maximum number of validation images of the searches.
+    pub search_images: Option<u32>,
 }
 
 /// A share as a user writes it.
@@ -63,6 +67,11 @@ impl Share {
 impl ConfirmSpec {
     /// Checks the fields, as far as possible without a build.
     pub(super) fn check(&self) -> Result<(), FieldError> {
+        within(
+            "search_images",
+            self.search_images.unwrap_or(1),
+            1..=EvaluateTask::IMAGES_MAX,
+        )?;
         let any = Subset::first(0, 0, self.images.unwrap_or(1));
         self.over(&defaults([Subset::first(0, 1, 0), any], Measure::default(), ""))?
             .check()
@@ -76,17 +85,29 @@ impl ConfirmSpec {
             dataset,
             self.images.unwrap_or(EvaluateTask::IMAGES_MAX),
         );
+        let searched = searched(
+            build.images,
+            dataset,
+            self.search_images.unwrap_or(SEARCH_IMAGES_MAX),
+        );
         let before = build.confirmation().cloned();
-        let before = before.unwrap_or_else(|| {
-            defaults(
-                [searched(build.images, dataset), unseen],
-                build.scratch.measure,
-                &build.hardware,
-            )
-        });
+        let before =
+            before.unwrap_or_else(|| defaults([searched, unseen], build.scratch.measure, &build.hardware));
         let mut request = self.over(&before)?;
         if self.images.is_some() {
             request.images = unseen;
+        }
+        if self.search_images.is_some() {
+            request.search_images = searched;
+        }
+        // The same request keeps its answer, also one from an earlier release.
+        if build.confirmation() != Some(&request) {
+            request.terms = Some(terms(dataset, request.avif));
+            request.groups = dataset
+                .source
+                .groups
+                .clone()
+                .filter(|_| build.net.detector().is_none());
         }
         build.check_confirmation(&request)?;
         Ok(request)
@@ -107,8 +128,34 @@ impl ConfirmSpec {
             images: before.images,
             cores: self.cores.unwrap_or(before.cores),
             link_gbit: self.link_gbit.unwrap_or(before.link_gbit),
-            hardware: before.hardware.clone(),
+            avif: self.avif.or(before.avif),
+            ..before.clone()
         })
+    }
+}
+
+/// The source's files are the reference only if the net gets all that the user's own would get of them.
+fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Terms {
+    let source = &dataset.source;
+    let is_smaller = |source: Size| {
+        dataset.size.height < source.height.min(USUAL_SIDE)
+            || dataset.size.width < source.width.min(USUAL_SIDE)
+    };
+    let is_scaled = is_smaller(source.size.unwrap_or(Size {
+        height: USUAL_SIDE,
+        width: USUAL_SIDE,
+    }));
+    Terms {
+        reference: if dataset.has_jpeg_files && !is_scaled {
+            Files::Source
+        } else {
+            Files::Encoded(Encoding::divided(Codec::Png, 1))
+        },
+        source_size: source.size,
+        is_scaled,
+        source_bytes: (!is_scaled && source.bytes > 0)
+            .then(|| source.bytes as f64 / f64::from(dataset.splits.total())),
+        has_avif: avif.unwrap_or(dataset.has_avif),
     }
 }
 
@@ -125,19 +172,22 @@ fn defaults([search_images, images]: [Subset; 2], measure: Measure, hardware: &s
         cores: 8,
         link_gbit: 10.0,
         hardware: hardware.into(),
+        avif: None,
+        groups: None,
+        terms: None,
     }
 }
 
 /// The validation images of the searches. A build often takes only a few, because it scores them after every epoch. The
 /// searches score them once, so they take more, unless the others have to stay unseen.
-fn searched(used: Subset, dataset: &DatasetFacts) -> Subset {
+fn searched(used: Subset, dataset: &DatasetFacts, most: u32) -> Subset {
     let splits = dataset.splits;
     let (from, available) = if splits.test > 0 {
         (0, splits.validation)
     } else {
         (used.validation_from, used.validation)
     };
-    let (validation, start) = (available.min(SEARCH_IMAGES_MAX), splits.train + from);
+    let (validation, start) = (available.min(most), splits.train + from);
     Subset {
         validation_from: from + dataset.sample_start(start..start + available, validation),
         ..Subset::first(0, validation, 0)

@@ -30,6 +30,7 @@ pub struct DesignSpec {
     pub steps: Option<u32>,
     pub calibration: Option<u32>,
     pub rivals: Option<bool>,
+    pub tuning_images: Option<u32>,
 }
 
 pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
@@ -48,7 +49,10 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     })?;
     design
         .steps
-        .map_or(Ok(()), |steps| within("design.steps", steps, 1..=10_000))?;
+        .map_or(Ok(()), |steps| within("design.steps", steps, 0..=10_000))?;
+    design.tuning_images.map_or(Ok(()), |images| {
+        within("design.tuning_images", images, 2..=u32::MAX)
+    })?;
     design
         .calibration
         .map_or(Ok(()), |images| within("design.calibration", images, 0..=1024))?;
@@ -135,6 +139,13 @@ impl Spec {
             steps: spec.steps.unwrap_or(96),
             calibration: spec.calibration.unwrap_or(256),
             rivals: spec.rivals.unwrap_or(true),
+            tuning_images: spec.tuning_images,
+            is_revised: true,
+            has_avif: self
+                .confirm
+                .as_ref()
+                .and_then(|confirm| confirm.avif)
+                .unwrap_or(surroundings.dataset.has_avif),
         };
         let block = design.block;
         feasibility(design.family(), size)

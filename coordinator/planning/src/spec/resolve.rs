@@ -13,7 +13,7 @@ use crate::chain::Strategy;
 use crate::design::Design;
 use crate::search::{HyperSearch, NetSearch};
 use crate::versions::BuildVersions;
-use imgcalc_shared::dataset::{Manifest, Splits, Truth};
+use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::{Format, Size};
@@ -57,6 +57,18 @@ pub struct DatasetFacts {
     pub truth: Truth,
     /// The labels of all images; empty if they are not known.
     pub labels: Vec<u16>,
+    pub source: SourceFacts,
+    /// Whether this installation can store the images as AVIF.
+    pub has_avif: bool,
+}
+
+/// What a dataset's manifest says about its source, if anything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SourceFacts {
+    pub size: Option<Size>,
+    /// Total size of its files; 0 if it is not known.
+    pub bytes: u64,
+    pub groups: Option<ObjectRef>,
 }
 
 /// The facts from outside the spec that a build depends on.
@@ -85,6 +97,12 @@ impl From<&Manifest> for DatasetFacts {
             has_jpeg_files: manifest.jpeg_files.is_some(),
             truth: manifest.truth(),
             labels: Vec::new(),
+            source: SourceFacts {
+                size: manifest.source_size,
+                bytes: manifest.source_bytes,
+                groups: manifest.groups.clone(),
+            },
+            has_avif: false,
         }
     }
 }

@@ -21,6 +21,8 @@ pub(crate) fn surroundings(side: u32) -> Surroundings {
             test: 0,
         },
         has_jpeg_files: false,
+        source: Default::default(),
+        has_avif: true,
         truth: Truth::Classes,
         labels: Vec::new(),
     };

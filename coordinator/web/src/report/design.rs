@@ -16,8 +16,8 @@ const AREA: Area = Area {
 };
 /// Candidates that are this much less accurate than the best one are left out, so that the others can be told apart.
 const SHOWN_BELOW: f64 = 0.15;
-const LINES: [&str; 4] = ["l0", "l1", "l2", "l4"];
-const DOTS: [&str; 4] = ["p0", "p1", "p2", "p4"];
+const LINES: [&str; 5] = ["l0", "l1", "l2", "l3", "l4"];
+const DOTS: [&str; 5] = ["p0", "p1", "p2", "p3", "p4"];
 
 /// Both figures; empty if the build is not a design.
 pub(super) fn figures(answer: &Answer) -> String {
@@ -32,7 +32,7 @@ pub(super) fn figures(answer: &Answer) -> String {
         .find(|format| format.has_table());
     let table = shown.map(|format| section("What the task needs", &table(format)));
     let curves = Some(curves(answer)).filter(|curves| !curves.is_empty());
-    let curves = curves.map(|curves| section("Tables, flat factors, WebP and JPEG", &curves));
+    let curves = curves.map(|curves| section("Formats and ordinary files", &curves));
     curves.into_iter().chain(table).collect()
 }
 
@@ -51,7 +51,7 @@ fn curves_of(facts: &DesignFacts) -> String {
     let shown = || all().filter(|scores| scores.accuracy >= least);
     let x = Scale::log_bytes(shown().map(|scores| scores.bytes), AREA.left, AREA.right);
     let y = Scale::share(shown().map(|scores| scores.accuracy), AREA.bottom, AREA.top);
-    let mut plot = Plot::new(HEIGHT, "accuracy of the shared net against bytes");
+    let mut plot = Plot::new(HEIGHT, "scored accuracy against bytes");
     let share_text = |share: f64| trimmed(&format!("{:.2} %", share * 100.0));
     plot.axes(
         AREA,
@@ -63,7 +63,7 @@ fn curves_of(facts: &DesignFacts) -> String {
         },
         Axis {
             scale: &y,
-            title: "validation accuracy of the shared net",
+            title: "scored validation accuracy",
             text: share_text,
             ticks: 6,
         },
@@ -89,7 +89,7 @@ fn curves_of(facts: &DesignFacts) -> String {
         }
         legend.extend((!front.is_empty()).then_some((line, Mark::Line, series.words())));
     }
-    let caption = "One net scored them all on the same images, so these are estimates. Each line has the best picture size for its bytes.";
+    let caption = "All were scored on the same images without a training of their own, so these are estimates. Each line has the best picture size for its bytes.";
     chart(&legend, &plot.finish(), caption)
 }
 

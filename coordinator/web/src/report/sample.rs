@@ -198,6 +198,7 @@ fn candidate(format: Format) -> Candidate {
         map: None,
         accuracy_predicted: Some(accuracy),
         scored: false,
+        score: None,
         beats_guessing: None,
     }
 }

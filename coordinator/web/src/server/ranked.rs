@@ -30,6 +30,7 @@ struct Columns {
     bucket: Vec<usize>,
     measured: Vec<bool>,
     scored: Vec<bool>,
+    score: Vec<Option<f64>>,
     /// Whether it is not clearly better than guessing.
     guesses: Vec<bool>,
     doubtful: Vec<bool>,
@@ -61,6 +62,7 @@ fn columns(formats: &[&Candidate]) -> Columns {
         bucket: all().map(|one| one.bucket).collect(),
         measured: all().map(|one| one.measured).collect(),
         scored: all().map(|one| one.scored).collect(),
+        score: all().map(|one| one.score.map(down)).collect(),
         guesses: all().map(|one| one.beats_guessing == Some(false)).collect(),
         doubtful: all().map(|one| one.doubtful).collect(),
         accuracy: all().map(|one| one.accuracy.map(down)).collect(),

@@ -209,6 +209,8 @@ pub fn manifests() -> Vec<Vec<u8>> {
         annotations: None,
         jpeg_files: Some(object("jpeg", 9)),
         names: None,
+        groups: None,
+        source_size: None,
         fit: Default::default(),
         skipped: vec![Skipped {
             name: "d.png".into(),

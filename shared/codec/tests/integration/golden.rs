@@ -99,6 +99,8 @@ fn the_bytes_of_manifests_are_unchanged() {
         annotations: None,
         jpeg_files: Some(object("jpeg/0", 7)),
         names: None,
+        groups: None,
+        source_size: None,
         fit: Default::default(),
         skipped: vec![],
         skipped_count: 3,

@@ -25,8 +25,8 @@ pub struct Survey {
     /// The images of the source's own splits. Those of no split count as training images.
     pub images: Splits,
     pub classes: u32,
-    /// The shorter side of a typical image, in pixels.
-    pub side: u32,
+    /// The size of a typical image.
+    pub size: Size,
     /// Whether the import would be grey unless colour is requested.
     pub grey: bool,
 }
@@ -62,12 +62,7 @@ pub struct Example {
 pub fn survey(base: &Base, options: &Options) -> anyhow::Result<Survey> {
     let source = open_source(options, base.folder(), true, &())?;
     let [train, validation, test] = source.candidates.each_ref().map(|all| all.len() as u32);
-    let mut sides = Vec::from_iter(
-        sizes(&source)
-            .into_iter()
-            .map(|(_, size)| size.height.min(size.width)),
-    );
-    sides.sort_unstable();
+
     Ok(Survey {
         images: Splits {
             train,
@@ -75,11 +70,7 @@ pub fn survey(base: &Base, options: &Options) -> anyhow::Result<Survey> {
             test,
         },
         classes: source.classes.len() as u32,
-        // The images of IDX files have no files of their own.
-        side: sides
-            .get(sides.len() / 2)
-            .copied()
-            .unwrap_or(source.size.height.min(source.size.width)),
+        size: typical_size(&source).unwrap_or(source.size),
         grey: source.grey,
     })
 }
@@ -155,6 +146,22 @@ pub(super) fn examples(source: &Source, plan: &Plan) -> Vec<Example> {
         }
     }
     examples
+}
+
+/// The median height and width of a few images; `None` if none can be read.
+pub(super) fn typical_size(source: &Source) -> Option<Size> {
+    let sizes = sizes(source);
+    let median = |side: fn(Size) -> u32| {
+        let mut sides = Vec::from_iter(sizes.iter().map(|(_, size)| side(*size)));
+        sides.sort_unstable();
+        sides.get(sides.len() / 2).copied()
+    };
+    source.pixels.own_size().or_else(|| {
+        Some(Size {
+            height: median(|size| size.height)?,
+            width: median(|size| size.width)?,
+        })
+    })
 }
 
 /// The names and sizes of a few training images from all over the source.

@@ -228,6 +228,7 @@ impl<'a> Taker<'a> {
         self.notes
             .extend(remarks.filter_map(|(remark, names)| note(remark.what(), names)));
         let jpeg_files = self.keep_jpegs(base, splits.train..splits.train + splits.validation, readers)?;
+        let source_size = super::survey::typical_size(self.source);
         self.source.check_store()?;
         let labels: Vec<u8> = self.labels.iter().flat_map(|label| label.to_le_bytes()).collect();
         let mut manifest = Manifest {
@@ -244,6 +245,8 @@ impl<'a> Taker<'a> {
             annotations: instances.map(|images| annotations(base, &images)).transpose()?,
             jpeg_files,
             names: Some(base.put_content(CONTENT, names)?),
+            groups: self.store_groups(base)?,
+            source_size,
             skipped: self.skipped,
             skipped_count: self.skipped_count,
             notes: self.notes,
@@ -251,6 +254,18 @@ impl<'a> Taker<'a> {
         };
         manifest.digest = manifest.computed_digest();
         Ok(manifest)
+    }
+
+    /// `None` if the source states no groups. An image without a group gets one of its own.
+    fn store_groups(&self, base: &Base) -> anyhow::Result<Option<ObjectRef>> {
+        if self.source.groups.is_empty() {
+            return Ok(None);
+        }
+        let numbered = self.origins.iter().zip(self.source.groups.len() as u32..);
+        let groups = numbered
+            .map(|(&(part, index), unused)| self.source.candidate(part, index).group.unwrap_or(unused));
+        let bytes: Vec<u8> = groups.flat_map(u32::to_le_bytes).collect();
+        Ok(Some(base.put_content(CONTENT, bytes)?))
     }
 
     /// Removes the classes that have no images, because their outputs would never be trained. Returns the rest.

@@ -20,6 +20,7 @@ pub(super) enum Object<'a> {
     Labels(&'a ObjectRef),
     Annotations(&'a ObjectRef),
     Names(&'a ObjectRef),
+    Groups(&'a ObjectRef),
     /// The JPEG files of the baseline.
     Files(&'a ObjectRef),
     /// Columns of a row group, with the header that the object must have.
@@ -57,6 +58,7 @@ pub(super) fn named(manifest: &Manifest, with_pixels: bool) -> Vec<Object<'_>> {
                 .map(|one| Object::Annotations(&one.object)),
         )
         .chain(manifest.names.iter().map(Object::Names))
+        .chain(manifest.groups.iter().map(Object::Groups))
         .chain(files)
         .filter(|object| with_pixels || !matches!(object, Object::Pixels(..) | Object::Files(_)))
         .collect()
@@ -110,6 +112,7 @@ impl Object<'_> {
             | Object::Labels(object)
             | Object::Annotations(object)
             | Object::Names(object)
+            | Object::Groups(object)
             | Object::Files(object) => object.bytes,
             Object::Columns { bytes, .. } => *bytes,
         }
@@ -125,6 +128,9 @@ impl Object<'_> {
             }
             Object::Annotations(_) => {
                 dataset::load_instances(base, manifest)?;
+            }
+            Object::Groups(object) => {
+                base.get_verified(object)?;
             }
             Object::Names(_) => {
                 dataset::load_image_names(base, manifest)?;

@@ -1,7 +1,8 @@
 //! The formats and the ordinary files that the confirmation of a build chooses from.
 
 use super::{Confirming, Lacking, all};
-use crate::confirm::field::{Candidate, Field, Ranking, ordinary_files};
+use crate::confirm::curve::line;
+use crate::confirm::field::{Candidate, Field, Ranking, Set, ordinary_files};
 use crate::design::Estimate;
 use crate::performance::PerformanceModel;
 use imgcalc_shared::format::Format;
@@ -15,13 +16,26 @@ const PIXEL_BYTES_MAX: usize = 256 << 20;
 /// Reading and decoding matter from this share of a format's inference time.
 const ACCESS_SHARE: f64 = 0.1;
 /// Candidates whose estimate is this much further below the best one than the allowed loss are not tried.
-const HOPELESS: f64 = 0.1;
+pub(super) const HOPELESS: f64 = 0.1;
 /// The same for the scores of a shared net, which are far closer to the truth than predictions.
 const HOPELESS_SCORED: f64 = 0.03;
 
 impl<'a> Confirming<'_, 'a> {
     /// The ladder of formats, by the estimates that the build had when the confirmation was requested.
     pub(super) fn field_of_formats(&self) -> Result<Field, Lacking> {
+        let slack = if self.draft.build.design.is_some() {
+            HOPELESS_SCORED
+        } else {
+            HOPELESS
+        };
+        Ok(Field::ladder(
+            self.estimated_formats()?,
+            self.ranking(),
+            self.request.lose + slack,
+        ))
+    }
+
+    pub(super) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Lacking> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         let next_round = self.draft.confirmed_before.ok_or(Lacking::Waits)?;
         if build.design.is_some() {
@@ -38,16 +52,11 @@ impl<'a> Confirming<'_, 'a> {
             let estimate = measured.or_else(|| Some(model.as_ref()?.predict(format).accuracy));
             Some((self.candidate(format)?, estimate))
         };
-        let formats = self.draft.feasible.iter().filter_map(estimated).collect();
-        Ok(Field::ladder(
-            formats,
-            self.ranking(),
-            self.request.lose + HOPELESS,
-        ))
+        Ok(self.draft.feasible.iter().filter_map(estimated).collect())
     }
 
-    /// The ladder of what a design has scored: either formats or files.
-    fn scored(&self, is_wanted: impl Fn(Storage) -> bool) -> Result<Field, Lacking> {
+    /// What a design has scored: either formats or files.
+    fn scored(&self, is_wanted: impl Fn(Storage) -> bool) -> Result<Vec<(Candidate, Option<f64>)>, Lacking> {
         self.draft.confirmed_before.ok_or(Lacking::Waits)?;
         let estimated = |one: &Estimate| {
             let (bytes, confidence) = (one.scores.bytes, Some(one.scores.confidence));
@@ -73,11 +82,7 @@ impl<'a> Confirming<'_, 'a> {
             .filter(|one| is_wanted(one.name))
             .filter_map(estimated)
             .collect();
-        Ok(Field::ladder(
-            wanted,
-            self.ranking(),
-            self.request.lose + HOPELESS_SCORED,
-        ))
+        Ok(wanted)
     }
 
     /// The formats that the user has named, the most expensive first.
@@ -98,15 +103,32 @@ impl<'a> Confirming<'_, 'a> {
     pub(super) fn field_of_files(&mut self) -> Result<Field, Lacking> {
         let reference = self.draft.build.reference();
         if self.draft.build.design.is_some() {
-            return self.scored(|name| name.format().is_none() && name != Storage::Files(reference));
+            let scored = self.scored(|name| name.format().is_none() && name != Storage::Files(reference))?;
+            return Ok(Field::ladder(
+                scored,
+                self.ranking(),
+                self.request.lose + HOPELESS_SCORED,
+            ));
         }
-        let sizes = Vec::from_iter(ordinary_files().filter(|encodings| self.draft.takes(encodings[0])));
+        self.measured_files(ordinary_files(), ORDERING_IMAGES)
+    }
+
+    /// Those of these files that the net takes, with their bytes on this many images. There is one list for each size.
+    pub(super) fn measured_files(
+        &mut self,
+        mut sizes: Vec<Vec<Encoding>>,
+        images: u32,
+    ) -> Result<Field, Lacking> {
+        let reference = self.draft.build.reference();
+        let most = Set::BITS as usize / sizes[0].len();
+        sizes.retain(|encodings| self.draft.takes(encodings[0]));
+        sizes.truncate(most);
         let measured = all(sizes.into_iter().map(|mut encodings| {
             encodings.retain(|&encoding| Files::Encoded(encoding) != reference);
             let storages = encodings
                 .iter()
                 .map(|&encoding| Storage::Files(Files::Encoded(encoding)));
-            let rows = self.bytes(storages.collect(), ORDERING_IMAGES)?;
+            let rows = self.bytes(storages.collect(), images)?;
             let candidate =
                 |(encoding, row): (Encoding, &ImageBytes)| Candidate::of_files(encoding, row.as_file);
             Ok(Vec::from_iter(encodings.into_iter().zip(rows).map(candidate)))
@@ -131,10 +153,23 @@ impl<'a> Confirming<'_, 'a> {
 
     fn candidate(&self, format: Format) -> Option<Candidate> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
-        let (bytes, time_us) = (
-            findings.access.get(&format)?.batch.bytes,
-            findings.time_us(build, format)?,
-        );
+        // A factor between two of the build's has no profile, so the next finer one stands in.
+        let factor = |format: Format| f64::from(format.quant().factor());
+        let is_finer = |other: &Format| {
+            line(Storage::Format(*other)) == line(Storage::Format(format)) && factor(*other) < factor(format)
+        };
+        let profiled = if findings.access.contains_key(&format) || self.request.terms.is_none() {
+            format
+        } else {
+            findings
+                .access
+                .keys()
+                .copied()
+                .filter(is_finer)
+                .max_by_key(|other| other.quant().factor())?
+        };
+        let bytes = findings.access.get(&profiled)?.batch.bytes * (factor(profiled) / factor(format)).sqrt();
+        let time_us = findings.time_us(build, profiled)?;
         Some(Candidate::of_format(
             format,
             format.area_share(build.size),
@@ -143,8 +178,15 @@ impl<'a> Confirming<'_, 'a> {
         ))
     }
 
-    /// Access matters if it is a notable part of the time of the format with the largest input.
     fn ranking(&self) -> Ranking {
+        Ranking {
+            goal: self.request.goal,
+            access_matters: self.access_share() >= ACCESS_SHARE,
+        }
+    }
+
+    /// The share of reading and decoding in the time of the format with the largest input.
+    pub(super) fn access_share(&self) -> f64 {
         let (build, findings) = (self.draft.build, &self.draft.findings);
         let share = |(&format, access): (&Format, &AccessProfile)| {
             let access_us = access.batch.read.median_us + access.batch.decode.median_us;
@@ -158,9 +200,6 @@ impl<'a> Confirming<'_, 'a> {
             .iter()
             .filter_map(share)
             .max_by_key(|(values, _)| *values);
-        Ranking {
-            goal: self.request.goal,
-            access_matters: largest.is_some_and(|(_, share)| share >= ACCESS_SHARE),
-        }
+        largest.map_or(0.0, |(_, share)| share)
     }
 }

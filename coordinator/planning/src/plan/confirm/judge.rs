@@ -1,11 +1,24 @@
 //! The last step of a confirmation: measures the costs of the finalists, and puts the result together.
 
-use super::{Confirming, Lacking, Nets};
+use super::{Confirming, Lacking, Nets, all};
+use crate::confirm::Goal;
+use crate::confirm::curve::{EqualAccuracy, line};
+use crate::confirm::field::nearly_lossless;
+use crate::confirm::ladder::order_of_tests;
 use crate::confirm::paired::Score;
-use crate::confirm::result::{Comparison, Confirmation, Contender, Speed, Winner, beats_guessing, compare};
+use crate::confirm::result::{
+    BestGuess, Comparison, Confirmation, Contender, Speed, Winner, beats_guessing, compare,
+};
 use crate::confirm::search::Tried;
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
-use imgcalc_shared::task::{AlternatingTask, Answers, Outcome, Storage, Task};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::task::{AlternatingTask, Answers, ImageBytes, Outcome, Storage, Task};
+use std::collections::BTreeSet;
+
+/// Bytes are counted on images with this many pixels together, or on a row group if that has fewer.
+const COUNTED_PIXELS: u32 = 256 * 224 * 224;
+/// A column of fewer images would be mostly header.
+const COUNTED_IMAGES_MIN: u32 = 64;
 
 impl Nets<'_> {
     fn answers(&self) -> Vec<&Answers> {
@@ -31,7 +44,9 @@ impl Confirming<'_, '_> {
         formats.first().ok_or_else(no_format)?;
         let everyone = || std::iter::once(reference).chain(formats).chain(rivals);
         let storages: Vec<Storage> = everyone().map(|nets| nets.storage).collect();
-        let bytes = self.bytes(storages.clone(), ROW_GROUP_IMAGES)?;
+        let equal_accuracy = self.equal_accuracy(reference.storage, sides);
+        let bytes = self.counted(&storages)?;
+        let equal_accuracy = equal_accuracy?;
         let timing = Task::ProfileAlternating(AlternatingTask {
             dataset: build.dataset,
             storages,
@@ -45,19 +60,36 @@ impl Confirming<'_, '_> {
         };
 
         let theirs = reference.answers();
-        let compared = |side: &[Nets]| {
-            let answers = Vec::from_iter(side.iter().map(Nets::answers));
-            compare(&answers, &theirs, &reference.evaluated[0].names, request)
-                .into_iter()
-                .map(Some)
-        };
-        let comparisons = std::iter::once(None)
-            .chain(compared(formats))
-            .chain(compared(rivals));
+        let told = reference.evaluated[0];
+        let tested = Vec::from_iter(everyone().skip(1));
+        let sequences = sequences(
+            &tested,
+            sides,
+            request.terms.map(|_| nearly_lossless(build.channels)),
+        );
+        let mut comparisons = vec![None; 1 + tested.len()];
+        for sequence in &sequences {
+            let answers = Vec::from_iter(sequence.iter().map(|&at| tested[at].answers()));
+            for (at, comparison) in
+                sequence
+                    .iter()
+                    .zip(compare(&answers, &theirs, &told.names, &told.groups, request))
+            {
+                comparisons[1 + at] = Some(comparison);
+            }
+        }
         let contender = |(at, (nets, comparison)): (usize, (&Nets, Option<Comparison>))| {
             let answers = nets.answers();
+            let shape = match nets.storage {
+                Storage::Format(format) => build.shape(format),
+                Storage::Files(files) => build.files_shape(files),
+            };
             Contender {
                 name: nets.storage,
+                size: Size {
+                    height: shape.height.into(),
+                    width: shape.width.into(),
+                },
                 accuracy: Score::of(&answers, request.measure).accuracy,
                 beats_guessing: beats_guessing(&answers, request.measure, request.images.total()),
                 comparison,
@@ -72,14 +104,12 @@ impl Confirming<'_, '_> {
         let mut finalists = Vec::from_iter(everyone().zip(comparisons).enumerate().map(contender));
         let reference = finalists.remove(0);
         let (formats, rivals) = finalists.split_at(formats.len());
-        let format = Contender::chosen(formats, request.goal)
-            .ok_or_else(no_format)?
-            .clone();
-        let rival = Contender::chosen(rivals, request.goal).cloned();
+        let format = Contender::chosen(formats, request).ok_or_else(no_format)?.clone();
+        let rival = Contender::chosen(rivals, request).cloned();
         let is_unequal = matches!(theirs[0], Answers::Classes { sizes, .. } if are_unequal(sizes));
-        Ok(Confirmation {
+        let mut found = Confirmation {
             comparison: format.comparison.clone().ok_or_else(no_format)?,
-            winner: Winner::among(&format, rival.as_ref(), &reference, request.goal),
+            winner: Winner::among(&format, rival.as_ref(), &reference, request),
             images: request.images.total(),
             unseen: request.is_unseen(build.images),
             format,
@@ -101,6 +131,111 @@ impl Confirming<'_, '_> {
             batch: build.batch,
             cores: request.cores,
             link_gbit: request.link_gbit,
-        })
+            scaled: request.terms.is_none_or(|terms| terms.is_scaled),
+            source_size: request.terms.and_then(|terms| terms.source_size),
+            order: request
+                .terms
+                .iter()
+                .flat_map(|_| &sequences[0])
+                .map(|&at| tested[at].storage)
+                .collect(),
+            avif: self.avif,
+            equal_accuracy,
+            best_guess: None,
+            groups: request
+                .groups
+                .as_ref()
+                .map(|_| BTreeSet::from_iter(&told.groups).len()),
+            looks: build.looks(),
+            tuning_images: build.confirm_images(),
+        };
+        found.best_guess = found.most_promising().and_then(|(one, own)| {
+            let nets = tested.iter().find(|nets| nets.storage == one.name)?;
+            Some(BestGuess {
+                name: one.name,
+                loss_proved: request
+                    .paired(&nets.answers(), &theirs, &told.groups)
+                    .loss_proved(tested.len()),
+                likely_holds: own.difference > -request.lose,
+            })
+        });
+        Ok(found)
     }
+
+    /// The bytes of each storage, all counted on the same images.
+    fn counted(&mut self, storages: &[Storage]) -> Result<Vec<ImageBytes>, Lacking> {
+        let Some(terms) = self.request.terms else {
+            return Ok(self.bytes(storages.into(), ROW_GROUP_IMAGES)?.into());
+        };
+        let size = self.draft.build.size;
+        let images =
+            (COUNTED_PIXELS / (size.height * size.width)).clamp(COUNTED_IMAGES_MIN, ROW_GROUP_IMAGES);
+        all(storages.iter().map(|&storage| match terms.source_bytes {
+            Some(bytes) if storage == Storage::Files(terms.reference) => Ok(ImageBytes {
+                in_dataset: bytes,
+                as_file: bytes,
+                as_small_file: bytes,
+            }),
+            _ => Ok(self.bytes(vec![storage], images)?[0]),
+        }))
+    }
+
+    /// The bytes at which both searches lose as much as is allowed. With time as the goal, their candidates lie on no such curve.
+    fn equal_accuracy(
+        &mut self,
+        reference: Storage,
+        sides: &[(Vec<Tried>, Vec<Nets>)],
+    ) -> Result<Option<EqualAccuracy>, Lacking> {
+        if self.request.terms.is_none() || self.request.goal != Goal::Bytes || sides[0].0.is_empty() {
+            return Ok(None);
+        }
+        let [formats, files] = [0, 1].map(|side| {
+            let (tried, finalists) = &sides[side];
+            // A coarse search also tries kinds of files that turn out worse, and they would make the best kind look bad.
+            let kind = finalists
+                .last()
+                .filter(|_| side == 1 && self.draft.build.design.is_none())
+                .map(|nets| line(nets.storage));
+            let on_curve = tried
+                .iter()
+                .filter(|tried| kind.is_none_or(|kind| line(tried.name) == kind));
+            let (names, accuracies): (Vec<_>, Vec<_>) = on_curve
+                .filter_map(|tried| Some((tried.name, tried.accuracy?)))
+                .unzip();
+            Ok(self
+                .counted(&names)?
+                .iter()
+                .map(|bytes| bytes.in_dataset)
+                .zip(accuracies)
+                .collect())
+        });
+        let best = self
+            .tried(reference)
+            .and_then(|tried| tried.accuracy)
+            .ok_or(Lacking::Waits)?;
+        Ok(EqualAccuracy::of([formats?, files?], best - self.request.lose))
+    }
+}
+
+/// The sequences of tests, as places in `tested`. There is one, which begins with `first`; without that, each side has its own.
+fn sequences(tested: &[&Nets], sides: &[(Vec<Tried>, Vec<Nets>)], first: Option<Storage>) -> Vec<Vec<usize>> {
+    let formats = sides[0].1.len();
+    let Some(first) = first else {
+        return vec![(0..formats).collect(), (formats..tested.len()).collect()];
+    };
+    let estimate = |nets: &&Nets| {
+        let tried = sides
+            .iter()
+            .flat_map(|(tried, _)| tried)
+            .find(|tried| tried.name == nets.storage);
+        if nets.storage == first {
+            f64::INFINITY
+        } else {
+            tried.and_then(|tried| tried.accuracy).unwrap_or(0.0)
+        }
+    };
+    vec![order_of_tests(
+        &Vec::from_iter(tested.iter().map(estimate)),
+        formats,
+    )]
 }

@@ -234,6 +234,52 @@ fn settings_out_of_range_are_refused_with_their_names() {
     }
 }
 
+#[test]
+fn the_source_is_the_reference_only_if_the_net_gets_it_at_its_size() {
+    for (side, source, is_jpeg, expected) in [
+        (64, Some(64), true, ("jpeg-source", false)),
+        (224, Some(400), true, ("jpeg-source", false)),
+        (64, Some(64), false, ("png", false)),
+        (16, Some(64), true, ("png", true)),
+        (64, None, true, ("png", true)),
+    ] {
+        let mut dataset = surroundings(side).dataset;
+        dataset.has_jpeg_files = is_jpeg;
+        dataset.source.size = source.map(|side| surroundings(side).dataset.size);
+        dataset.source.bytes = 5000;
+        let terms = ConfirmSpec::default()
+            .resolve(&build(), &dataset)
+            .unwrap()
+            .terms
+            .unwrap();
+        assert_eq!((terms.reference.to_string().as_str(), terms.is_scaled), expected);
+        assert_eq!(terms.source_bytes, (!terms.is_scaled).then_some(5.0));
+    }
+}
+
+#[test]
+fn one_sequence_begins_nearly_lossless_and_bytes_decide_between_times_that_overlap() {
+    let mut found = in_world(&confirmed(""), 3.0).findings.confirmation.unwrap();
+    assert_eq!(
+        (found.order[0].to_string().as_str(), found.order.len()),
+        ("jpeg-98", found.finalists.len())
+    );
+    let mut rival = found.rival.unwrap();
+    let speed = &mut found.format.speed;
+    (speed.speedup_low, speed.speedup, speed.speedup_high) = (4.8, 6.0, 9.6);
+    for (low, is_cheaper) in [(4.3, false), (9.7, true)] {
+        (
+            rival.speed.speedup_low,
+            rival.speed.speedup,
+            rival.speed.speedup_high,
+        ) = (low, 10.0, 12.6);
+        assert_eq!(
+            rival.is_cheaper_than(&found.format, crate::confirm::Goal::Time, true),
+            is_cheaper
+        );
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(6))]
 

@@ -1,6 +1,7 @@
 //! Plans of designs.
 
 use crate::build::{Amendment, Build};
+use crate::confirm::result::Avif;
 use crate::design::Series;
 use crate::plan::testing::{outcome, run, run_with};
 use crate::plan::{Plan, Stage};
@@ -17,7 +18,7 @@ fn resolved(rest: &str, side: u32) -> Result<Build, String> {
 
 fn confirmed() -> Build {
     resolved(
-        "[training]\npreset = 'small-images'\n[design]\nsizes = [100, 50]\nfactors = [40]\n[confirm]",
+        "[training]\npreset = 'small-images'\n[design]\nsizes = [100, 50]\nfactors = [40]\ntuning_images = 300\n[confirm]",
         32,
     )
     .unwrap()
@@ -31,7 +32,7 @@ fn trainings(plan: &Plan) -> impl Iterator<Item = &TrainTask> {
 }
 
 #[test]
-fn every_net_of_the_confirmation_starts_from_a_shared_net_that_favours_no_side() {
+fn the_reference_sees_only_pixels_and_takes_as_many_steps_as_any_finalist() {
     let build = confirmed();
     let (plan, _) = run(&build, |_| 0, |_| false);
     let (answer, facts) = (plan.answer(&build), plan.findings.design.as_ref().unwrap());
@@ -43,12 +44,32 @@ fn every_net_of_the_confirmation_starts_from_a_shared_net_that_favours_no_side()
     // Four sizes of files lie between the whole image and half of it.
     assert_eq!(
         Series::ALL.map(|series| facts.series(series).len()),
-        [2 * 4, 2 * 6, 4 * 8, 4 * 6]
+        [2 * 4, 2 * 6, 4 * 4, 4 * 5, 4 * 5]
     );
-    assert!(answer.candidates.len() == 20 && answer.candidates.iter().all(|one| one.scored && !one.measured));
+    assert!(
+        answer.candidates.len() == 20
+            && answer
+                .candidates
+                .iter()
+                .all(|one| one.scored && !one.measured && one.accuracy == Some(facts.scores()[&one.format]))
+    );
 
     let all = Vec::from_iter(trainings(&plan));
-    let (shared, others) = all.split_first().unwrap();
+    let [shared, whole, others @ ..] = &all[..] else {
+        panic!("{all:?}")
+    };
+    assert_eq!(
+        **whole,
+        TrainTask {
+            mix: Vec::new(),
+            ..(*shared).clone()
+        }
+    );
+    assert_eq!((whole.input, whole.start), (Input::Pixels, build.start));
+    assert_eq!(
+        answer.confirmation.as_ref().unwrap().reference.name.input(),
+        Input::Pixels
+    );
     let areas = |is_format: bool| {
         let of_side = shared
             .mix
@@ -56,12 +77,18 @@ fn every_net_of_the_confirmation_starts_from_a_shared_net_that_favours_no_side()
             .filter(|input| **input != Input::Pixels && input.family().is_some() == is_format);
         of_side.map(|input| input.area_share(build.size)).sum::<f64>()
     };
-    assert_eq!((areas(true), areas(false), shared.hyper.epochs), (3.75, 3.75, 20));
+    assert_eq!((areas(true), areas(false), shared.hyper.epochs), (0.75, 0.75, 20));
     assert!(others.len() > 4);
     for task in others {
+        let parent = if task.input.area_share(build.size) < 1.0 {
+            facts.shared_net
+        } else {
+            Task::Train((*whole).clone()).id()
+        };
+        assert_eq!(task.images.train, 300);
         assert_eq!(
             (task.start, task.hyper.epochs, task.hyper.learning_rate),
-            (Start::Weights(facts.shared_net), 3, 0.025)
+            (Start::Weights(parent), 3, 0.025)
         );
     }
     assert_eq!(run(&build, |ready| ready - 1, |_| false).0, plan);
@@ -120,7 +147,7 @@ fn a_design_ends_and_says_what_it_lacks_if_tasks_are_abandoned() {
     );
     assert_eq!(
         (plan.progress(Stage::Design), trainings(&plan).count()),
-        ((1, 1), 1)
+        ((2, 2), 2)
     );
 }
 
@@ -147,4 +174,36 @@ fn blocks_and_sizes_suit_the_images_and_errors_name_their_field() {
         let error = resolved(rest, side).unwrap_err();
         assert!(error.contains(field), "{rest}: {error}");
     }
+}
+
+#[test]
+fn a_stored_design_keeps_its_id_and_gets_avif_only_from_another_confirmation() {
+    let mut stored = confirmed();
+    let design = stored.design.as_mut().unwrap();
+    design.is_revised = false;
+    design.has_avif = false;
+    stored.confirm.as_mut().unwrap().terms = None;
+    assert!(stored.id() == confirmed().id() && !stored.has_revised_inputs());
+    for (fields, is_new) in [("", false), ("lose = '2%'", true)] {
+        let asked: crate::spec::ConfirmSpec = toml::from_str(fields).unwrap();
+        let request = asked.resolve(&stored, &surroundings(32).dataset).unwrap();
+        assert_eq!(stored.amend(&Amendment::Confirm(request)), is_new);
+        let (plan, _) = run(&stored, |_| 0, |_| false);
+        assert_eq!(
+            plan.tasks.iter().any(|planned| planned.task.has_revised_inputs()),
+            is_new
+        );
+        let found = plan.findings.confirmation.unwrap();
+        assert_eq!(
+            (found.avif == Avif::Compared, found.looks, found.scaled),
+            (is_new, 1 + usize::from(is_new), true)
+        );
+    }
+}
+
+#[test]
+fn workers_without_libavif_leave_avif_out_of_the_answer() {
+    let needs_it = |task: &Task| matches!(task, Task::Score(task) if task.input.codec().is_some_and(|codec| codec.is_avif()));
+    let (plan, _) = run(&confirmed(), |_| 0, needs_it);
+    assert_eq!(plan.findings.confirmation.unwrap().avif, Avif::NotCompared);
 }

@@ -28,6 +28,8 @@ fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
         annotations: None,
         jpeg_files: None,
         names: None,
+        groups: None,
+        source_size: None,
         fit: Default::default(),
         skipped: Vec::new(),
         skipped_count: 0,

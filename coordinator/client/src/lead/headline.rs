@@ -1,0 +1,151 @@
+//! The first sentences about a confirmation.
+
+use super::points;
+use crate::units::grouped;
+use imgcalc_planning::confirm::result::{Comparison, Confirmation, Contender, Decision, Winner};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::task::{Codec, Files, Storage};
+
+pub(super) fn headline(found: &Confirmation) -> String {
+    let (advice, reasons) = advice(found);
+    if !found.scaled {
+        return format!("{advice}. {reasons}");
+    }
+    let Size { height, width } = found.size;
+    format!(
+        "{advice}, but note that the reference was scaled to {height}×{width} pixels, and this loss was not measured. {reasons}"
+    )
+}
+
+/// What to do, without a full stop, and the sentences that say why.
+fn advice(found: &Confirmation) -> (String, String) {
+    let format = found.format.name;
+    let own = &found.comparison;
+    let verdict = match own.decision {
+        _ if !found.format.beats_guessing => "is no better than guessing",
+        Decision::Holds => "costs no less",
+        Decision::Fails => "loses too much",
+        Decision::Undecided => "is undecided",
+    };
+    let used = found.used();
+    match (found.winner, &used.comparison, best_guess(found)) {
+        (Winner::Format, ..) => (format!("Use {format}"), format!("It {}.", loss(own, found))),
+        (Winner::Rival, Some(theirs), _) => (
+            format!("Use ordinary files: {}", described(used)),
+            format!(
+                "That {}. The best format, {format}, {verdict}.",
+                loss(theirs, found)
+            ),
+        ),
+        (.., Some((name, reasons))) => (format!("Undecided: the best guess is {name}"), reasons),
+        _ => (
+            "Keep your files".into(),
+            format!("The best format, {format}, {verdict}. It {}.", loss(own, found)),
+        ),
+    }
+}
+
+/// Its name, and sentences on what is known about it.
+pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
+    let guess = found.best_guess?;
+    let (one, own) = found.most_promising()?;
+    let proved = if guess.loss_proved < 1.0 {
+        format!(
+            "It is proved to lose at most {} points",
+            points(guess.loss_proved)
+        )
+    } else {
+        "No limit to its loss is proved".into()
+    };
+    let more = if found.groups.is_some() {
+        "Images of more groups"
+    } else {
+        "More images"
+    };
+    let outlook = if guess.likely_holds {
+        "confirm than refute"
+    } else {
+        "refute than confirm"
+    };
+    let needed = match own.images_needed {
+        Some(images) => format!("; about {} images would decide it", grouped(images)),
+        None if own.difference_low > -found.lose => {
+            "; it is held back by a finalist that was tested before it".into()
+        }
+        None if guess.loss_proved >= 1.0 => String::new(),
+        None if found.seeds > 1 => ", but only with more seeds".into(),
+        None => ", but it is very close to the limit".into(),
+    };
+    Some((
+        described(one),
+        format!(
+            "{proved}, where {} is allowed {}. As measured, it {}. {more} would more likely {outlook} it{needed}.",
+            points(found.lose),
+            basis(found),
+            difference(own, found)
+        ),
+    ))
+}
+
+fn basis(found: &Confirmation) -> String {
+    let images = if found.unseen {
+        "unseen images"
+    } else {
+        "images that were also used to choose"
+    };
+    let groups = found
+        .groups
+        .map_or(String::new(), |groups| format!(" in {groups} groups"));
+    format!(
+        "(95 %, {} {images}{groups}, equal training)",
+        grouped(found.images.into())
+    )
+}
+
+fn difference(comparison: &Comparison, found: &Confirmation) -> String {
+    let reference = match found.reference.name {
+        name if name.input().codec().is_some() => described(&found.reference),
+        _ if found.scaled => "the scaled images".into(),
+        Storage::Files(Files::Source) => "your JPEG files".into(),
+        _ => "your files".into(),
+    };
+    let verb = if comparison.difference > 0.0 {
+        "gains"
+    } else {
+        "loses"
+    };
+    format!(
+        "{verb} {} points against {reference}",
+        points(comparison.difference)
+    )
+}
+
+/// The difference and its bound, to follow a subject.
+fn loss(comparison: &Comparison, found: &Confirmation) -> String {
+    let allowed = points(found.lose);
+    let bound = match comparison.decision {
+        // The sequence of tests proves the allowed loss, not the bound of the finalist at which it stopped.
+        Decision::Holds if comparison.difference > 0.0 => format!("and loses at most {allowed}"),
+        Decision::Holds => format!("and at most {allowed}"),
+        Decision::Fails => format!(
+            "and at least {} where {allowed} is allowed",
+            points(comparison.difference_high)
+        ),
+        Decision::Undecided => format!("but may lose more than the {allowed} allowed"),
+    };
+    format!("{}, {bound} {}", difference(comparison, found), basis(found))
+}
+
+/// A format, or ordinary files with the settings that make them.
+pub(super) fn described(one: &Contender) -> String {
+    let files = match one.name.input().codec() {
+        Some(Codec::Jpeg(quality)) => format!("JPEG of quality {quality}"),
+        Some(Codec::Jpeg444(quality)) => format!("JPEG of quality {quality} in 4:4:4"),
+        Some(Codec::Webp(quality)) => format!("WebP of quality {quality}"),
+        Some(Codec::WebpSharp(quality)) => format!("WebP of quality {quality} with sharp YUV"),
+        Some(Codec::Avif(quality)) => format!("AVIF of quality {quality}"),
+        Some(Codec::Avif444(quality)) => format!("AVIF of quality {quality} in 4:4:4"),
+        _ => return one.name.to_string(),
+    };
+    format!("{files} at {}×{} pixels", one.size.height, one.size.width)
+}
