@@ -125,7 +125,10 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
 
     // The answer leads everywhere, costs nothing the second time, and is what gets deployed.
     let (headline, tried) = (text(&found["lead"], "headline"), attempts(&sandbox, "data"));
-    assert!(headline.contains("1x1-b8-k8-q20"), "{headline}");
+    assert!(
+        headline.starts_with("Undecided: the best guess is "),
+        "{headline}"
+    );
     for verb in [
         &["confirm", "tiny"][..],
         &["status"],

@@ -94,16 +94,23 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     let store = super::data::command_to_store(&view.build);
     let next = |found: &Confirmation| {
+        let guess = found
+            .best_guess
+            .and_then(|guess| guess.name.format())
+            .filter(|_| found.winner == Winner::Reference);
         let heading = if found.winner == Winner::Format {
             "Next"
+        } else if guess.is_some() {
+            "To act on the best guess"
         } else {
             "To use the format all the same"
         };
         let what = if is_sample { "sample" } else { "dataset" };
         format!(
-            "{heading}, store the {what} in it and package its net:\n  {store} {}\n  imgcalc deploy {} {}",
-            found.format.name,
+            "{heading}, store the {what} in it and package its net:\n  {store} {}\n  imgcalc deploy {}{} {}",
+            guess.map_or(found.format.name.to_string(), |guess| guess.to_string()),
             view.id,
+            guess.map_or(String::new(), |guess| format!(" --format {guess}")),
             target.flag()
         )
     };

@@ -207,7 +207,8 @@ impl DesignFacts {
             .collect()
     }
 
-    /// The estimates of release e82cca72: the scored accuracies, handed out in the order of the net's confidence.
+    /// The scored accuracies, handed out in the order of the net's confidence. They rank the formats: among similar ones, the
+    /// highest score is mostly luck, and the confidence has much less of it.
     pub fn accuracies(&self) -> BTreeMap<Format, f64> {
         let mut formats = Vec::from_iter(
             self.scored

@@ -112,6 +112,8 @@ pub struct Candidate {
     pub scored: bool,
     /// Its own score. It differs from `accuracy` only in a design of release e82cca72.
     pub score: Option<f64>,
+    /// What orders scored formats, instead of their accuracy: see [`DesignFacts::accuracies`].
+    pub rank: Option<f64>,
     /// Whether its whole interval is above what guessing would score. Absent if `accuracy` is.
     pub beats_guessing: Option<bool>,
     /// Top-5 accuracy, 0 to 1, if the format was trained and there are more than five classes. It is never predicted.
@@ -235,7 +237,7 @@ impl Answer {
             .iter()
             .filter(|candidate| query.admits(candidate))
             .collect();
-        let accuracy = |candidate: &Candidate| candidate.accuracy.unwrap_or(-1.0);
+        let accuracy = |candidate: &Candidate| candidate.rank.or(candidate.accuracy).unwrap_or(-1.0);
         admitted.sort_by(|a, b| {
             let better = accuracy(b).total_cmp(&accuracy(a));
             better
@@ -312,7 +314,7 @@ fn whole_times(baselines: &[Baseline]) -> impl Iterator<Item = f64> {
 }
 
 fn dominates(a: &Candidate, b: &Candidate) -> bool {
-    let accuracy = |candidate: &Candidate| candidate.accuracy.unwrap_or(-1.0);
+    let accuracy = |candidate: &Candidate| candidate.rank.or(candidate.accuracy).unwrap_or(-1.0);
     let no_worse = a.time_us <= b.time_us && a.bytes <= b.bytes && accuracy(a) >= accuracy(b);
     no_worse && (a.time_us < b.time_us || a.bytes < b.bytes || accuracy(a) > accuracy(b))
 }

@@ -112,12 +112,8 @@ impl Findings {
         let any = any.chain(self.files_trained.values()).next();
         let own_scores = BTreeMap::from_iter(self.design.iter().flat_map(DesignFacts::scores));
         let is_revised = build.design.as_ref().is_some_and(|design| design.is_revised);
-        let ranked = self
-            .design
-            .as_ref()
-            .filter(|_| !is_revised)
-            .map(DesignFacts::accuracies);
-        let scores = ranked.as_ref().unwrap_or(&own_scores);
+        let ranks = BTreeMap::from_iter(self.design.iter().flat_map(DesignFacts::accuracies));
+        let scores = if is_revised { &own_scores } else { &ranks };
         let guessing = any.map(|trained| trained.guessing);
         let guessing = guessing.or_else(|| Some(self.design.as_ref()?.scored.first()?.scores.guessing));
         let images = any.and_then(|trained| trained.effective_images);
@@ -166,6 +162,7 @@ impl Findings {
                 measured: found.is_some(),
                 scored: scored.is_some(),
                 score: own_scores.get(&format).copied(),
+                rank: ranks.get(&format).copied(),
                 beats_guessing: best.zip(guessing).map(|(best, guessing)| best.low > guessing),
                 top5_accuracy: top5.get(&format).copied(),
                 map: maps.get(&format).copied(),

@@ -29,6 +29,7 @@ fn candidate(format: &str, time_us: f64, bytes: f64, accuracy: f64) -> Candidate
         accuracy_predicted: None,
         scored: false,
         score: None,
+        rank: None,
         beats_guessing: None,
     }
 }

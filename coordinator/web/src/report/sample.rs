@@ -199,6 +199,7 @@ fn candidate(format: Format) -> Candidate {
         accuracy_predicted: Some(accuracy),
         scored: false,
         score: None,
+        rank: None,
         beats_guessing: None,
     }
 }
