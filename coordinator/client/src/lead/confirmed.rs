@@ -140,7 +140,8 @@ fn against_files(found: &Confirmation) -> String {
     } else {
         "the safest ordinary files found"
     };
-    let (own, theirs) = (found.format.speed, rival.speed);
+    let own = found.format.speed;
+    let theirs = rival.speed;
     let speed = if own.differs_from(&theirs) {
         compared(own.time_us, theirs.time_us, SPEED)
     } else {

@@ -144,7 +144,8 @@ impl<'a> Draft<'a> {
     pub(super) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
         // A design trains on few of its formats.
         let is_revised = self.build.design.as_ref().is_some_and(|design| design.is_revised);
-        if !format.has_table() && !is_revised && self.feasible.contains(&format) {
+        let is_in_space = || self.findings.access.contains_key(&format) || self.feasible.contains(&format);
+        if !format.has_table() && !is_revised && is_in_space() {
             return self.columns(format.family());
         }
         let task = ColumnsTask {

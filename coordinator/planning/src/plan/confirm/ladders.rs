@@ -15,7 +15,7 @@ use imgcalc_shared::task::{Codec, Encoding, Input};
 const ORDERING_IMAGES: u32 = 16;
 /// AVIF and WebP take several times as long to decode as formats and JPEG. They can be as fast only if decoding a format takes
 /// less than this share of its inference time.
-const DECODING_SHARE: f64 = 0.01;
+const DECODING_SHARE: f64 = 0.05;
 
 impl Confirming<'_, '_> {
     pub(super) fn bisect_formats(&mut self) -> Result<Searched, Lacking> {
