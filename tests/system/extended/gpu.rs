@@ -340,12 +340,12 @@ fn a_design_and_its_confirmation_run_on_a_gpu() {
         .with("method", "design")
         .with(
             "design",
-            table("sizes = [100]\nfactors = [40]\nsteps = 2\ncalibration = 8"),
+            table("sizes = [75]\nfactors = [40]\nsteps = 2\ncalibration = 8"),
         )
         .with("training.train_images", 48)
         .with("training.epochs", 4)
         .without("training.test_images")
-        .with("confirm", table("trainings = 1\nlose = '50%'"));
+        .with("confirm", table("trainings = 1\nlose = '50%'\navif = false"));
     Machine::new(&sandbox, "data", &[]).build(&spec);
     assert_done(
         &sandbox,
