@@ -87,7 +87,7 @@ def converted(net: HubNet, side_max: int) -> bytes:
 
     has_batch_norm = any(isinstance(part, torch.nn.BatchNorm2d) for part in net.module.modules())
     # Convolutions are faster with channels last, but a view of such a tensor may fail.
-    interleaves = has_batch_norm and not trace.in_training.graph.findAllNodes("aten::view")
+    interleaves = has_batch_norm and trace is not None and not trace.in_training.graph.findAllNodes("aten::view")
     script = torch.jit.script(Traced(trace, net.channels, sides, only_squares, interleaves))
     head = {id(parameter) for layer in net.head for parameter in layer.parameters()}
     names = [f"net.{name}" for name, parameter in passes.named_parameters() if id(parameter) in head]

@@ -45,6 +45,7 @@ pub(super) enum Answer {
 pub(super) type Pending = Box<dyn FnMut() -> Option<Result<Answer, LeaderError>>>;
 
 /// A request in the form that a node accepts.
+#[expect(clippy::large_enum_variant, reason = "nearly all inputs are requests")]
 pub(super) enum Input {
     Request(Request),
     Change(Change, Reply<()>),
