@@ -138,7 +138,7 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
         "--json",
     ];
     let with = |more: &[&str]| imgcalc(&[&levers, more].concat());
-    assert!(with(&[]).refused().contains("at least 268 test images"));
+    assert!(with(&[]).refused().contains("at least 361 test images"));
     assert!(
         with(&["--lose=40%", "--first-keep=8"])
             .refused()
