@@ -136,7 +136,7 @@ impl Args {
             base: base.url().into(),
             net: self.net.in_spec(),
             weights: None,
-            is_pretrained: false,
+            script_rate: None,
             epochs: self.epochs,
             lose: self.lose,
             goal: self.goal.goal(),

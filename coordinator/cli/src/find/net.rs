@@ -14,6 +14,9 @@ use std::path::Path;
 /// An accurate net that is fast on a CPU.
 const CHEAP: &str = "timm/mobilenetv4_conv_small.e2400_r224_in1k";
 
+/// The learning rate for a pretrained script that asks for no other.
+const SCRIPT_RATE: f64 = 0.001;
+
 /// The value of `--net`.
 #[derive(Clone, Debug)]
 pub(super) enum Named {
@@ -79,7 +82,9 @@ impl Named {
                     printable(source)
                 );
                 let facts = add_script(base, source, size)?;
-                recipe.is_pretrained = facts.pretrained.is_some();
+                recipe.script_rate = facts
+                    .pretrained
+                    .map(|_| facts.learning_rate.unwrap_or(SCRIPT_RATE));
                 return Ok((!facts.adapts).then_some(facts.channels));
             }
         };

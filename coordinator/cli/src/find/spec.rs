@@ -15,6 +15,10 @@ const SEARCHED_MAX: u32 = 2_000;
 /// The images of each candidate's own training, and the least for an average class.
 const TUNED: u32 = 1_536;
 const TUNED_PER_CLASS: u32 = 10;
+/// The learning rate for pretrained weights of a built-in net.
+const WEIGHTS_RATE: f64 = 0.002;
+/// A candidate's own training divides the rate by this. It is too short to recover from larger steps.
+const TUNING_DIVISOR: f64 = 20.0;
 
 /// What the user and the machine decide about the spec.
 pub(super) struct Recipe {
@@ -23,8 +27,8 @@ pub(super) struct Recipe {
     pub(super) net: Net,
     /// The name of pretrained weights in the base.
     pub(super) weights: Option<String>,
-    /// Whether the net is a script with pretrained weights of its own.
-    pub(super) is_pretrained: bool,
+    /// The learning rate of a script that has pretrained weights of its own.
+    pub(super) script_rate: Option<f64>,
     pub(super) epochs: Option<u32>,
     pub(super) lose: f64,
     pub(super) goal: Goal,
@@ -35,13 +39,19 @@ pub(super) struct Recipe {
 impl Recipe {
     pub(super) fn text(&self, dataset: &DatasetFacts) -> String {
         let (name, splits) = (&self.name, dataset.splits);
-        let (start, least) = match &self.weights {
-            Some(weights) => (
-                format!("start = {{ weights = \"{weights}\" }}\nlearning_rate = 0.002"),
+        let rates = |rate: f64| {
+            format!(
+                "learning_rate = {rate:e}\nlearning_rate_transfer = {:.1e}",
+                rate / TUNING_DIVISOR
+            )
+        };
+        let (start, least) = match (&self.weights, self.script_rate) {
+            (Some(weights), _) => (
+                format!("start = {{ weights = \"{weights}\" }}\n{}", rates(WEIGHTS_RATE)),
                 4,
             ),
-            None if self.is_pretrained => ("preset = \"fine-tuning\"".into(), 4),
-            None => ("preset = \"small-images\"".into(), 20),
+            (None, Some(rate)) => (format!("preset = \"fine-tuning\"\n{}", rates(rate)), 4),
+            (None, None) => ("preset = \"small-images\"".into(), 20),
         };
         let epochs = self
             .epochs
