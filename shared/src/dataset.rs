@@ -28,6 +28,11 @@ pub const SIDE_MAX: u32 = 4096;
 /// Maximum number of classes. Labels are 16 bits wide.
 pub const CLASSES_MAX: usize = 65_535;
 
+/// See [`Manifest::originals`].
+pub const ORIGINALS_PER_OBJECT: u32 = 16;
+/// The only class of a dataset without labels.
+pub const UNLABELLED: &str = "unlabelled";
+
 const WHAT: &str = "imgcalc-manifest";
 const VERSION: u32 = 1;
 /// Part of every dataset's digest. It stays the same when [`VERSION`] rises, so that datasets keep their identity.
@@ -91,6 +96,9 @@ pub struct Manifest {
     /// The original JPEG files of the first validation images, which the JPEG baseline reads and decodes.
     /// `None` if the source was not JPEG.
     pub jpeg_files: Option<ObjectRef>,
+    /// The source's files of all images, [`ORIGINALS_PER_OBJECT`] in each object. Empty unless they were kept for a model.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub originals: Vec<ObjectRef>,
     /// The names of the images in the source; not part of the digest. Release af1066c7 did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<ObjectRef>,
@@ -160,7 +168,7 @@ impl Splits {
 
 impl Manifest {
     /// Computes the digest from the contents: classes, size, fit, channels, splits, row group size and the digests
-    /// of pixels, labels and annotations. The name, the keys, the skipped images and the notes are not part of it.
+    /// of pixels, labels, originals and annotations. The name, the keys, the skipped images and the notes are not part of it.
     pub fn computed_digest(&self) -> Digest {
         let images: Vec<Digest> = self.images.iter().map(|object| object.digest).collect();
         let digest = Digest::of_value(&(
@@ -179,6 +187,10 @@ impl Manifest {
         } else {
             Digest::of_value(&(digest, self.fit))
         };
+        let digest = self
+            .originals
+            .iter()
+            .fold(digest, |digest, files| Digest::of_value(&(digest, files.digest)));
         let annotations = self.annotations.as_ref();
         annotations.map_or(digest, |more| Digest::of_value(&(digest, more.object.digest)))
     }
@@ -221,6 +233,10 @@ impl Manifest {
         ensure(
             groups == self.images.len() as u64,
             "the row groups do not cover the images",
+        )?;
+        ensure(
+            [0, total.div_ceil(ORIGINALS_PER_OBJECT.into())].contains(&(self.originals.len() as u64)),
+            "the original files do not cover the images",
         )?;
         ensure(
             self.labels.bytes == 2 * total,

@@ -1,12 +1,17 @@
 //! How an image of any size becomes one of a dataset's size. An import, a host and every encoder use [`Fit::placement`], so a
 //! net is served what it was trained on.
 
+mod resize;
+
+pub use resize::{Filter, Frame, Resize, Steps};
+
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// What happens to an image whose proportions differ from the dataset's. One that has the dataset's size is never changed.
+/// What happens to an image whose proportions differ from the dataset's. One that has the dataset's size is changed only by
+/// [`Fit::Model`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Fit {
@@ -19,6 +24,8 @@ pub enum Fit {
     Pad,
     /// The whole image is stretched to this size, and is centred on black. IDX images get their border in this way.
     Inset(Size),
+    /// What a model's own library does. Its frame is fixed.
+    Model(Resize),
 }
 
 /// A part of an image, in pixels.
@@ -50,6 +57,7 @@ impl Fit {
     /// Where an image of the size `from` goes in one of the size `to`.
     pub fn placement(self, from: Size, to: Size) -> Placement {
         let (used, filled) = match self {
+            Fit::Model(resize) => return resize.placement(from, to),
             _ if from == to => (from, to),
             Fit::Stretch => (from, to),
             Fit::Crop => (largest(to, from), to),
@@ -67,7 +75,7 @@ impl Fit {
 
     /// Whether an image of this size gives the same result as if it were stretched.
     pub fn is_whole(self, from: Size, to: Size) -> bool {
-        self.placement(from, to) == Fit::Stretch.placement(from, to)
+        !matches!(self, Fit::Model(_)) && self.placement(from, to) == Fit::Stretch.placement(from, to)
     }
 }
 
@@ -98,6 +106,7 @@ impl fmt::Display for Fit {
             Fit::Stretch => f.write_str("stretch"),
             Fit::Crop => f.write_str("crop"),
             Fit::Pad => f.write_str("pad"),
+            Fit::Model(resize) => resize.fmt(f),
             Fit::Inset(Size { height, width }) => write!(f, "inset-{height}x{width}"),
         }
     }
@@ -117,6 +126,11 @@ impl FromStr for Fit {
             "stretch" => Ok(Fit::Stretch),
             "crop" => Ok(Fit::Crop),
             "pad" => Ok(Fit::Pad),
+            _ if let Ok(resize) = text.parse::<Resize>()
+                && resize.frame.is_fixed() =>
+            {
+                Ok(Fit::Model(resize))
+            }
             _ => inset().ok_or_else(|| {
                 let text: String = text.chars().take(40).collect();
                 format!("{text:?} is not a fit; use stretch, crop, pad or inset-HEIGHTxWIDTH")

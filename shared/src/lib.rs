@@ -28,6 +28,8 @@ pub mod training;
 
 pub mod net;
 
+pub mod model;
+
 pub mod profile;
 
 pub mod task;

@@ -11,6 +11,8 @@
 //!
 //! The body is an ONNX file of its own until the package is put together, so that PyTorch can export it and ONNX Runtime can
 //! quantise it. Its `pictures` are whatever the net reads, which may be standardised coefficients.
+//!
+//! The package of a model is the user's own file with that entry appended. A host decodes and preprocesses the images for it.
 
 mod detector;
 mod graph;
@@ -27,7 +29,8 @@ pub use seal::BadPackage;
 use crate::dataset::{SIDE_MAX, Truth};
 use crate::digest::Digest;
 use crate::fit::Fit;
-use crate::format::{Format, Size};
+use crate::format::{BlockShape, Format, Size};
+use crate::model::{Kind, Model};
 use crate::net::Layer;
 use crate::space::feasibility;
 use crate::task::TaskId;
@@ -68,6 +71,9 @@ pub struct Package {
     /// What its graph reads, computes with and returns.
     #[serde(default, skip_serializing_if = "Variant::is_default")]
     pub variant: Variant,
+    /// How to run the file, if it is a user's model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<Model>,
 }
 
 /// The ways in which the graphs of packages differ.
@@ -189,6 +195,13 @@ impl Package {
         }
     }
 
+    /// Whether its net gives a vector for each image.
+    pub fn embeds(&self) -> bool {
+        self.model
+            .as_ref()
+            .is_some_and(|model| model.kind == Kind::Embedder)
+    }
+
     /// Returns an error with the reason if no net can match this description.
     pub fn check(&self) -> Result<(), String> {
         let (sides, Size { height, width }) = (1..=SIDE_MAX, self.size);
@@ -199,6 +212,15 @@ impl Package {
             ));
         }
         feasibility(self.format.family(), self.size).map_err(|error| error.to_string())?;
+        if let Some(model) = &self.model {
+            model.check()?;
+            if self.first.is_some()
+                || self.format.family().shape != BlockShape::Square
+                || self.channels != model.channels
+            {
+                return Err("its format does not suit its model".into());
+            }
+        }
         match &self.first {
             Some(_) if self.variant.finds != Truth::Classes => {
                 Err("a detector cannot have a first net".into())
@@ -230,6 +252,11 @@ impl Package {
         heads: Option<&DetectorHeads>,
     ) -> Result<Vec<u8>, String> {
         Ok(seal::file(self, net::graph(self, input, body, heads)?))
+    }
+
+    /// The package of a model, from its file.
+    pub fn around(&self, model: &[u8]) -> Vec<u8> {
+        seal::appended(self, model)
     }
 
     /// A file with this description and the graph of another package.
@@ -272,6 +299,7 @@ mod tests {
             }),
             codebook: Some(Hex(vec![0, 15, 255])),
             fit: Default::default(),
+            model: None,
             variant: Default::default(),
         }
     }

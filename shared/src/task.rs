@@ -18,6 +18,7 @@ mod files;
 mod guess;
 mod input;
 mod kind;
+mod model;
 mod nets;
 mod profile;
 mod storage;
@@ -35,6 +36,7 @@ pub use failure::{Failure, FailureClass};
 pub use files::{BadFiles, Codec, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};
+pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
 pub use storage::{ImageBytes, SizesTask, Storage};
@@ -85,6 +87,8 @@ pub enum Task {
     Score(ScoreTask),
     /// Learn a table with a shared net.
     Table(TableTask),
+    /// Run a model on original files and on stored ones.
+    Model(ModelTask),
 }
 
 /// The outcome of a task. It holds only facts and object keys: the data itself stays in the base.
@@ -125,7 +129,7 @@ pub enum Outcome {
         /// One row per storage, in the order given in the task.
         rows: Vec<ImageBytes>,
     },
-    /// Outcome of [`Task::ProfileAlternating`].
+    /// Outcome of [`Task::ProfileAlternating`] and [`ModelStep::Time`].
     ProfileAlternating {
         /// One row per storage, in the order given in the task, with its time per image in each round.
         rows: Vec<Vec<InferenceTime>>,
@@ -137,6 +141,10 @@ pub enum Outcome {
         /// The table that was learned.
         table: Table,
     },
+    /// Outcome of [`ModelStep::Probe`].
+    Probed(Probed),
+    /// Outcome of [`ModelStep::Compare`].
+    Compared(Compared),
 }
 
 impl Task {
@@ -156,6 +164,7 @@ impl Task {
             Task::ProfileAlternating(task) => task,
             Task::Score(task) => task,
             Task::Table(task) => task,
+            Task::Model(task) => task,
         }
     }
 
@@ -176,6 +185,7 @@ impl Task {
             Task::ProfileAlternating(_) => "profile_alternating",
             Task::Score(_) => "score",
             Task::Table(_) => "table",
+            Task::Model(_) => "model",
         }
     }
 
@@ -205,6 +215,7 @@ impl Task {
             | Task::Sizes(_)
             | Task::Score(_)
             | Task::Table(_)
+            | Task::Model(_)
             | Task::ProfileAlternating(_) => false,
         }
     }
@@ -218,6 +229,7 @@ impl Task {
             Task::Evaluate(task) => is_revised(task.input) || task.groups.is_some(),
             Task::Score(task) => is_revised(task.input) || task.counts_scored_images,
             Task::Table(task) => task.steps == 0,
+            Task::Model(_) => true,
             Task::Sizes(SizesTask { storages, .. })
             | Task::ProfileAlternating(AlternatingTask { storages, .. }) => {
                 storages.iter().any(|storage| is_revised(storage.input()))
@@ -324,6 +336,8 @@ impl Outcome {
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
             | Outcome::Score(_)
+            | Outcome::Probed(_)
+            | Outcome::Compared(_)
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => Vec::new(),
         }
@@ -344,6 +358,8 @@ impl Outcome {
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
             | Outcome::Score(_)
+            | Outcome::Probed(_)
+            | Outcome::Compared(_)
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => 0,
         }

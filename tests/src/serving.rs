@@ -61,6 +61,7 @@ pub fn package(
         task: TaskId(Digest::of(b"task")),
         codebook: None,
         fit: Default::default(),
+        model: None,
         variant: Default::default(),
         first: first.map(|(model, keep, threshold)| First {
             model: model.into(),

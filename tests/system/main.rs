@@ -15,6 +15,7 @@ mod hub_nets;
 mod kills;
 mod main_job;
 mod migrate;
+mod models;
 mod net_search;
 mod object_store;
 mod odd_images;

@@ -41,13 +41,15 @@ const ARROWS: [(&str, &str); 20] = [
 ];
 
 /// Additional dependencies that only the tests and benchmarks of a crate may use.
-const TEST_ARROWS: [(&str, &str); 8] = [
+const TEST_ARROWS: [(&str, &str); 10] = [
     ("coordinator", "bench"),
     ("coordinator/client", "bench"),
     ("coordinator/planning", "bench"),
     ("shared/codec", "bench"),
     ("tests", "bench"),
+    ("tests", "client"),
     ("tests", "data"),
+    ("tests", "host"),
     ("worker", "bench"),
     ("worker/engine", "planning"),
 ];

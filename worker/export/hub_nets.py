@@ -6,10 +6,13 @@ No code from the model's repository is run.
 import dataclasses
 import inspect
 import json
+import re
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import preprocessing
 import torch
 from net_sources import IMAGENET, Normalisation, Refused
 
@@ -29,16 +32,30 @@ class HubNet:
     side: int
     #: The side of a transformer's patches; otherwise 1.
     patch: int
+    #: The classes that its head was trained for, if it names them.
+    classes: list[str] = dataclasses.field(default_factory=list)
 
 
 def load(model: str) -> HubNet:
     """`model` is a folder, OWNER/NAME or OWNER/NAME@REVISION."""
+    config = config_of(model)
+    net = from_timm(model) if "architecture" in config else from_transformers(model)
+    return dataclasses.replace(net, classes=class_names(config))
+
+
+def config_of(model: str) -> dict[str, Any]:
     config = settings(model, "config.json")
-    if "architecture" in config:
-        return from_timm(model)
-    if "model_type" in config:
-        return from_transformers(model)
-    raise Refused("it has no config.json of timm or transformers")
+    if "architecture" not in config and "model_type" not in config:
+        raise Refused("it has no config.json of timm or transformers")
+    return config
+
+
+def class_names(config: dict[str, Any]) -> list[str]:
+    """Empty if the model has none, or only those that transformers makes up."""
+    names = config.get("id2label") or config.get("label_names") or config.get("pretrained_cfg", {}).get("label_names") or []
+    if isinstance(names, dict):
+        names = [names.get(str(number), number) for number in range(len(names))]
+    return [] if all(re.fullmatch(r"LABEL_\d+", str(name)) for name in names) else [str(name) for name in names]
 
 
 def located(model: str) -> tuple[str, str | None]:
@@ -96,13 +113,30 @@ def from_timm(model: str) -> HubNet:
     )
 
 
-def from_transformers(model: str) -> HubNet:
+def for_transformers(model: str) -> tuple[str, dict[str, Any]]:
+    """The arguments of every `from_pretrained`."""
     import transformers
 
     transformers.logging.set_verbosity_error()
     transformers.logging.disable_progress_bar()
     name, revision = located(model)
-    source = {"revision": revision, "trust_remote_code": False}
+    return name, {"revision": revision, "trust_remote_code": False}
+
+
+def processor_of(model: str) -> preprocessing.Preprocessing | None:
+    """None if the model was saved without an image processor."""
+    import transformers
+
+    if not (settings(model, "preprocessor_config.json") or settings(model, "processor_config.json").get("image_processor")):
+        return None
+    name, source = for_transformers(model)
+    return preprocessing.of_processor(transformers.AutoImageProcessor.from_pretrained(name, **source))
+
+
+def from_transformers(model: str) -> HubNet:
+    import transformers
+
+    name, source = for_transformers(model)
     config = transformers.AutoConfig.from_pretrained(name, **source)
     vision = getattr(config, "vision_config", config)
     has_classifier = type(config) in transformers.MODEL_FOR_IMAGE_CLASSIFICATION_MAPPING
@@ -137,20 +171,26 @@ def from_transformers(model: str) -> HubNet:
         module,
         logits,
         head=[part for name, part in module.named_modules() if "classifier" in name and isinstance(part, torch.nn.Linear)],
-        normalisation=normalisation_of(settings(model, "preprocessor_config.json")),
+        normalisation=normalisation_of(model, config),
         channels=channels,
         side=side,
         patch=side_of(getattr(vision, "patch_size", 1)),
     )
 
 
-def normalisation_of(processor: dict[str, Any]) -> Normalisation:
-    if processor.get("do_flip_channel_order") or processor.get("do_flip_channels"):
+def normalisation_of(model: str, config: Any) -> Normalisation:
+    import transformers
+
+    found = processor_of(model)
+    backends = None if found else transformers.IMAGE_PROCESSOR_MAPPING.get(type(config), None)
+    usual = preprocessing.of_processor(next(filter(None, backends.values()))()) if backends else found
+    colours = usual.colours() if usual else {"mean": IMAGENET.mean, "std": IMAGENET.std, "bgr": False}
+    if not found:
+        guess = f"mean {colours['mean']} and std {colours['std']}"
+        print(f"warning: the model has no image processor; {guess} are assumed unless you give --mean and --std", file=sys.stderr)
+    if colours["bgr"]:
         raise Refused("it expects its colours in the order blue, green, red; use timm's version of this net")
-    if processor.get("do_normalize") is False:
-        return Normalisation([0.0], [1.0])
-    given = [processor.get("image_mean", IMAGENET.mean), processor.get("image_std", IMAGENET.std)]
-    return Normalisation(*(colours if isinstance(colours, list) else [colours] for colours in given))
+    return Normalisation(colours["mean"], colours["std"])
 
 
 def side_of(size: int | list[int] | tuple[int, ...]) -> int:

@@ -26,6 +26,24 @@ def convert(model: str, side_max: str) -> bytes:
     return traced_net.converted(hub_nets.load(model), int(side_max))
 
 
+def as_onnx(model: str) -> bytes:
+    import unchanged
+
+    return unchanged.converted(model)
+
+
+def describe(folder: str) -> bytes:
+    import unchanged
+
+    return unchanged.entry(unchanged.described(folder))
+
+
+def inline(file: str) -> bytes:
+    import onnx
+
+    return bytes(onnx.load(file).SerializeToString())
+
+
 def export(*shape: str) -> bytes:
     import safetensors.torch
     import to_onnx
@@ -60,9 +78,9 @@ def main(verb: str, *arguments: str) -> None:
     # The libraries warn of what the results are then checked for.
     warnings.simplefilter("ignore")
     logging.disable(logging.WARNING)
-    verbs: dict[str, Callable[..., bytes]] = {"convert": convert, "export": export, "need": need, "quantise": quantise}
+    verbs: list[Callable[..., bytes]] = [as_onnx, convert, describe, export, inline, need, quantise]
     try:
-        (FOLDER / "result").write_bytes(verbs[verb](*arguments))
+        (FOLDER / "result").write_bytes({one.__name__: one for one in verbs}[verb](*arguments))
     except ModuleNotFoundError as missing:
         advice = "install imgcalc with the extra `nets`, or set IMGCALC_PYTHON to a Python that has it"
         (FOLDER / "error").write_text(f"{sys.executable} lacks the package {missing.name}; {advice}", "utf-8")

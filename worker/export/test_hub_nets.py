@@ -106,6 +106,17 @@ class Conversion(unittest.TestCase):
         exported = to_onnx.exported(file.read_bytes(), {}, list(pictures.shape[1:]))
         np.testing.assert_allclose(run(exported, pictures), script(pictures).detach(), atol=1e-5)
 
+    def test_the_normalisation_is_what_the_library_really_does(self):
+        path = Path(write(self.folder, "vit"))
+        (path / "preprocessor_config.json").unlink()
+        self.assertEqual(hub_nets.load(str(path)).normalisation, hub_nets.Normalisation([0.5] * 3, [0.5] * 3))
+        nested = {"image_processor": transformers.SiglipImageProcessor(image_mean=[0.25] * 3).to_dict()}
+        (path / "processor_config.json").write_text(json.dumps(nested))
+        self.assertEqual(hub_nets.load(str(path)).normalisation.mean, [0.25] * 3)
+        (path / "processor_config.json").unlink()
+        transformers.EfficientNetImageProcessor(image_std=[0.5] * 3, include_top=True).save_pretrained(path)
+        self.assertEqual(hub_nets.load(str(path)).normalisation.std, [0.25] * 3)
+
     def test_other_models_and_folders_are_refused(self):
         self.assertRaisesRegex(Refused, "'bert' is neither", hub_nets.load, write(self.folder, "bert"))
         self.assertRaisesRegex(Refused, "no config.json", hub_nets.load, self.folder)

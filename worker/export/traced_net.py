@@ -5,6 +5,7 @@ Few of these nets can be scripted, so they are traced: once in training and once
 sizes, and refuses those at which the two differ.
 """
 
+import json
 import sys
 from collections.abc import Iterable
 
@@ -94,6 +95,9 @@ def converted(net: HubNet, side_max: int) -> bytes:
     script.define(f"def imgcalc_export(self) -> int:\n    return {VERSION}\n")
     if names and net.channels == 3:
         script.define(f"def imgcalc_head(self) -> str:\n    return {' '.join(names)!r}\n")
+        if net.classes:
+            # Hexadecimal digits keep a name from being read as code.
+            script.define(f"def imgcalc_classes(self) -> str:\n    return {json.dumps(net.classes).encode().hex()!r}\n")
     if not has_batch_norm:
         is_scaled = any(type(part).__name__.endswith("LayerScale") for part in net.module.modules())
         rate = GENTLEST_LEARNING_RATE if is_scaled else GENTLE_LEARNING_RATE

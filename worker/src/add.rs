@@ -1,6 +1,7 @@
-//! Checks a net or weights with libtorch and adds them to a base. `imgcalc nets add` and `imgcalc weights
+//! Checks a net, a model or weights, and adds them to a base. `imgcalc nets add` and `imgcalc weights
 //! add` start this program to do so; it prints its findings to stdout as JSON.
 
+pub mod model;
 pub mod net;
 mod sides;
 pub mod weights;

@@ -204,6 +204,9 @@ enum Verb {
     /// Check a net and add it to a base; started by `imgcalc nets add`.
     #[command(hide = true)]
     AddNet(add::net::Args),
+    /// Check a model and add it to a base; started by `imgcalc find` and `imgcalc nets add`.
+    #[command(hide = true)]
+    AddModel(add::model::Args),
     /// Check weights and add them to a base; started by `imgcalc weights add`.
     #[command(hide = true)]
     AddWeights(add::weights::Args),
@@ -308,6 +311,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             }
         }
         Some(Verb::AddNet(args)) => answer(&add::net::add(&args)?),
+        Some(Verb::AddModel(args)) => answer(&add::model::add(&args)?),
         Some(Verb::CanPackage(needs)) => answer(&package::check(&needs)?),
         Some(Verb::Package(args)) => {
             // If `imgcalc deploy` is killed, nobody takes the package.

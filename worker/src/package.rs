@@ -10,7 +10,7 @@ use anyhow::Context;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
 use imgcalc_data::{Base, dataset};
-use imgcalc_host::runtime::{Device, Runtime};
+use imgcalc_host::runtime::Runtime;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order};
@@ -56,10 +56,7 @@ pub fn check(needs: &Needs) -> anyhow::Result<()> {
 }
 
 fn runtime() -> anyhow::Result<Runtime> {
-    let library = std::env::var_os("ORT_DYLIB_PATH").map(PathBuf::from);
-    let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let runtime = Runtime::load(library.as_deref(), Device::Cpu, cores).ok();
-    runtime.context("ONNX Runtime cannot be loaded; install imgcalc with the extra `host`, or set ORT_DYLIB_PATH to its library")
+    crate::onnx_runtime::load(false, std::thread::available_parallelism().map_or(1, usize::from))
 }
 
 pub fn write(args: &Args) -> anyhow::Result<Delivery> {

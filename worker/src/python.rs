@@ -12,14 +12,16 @@ macro_rules! sources {
     ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../export/", $name)))),*] };
 }
 
-const SOURCES: [(&str, &[u8]); 7] = sources!(
+const SOURCES: [(&str, &[u8]); 9] = sources!(
     "export_net.py",
     "hub_nets.py",
     "net_sources.py",
+    "preprocessing.py",
     "quantise.py",
     "run.py",
     "to_onnx.py",
-    "traced_net.py"
+    "traced_net.py",
+    "unchanged.py"
 );
 
 /// A TorchScript file of a model on the Hub or in a folder.
@@ -29,6 +31,21 @@ pub(crate) fn convert(model: &Path, side_max: u16) -> anyhow::Result<Vec<u8>> {
         &[model.as_os_str(), side_max.to_string().as_ref()],
         &[],
     )
+}
+
+/// An ONNX file of a model on the Hub or in a folder. Its metadata says what the model's files say.
+pub(crate) fn as_onnx(model: &Path) -> anyhow::Result<Vec<u8>> {
+    run("as_onnx", &[model], &[])
+}
+
+/// That metadata alone, to be appended to an ONNX file.
+pub(crate) fn describe(folder: &Path) -> anyhow::Result<Vec<u8>> {
+    run("describe", &[folder], &[])
+}
+
+/// An ONNX file together with the weights that lie in other files.
+pub(crate) fn inline(file: &Path) -> anyhow::Result<Vec<u8>> {
+    run("inline", &[file], &[])
 }
 
 /// A script as the body of a package, with trained weights or else its own.

@@ -12,6 +12,7 @@ mod embed;
 pub(crate) mod evaluate;
 mod execute;
 pub(crate) mod files;
+mod model;
 mod proxies;
 mod sizes;
 mod steady;
@@ -22,10 +23,11 @@ mod train;
 
 use bytes::Bytes;
 use imgcalc_data::{Base, dataset};
-use imgcalc_engine::Feeds;
+use imgcalc_engine::{Definition, Feeds};
 use imgcalc_shared::dataset::{Manifest, ObjectRef, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Task, TaskId, TrainTask};
+use imgcalc_shared::training::Net;
 use std::sync::Arc;
 use std::time::Duration;
 use steady::Steady;
@@ -47,6 +49,8 @@ pub struct Context {
     images: train::ImageCache,
     steady: Steady,
     window_bytes: u64,
+    /// The model of the most recent task that had one.
+    model: Option<model::Loaded>,
 }
 
 impl Context {
@@ -62,6 +66,7 @@ impl Context {
             images: train::ImageCache::default(),
             steady: Steady::default(),
             window_bytes: train::WINDOW_BYTES,
+            model: None,
         }
     }
 
@@ -85,6 +90,15 @@ impl Context {
 
     pub fn base(&self) -> &Base {
         &self.base
+    }
+
+    /// A net for the classes of the most recent feeds.
+    fn definition(&self, net: &Net) -> Result<Definition, Failure> {
+        let classes = self
+            .dataset
+            .iter()
+            .flat_map(|(manifest, _)| manifest.classes.clone());
+        Ok(definition::of(&self.base, net)?.for_classes(classes.collect()))
     }
 
     /// Like [`Context::feeds`], with the task's mix.
@@ -197,6 +211,9 @@ fn run_once(
     observer: &mut dyn Observer,
 ) -> Result<Outcome, Failure> {
     let id = task.id();
+    if !matches!(task, Task::Model(_)) {
+        context.model = None;
+    }
     match task {
         Task::Columns(task) => columns::run(&context.base, task, observer),
         Task::ProfileAccess(task) => access::run(
@@ -225,6 +242,7 @@ fn run_once(
         Task::Evaluate(task) => evaluate::run(&context.base, task, attempt, observer),
         Task::Score(task) => design::score(&context.base, task, attempt, observer),
         Task::Table(task) => design::learn(&context.base, task, attempt, observer),
+        Task::Model(task) => model::run(task, context, observer),
         Task::Sizes(task) => sizes::run(&context.base, task, observer),
         Task::ProfileAlternating(task) => alternating::run(
             &context.base,

@@ -146,7 +146,8 @@ pub(super) async fn to_end(arguments: &Args, what: &str, target: &Target) -> any
         data_dir.0.display()
     );
     let dataset = &surroundings.dataset;
-    let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
+    let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure)
+        .filter(|_| build.model.is_none());
     let forecast = build
         .confirm
         .iter()

@@ -97,6 +97,11 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
         None => only_model(&mut client, &arguments.host).await?,
     };
     let mut net = Net::of(client, model).await?;
+    ensure!(
+        !net.package.embeds(),
+        "{0} gives vectors, not classes; post a file to /v2/models/{0}/classify to get one",
+        printable(&net.package.name)
+    );
     let mut all = Vec::new();
     for files in arguments.files.chunks(BATCH) {
         let read = |path: &PathBuf| {

@@ -12,7 +12,7 @@ use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_planning::confirm::Goal;
-use imgcalc_planning::confirm::result::Confirmation;
+use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::spec::{ConfirmSpec, Share};
 use imgcalc_program::note;
 use imgcalc_shared::format::Format;
@@ -132,17 +132,36 @@ pub(super) fn print(
             answer.missing.last().map_or("its confirmation", String::as_str)
         )
     })?;
+    let next = if confirmation.model.is_some() {
+        after_model(id, confirmation, target)
+    } else {
+        next(confirmation)
+    };
     let shown = Shown {
         build: id,
         confirmation,
         lead,
     };
-    output.print(&shown, |shown| {
-        output::sections([lead::text(&shown.lead), next(confirmation)])
-    })?;
+    output.print(&shown, |shown| output::sections([lead::text(&shown.lead), next]))?;
     let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())
+}
+
+/// What to do after the confirmation of a model. Ordinary files need no command.
+pub(super) fn after_model(id: &BuildId, found: &Confirmation, target: &Target) -> String {
+    let format = match (
+        found.winner,
+        found.best_guess.and_then(|guess| guess.name.format()),
+    ) {
+        (Winner::Format, _) => String::new(),
+        (Winner::Reference, Some(guess)) => format!(" --format {guess}"),
+        _ => return String::new(),
+    };
+    format!(
+        "Next, write the codebook, and package the model for `imgcalc host`:\n  imgcalc deploy {id}{format} {}",
+        target.flag()
+    )
 }
 
 impl Args {

@@ -2,6 +2,7 @@
 
 mod first;
 mod levers;
+mod model;
 mod net;
 mod shown;
 
@@ -81,6 +82,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let mut source = target.source().await?;
     let id = source.find(Some(&arguments.build)).await?;
     let before = source.view(&id).await?;
+    if let Some(setup) = &before.build.model {
+        return block_in_place(|| model::deploy(&arguments, &before, setup));
+    }
     let (format, confirmation) = arguments.choose(&before)?;
     let build = &before.build;
     let manifest = block_in_place(|| {
@@ -258,6 +262,7 @@ impl Args {
             first: None,
             codebook: None,
             fit: manifest.fit,
+            model: None,
             variant: Variant {
                 finds: trained.net.truth(),
                 precision: Precision::Float32,
@@ -292,7 +297,11 @@ fn publish(
         (package.accuracy, package.images) = (standard.accuracy(answers), standard.images.total());
     }
     let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
-    local_files::write_keeping(out, &bytes)?;
+    write(package, &bytes, out)
+}
+
+fn write(mut package: Package, bytes: &[u8], out: &Path) -> anyhow::Result<File> {
+    local_files::write_keeping(out, bytes)?;
     let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
     if let Some((beside, codebook)) = beside.as_ref().zip(package.codebook.take()) {
         local_files::write_keeping(beside, &codebook.0)?;

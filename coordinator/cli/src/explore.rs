@@ -9,6 +9,7 @@ use imgcalc_client::limits::{LimitArgs, why_none_fits};
 use imgcalc_client::table::costs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
+use imgcalc_planning::confirm::model::{Effect, ModelFindings, SCREENED_IMAGES};
 use imgcalc_planning::explore::{Answer, BucketFacts, Candidate, Query};
 use imgcalc_program::{note, printable};
 
@@ -40,6 +41,13 @@ pub(super) struct Args {
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let view = target.view(arguments.build.as_deref()).await?;
     let (id, answer) = (&view.id, view.plan().answer(&view.build));
+    if let Some(model) = answer
+        .confirmation
+        .as_ref()
+        .and_then(|found| found.model.as_ref())
+    {
+        return of_model(&arguments, &answer, model);
+    }
     anyhow::ensure!(
         !answer.candidates.is_empty(),
         "build {id} has no profile yet; `imgcalc status {id}` shows its progress"
@@ -125,6 +133,57 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             predicted.format
         );
     }
+    Ok(())
+}
+
+/// Lists what a model's searches have run, or with `--all` what was screened, the smallest first.
+fn of_model(arguments: &Args, answer: &Answer, model: &ModelFindings) -> anyhow::Result<()> {
+    let query = arguments.limits.query(answer).ok().filter(|query| {
+        *query
+            == Query {
+                bytes: query.bytes,
+                ..Query::default()
+            }
+            && !arguments.buckets
+            && !arguments.baselines
+    });
+    let Some(query) = query else {
+        bail!(
+            "build {} tests a model, so only --space, --all and --limit apply",
+            answer.build
+        )
+    };
+    let mut found = if arguments.all {
+        &model.screened
+    } else {
+        &model.searched
+    }
+    .clone();
+    found.retain(|one| query.bytes.is_none_or(|most| one.bytes <= most));
+    found.sort_by(|a, b| a.bytes.total_cmp(&b.bytes));
+    found.truncate(arguments.limit.unwrap_or(usize::MAX));
+    let row = |one: &Effect| {
+        [
+            one.name.to_string(),
+            format!("{:.0}", one.bytes),
+            format!("{:.4}", one.distance),
+            percent(Some(one.changed)),
+            percent(Some(one.loss)),
+        ]
+    };
+    arguments.output.print(&found, |found| {
+        output::table(
+            "stored as | >bytes | >distance | >changed | >loss",
+            found.iter().map(row),
+        )
+    })?;
+    note!(
+        "estimates from {} images; `imgcalc status {}` shows what was confirmed",
+        model
+            .choice_images
+            .min(if arguments.all { SCREENED_IMAGES } else { u32::MAX }),
+        answer.build
+    );
     Ok(())
 }
 

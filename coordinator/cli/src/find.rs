@@ -1,7 +1,8 @@
-//! `imgcalc find`: from a folder of images to a confirmed recommendation. It imports the images, writes a spec for a design,
+//! `imgcalc find`: from a folder of images to a confirmed recommendation. It imports the images, writes a spec for a design or a model,
 //! and builds that. Every step continues or is cheap when it is run again.
 
 mod duration;
+mod model;
 mod net;
 mod spec;
 
@@ -9,6 +10,7 @@ use super::build;
 use super::confirm::{self, Cost};
 use super::data::import;
 use super::data::source::SourceArgs;
+use super::model::ModelArgs;
 use super::output::Output;
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
@@ -42,18 +44,23 @@ const PATIENCE: f64 = 3600.0;
 pub(super) struct Args {
     #[command(flatten)]
     images: SourceArgs,
-    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224].
+    /// Test this model as it is, without training or labels: an ONNX file, a name on the Hugging Face Hub, or a folder of timm or transformers.
+    #[arg(long, conflicts_with_all = ["net", "weights", "epochs", "fit"])]
+    model: Option<PathBuf>,
+    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224;
+    /// with --model, the model's].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     size: Option<Size>,
     /// Use at most this many images from each of the source's splits [default: 10,000, or 20 a class if that is more; twice as many
-    /// if the source has no test images].
+    /// if the source has no test images; with --model, 5,000 in all].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
     /// The net: a name from `imgcalc nets`; a model on the Hugging Face Hub such as timm/mobilenetv4_conv_small.e2400_r224_in1k, or
     /// its folder; or JSON with the fields that a net has in a spec.
     #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = Named::parse)]
     net: Named,
-    /// Maximum loss of accuracy against your images; 1% is one percentage point.
+    /// Maximum loss of accuracy against your images; 1% is one percentage point. For a model without labels, the share of
+    /// its answers that may change.
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE", default_value = "1%")]
     lose: f64,
     /// The cost to minimise.
@@ -71,7 +78,7 @@ pub(super) struct Args {
     /// Base for the dataset and the nets: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
     #[arg(long)]
     base: Option<String>,
-    /// Number of local workers [default: one with a GPU; otherwise two].
+    /// Number of local workers [default: one with a GPU; otherwise two; with --model, up to four].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: Option<u16>,
     /// Import the images and write the spec, but do not build it.
@@ -79,11 +86,18 @@ pub(super) struct Args {
     spec_only: bool,
     #[command(flatten)]
     output: Output,
+    #[command(flatten)]
+    running: ModelArgs,
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let target = &target.here();
-    let (spec, is_sample) = block_in_place(|| arguments.prepare(&target.data_dir.0))?;
+    let (spec, is_sample) = block_in_place(|| match &arguments.model {
+        Some(place) => arguments
+            .prepare_for_model(place, &target.data_dir.0)
+            .map(|spec| (spec, true)),
+        None => arguments.prepare(&target.data_dir.0),
+    })?;
     if arguments.spec_only {
         return super::output::line(printable_path(&spec));
     }
@@ -121,12 +135,16 @@ impl Args {
     /// Returns the spec, and whether the dataset is only a sample of the source.
     fn prepare(&self, data_dir: &Path) -> anyhow::Result<(PathBuf, bool)> {
         let name = self.name()?;
-        let base = self
-            .base
-            .clone()
-            .unwrap_or_else(|| data_dir.join("base").display().to_string());
-        let base = Base::open(&base)?;
+        ensure!(
+            self.running == ModelArgs::default(),
+            "options such as --resize, --mean and --kind describe a model; name it with --model"
+        );
+        let base = self.base(data_dir)?;
         let mut options = self.images.options(name.clone());
+        ensure!(
+            !options.labels.none,
+            "a net cannot be trained without labels; --model tests a trained one without them"
+        );
         let mut found = survey(&base, &options)?;
         options.limit = self.sample(&mut found);
         let size = self.size.unwrap_or_else(|| usual_size(found.size));
@@ -179,15 +197,19 @@ impl Args {
             has_avif: avif::is_available(),
             ..manifest.into()
         };
-        let spec = data_dir.join("specs").join(format!("{}.toml", recipe.name));
-        std::fs::create_dir_all(data_dir.join("specs"))
-            .with_context(|| format!("cannot create {}", printable_path(&spec)))?;
-        local_files::write_keeping(&spec, recipe.text(&facts).as_bytes())?;
-        note!(
-            "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
-            printable_path(&spec)
-        );
-        Ok((spec, options.limit.is_some()))
+        Ok((
+            save(data_dir, &recipe.name, &recipe.text(&facts))?,
+            options.limit.is_some(),
+        ))
+    }
+
+    fn base(&self, data_dir: &Path) -> anyhow::Result<Base> {
+        Ok(Base::open(
+            &self
+                .base
+                .clone()
+                .unwrap_or_else(|| data_dir.join("base").display().to_string()),
+        )?)
     }
 
     fn name(&self) -> anyhow::Result<String> {
@@ -237,6 +259,19 @@ impl Args {
         let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });
         Ok((workers, (2 * cores / workers).clamp(1, cores)))
     }
+}
+
+/// Writes a spec to the data directory, and returns its path.
+fn save(data_dir: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
+    let spec = data_dir.join("specs").join(format!("{name}.toml"));
+    std::fs::create_dir_all(data_dir.join("specs"))
+        .with_context(|| format!("cannot create {}", printable_path(&spec)))?;
+    local_files::write_keeping(&spec, text.as_bytes())?;
+    note!(
+        "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
+        printable_path(&spec)
+    );
+    Ok(spec)
 }
 
 /// About what the import of a source will give.

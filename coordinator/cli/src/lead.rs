@@ -14,7 +14,12 @@ pub(super) fn text(lead: &Lead) -> String {
         return format!("{top}\n{}", lead.notes.join("\n"));
     }
     let table = output::table(&lead.heads.join(" | "), &lead.rows);
-    output::sections([top, table.trim_fmt(), lead.notes.join("\n")])
+    output::sections([
+        top,
+        table.trim_fmt(),
+        lead.notes.join("\n"),
+        lead.code.trim_end().into(),
+    ])
 }
 
 /// Empty until a format has an accuracy.

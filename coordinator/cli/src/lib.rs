@@ -28,6 +28,7 @@ mod logs;
 mod ls;
 mod maintain;
 mod migrate;
+mod model;
 mod named;
 mod net_search;
 mod nets;
@@ -78,7 +79,7 @@ enum Verb {
     /// Find the cheapest way to store a folder of images for a classifier: import, design a format, and confirm it.
     ///
     /// It says beforehand how long that will take. Run the same command again to continue after an interruption.
-    Find(find::Args),
+    Find(Box<find::Args>),
     /// Run a whole build on this machine, or continue one.
     Build(build::Args),
     /// Run one coordinator of a group.
@@ -203,7 +204,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         // or valid credentials.
         let target = || Target::of(cli.target);
         match cli.verb {
-            Verb::Find(arguments) => find::run(arguments, &target()?).await,
+            Verb::Find(arguments) => find::run(*arguments, &target()?).await,
             Verb::Build(arguments) => build::run(arguments, &target()?).await,
             Verb::Coordinator(arguments) => coordinator::run(arguments, &target()?).await,
             Verb::Submit(arguments) => submit::run(arguments, &target()?).await,

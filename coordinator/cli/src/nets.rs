@@ -1,5 +1,6 @@
 //! `imgcalc nets`: lists the available nets and their cost. `nets add` adds a net to a base.
 
+use super::model::ModelArgs;
 use super::named::{self, Named};
 use super::output::{self, Output};
 use super::worker_program;
@@ -10,8 +11,9 @@ use imgcalc_client::units::parse_size;
 use imgcalc_data::Base;
 use imgcalc_program::note;
 use imgcalc_shared::format::Size;
+use imgcalc_shared::model::ModelFacts;
 use imgcalc_shared::net::{self, SCRIPT_SIDE_MAX, ScriptFacts};
-use imgcalc_shared::training::{InputShape, Net};
+use imgcalc_shared::training::{InputShape, Net, Normalisation};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -41,7 +43,7 @@ pub(super) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Add a net to a base: from timm or transformers, or from a TorchScript file.
+    /// Add a net to a base: from timm or transformers, or from a TorchScript or ONNX file.
     Add(AddArgs),
 }
 
@@ -66,7 +68,7 @@ struct ListArgs {
 #[derive(Debug, clap::Args)]
 struct AddArgs {
     /// A model on the Hugging Face Hub, such as timm/convnext_tiny.fb_in1k or facebook/dinov2-small; a folder with the files of
-    /// such a model; or a TorchScript file written by export_net.py.
+    /// such a model; a TorchScript file written by export_net.py; or an ONNX file.
     #[arg(value_name = "NET")]
     file: PathBuf,
     /// Base to add the net to: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
@@ -85,6 +87,14 @@ struct AddArgs {
     /// Seconds to spend trying image sides; sides not tried by then are refused.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     seconds_max: u64,
+    /// Add it as a model, which is tested as it is and never trained. An ONNX file always is.
+    #[arg(long, conflicts_with_all = ["channels", "side_max", "seconds_max"])]
+    unchanged: bool,
+    /// Size of a model's input, HEIGHTxWIDTH or one number for both, if its file leaves that open.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    size: Option<Size>,
+    #[command(flatten)]
+    running: ModelArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -98,6 +108,8 @@ struct List {
     /// Nets in the base; absent without `--base`.
     #[serde(skip_serializing_if = "Option::is_none")]
     scripts: Option<Vec<Named<ScriptFacts>>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    models: Vec<Named<ModelFacts>>,
 }
 
 #[derive(Serialize)]
@@ -129,6 +141,33 @@ fn add(arguments: AddArgs, target: impl FnOnce() -> anyhow::Result<Target>) -> a
             .display()
             .to_string(),
     };
+    if arguments.unchanged
+        || arguments
+            .file
+            .extension()
+            .is_some_and(|end| end.eq_ignore_ascii_case("onnx"))
+    {
+        let facts = arguments
+            .running
+            .add(&arguments.file, arguments.size, &base, &name)?;
+        note!("it can be tested, but not trained; use it in a spec whose base is {base:?}: model = {name:?}");
+        return arguments
+            .output
+            .print(&Named { name, facts }, |added| models([added]));
+    }
+    anyhow::ensure!(
+        arguments.size.is_none() && !arguments.running.has_more_than_normalisation(),
+        "of the options for a model, a net that is trained takes only --mean and --std; or add --unchanged"
+    );
+    let normalisation = match (arguments.running.mean, arguments.running.std) {
+        (Some(mean), Some(std)) => {
+            let given = Normalisation { mean, std };
+            given.check()?;
+            Some(("normalisation", serde_json::to_string(&given)?))
+        }
+        (None, None) => None,
+        _ => anyhow::bail!("give both --mean and --std"),
+    };
     let usage = format!(
         "use it in a spec whose base is {base:?}: net = {{ name = \"torchscript\", script = {name:?} }}"
     );
@@ -141,7 +180,7 @@ fn add(arguments: AddArgs, target: impl FnOnce() -> anyhow::Result<Target>) -> a
     let channels = arguments
         .channels
         .map(|channels| ("channels", channels.to_string()));
-    let options = options.into_iter().chain(channels);
+    let options = options.into_iter().chain(channels).chain(normalisation);
     let facts = worker_program::ask("add-net", options, &arguments.file)?;
     arguments
         .output
@@ -157,13 +196,17 @@ fn list(arguments: ListArgs) -> anyhow::Result<()> {
         height: side(arguments.size.height)?,
         width: side(arguments.size.width)?,
     };
-    let of_base = |url: String| -> anyhow::Result<Vec<Named<ScriptFacts>>> {
-        let base = Base::open_existing(&url)?;
-        let names = imgcalc_data::nets::script_names(&base)?;
-        Ok(named::all(names, |name| {
+    let mut scripts = None;
+    let mut models = Vec::new();
+    if let Some(url) = &arguments.base {
+        let base = Base::open_existing(url)?;
+        scripts = Some(named::all(imgcalc_data::nets::script_names(&base)?, |name| {
             imgcalc_data::nets::script_by_name(&base, name)
-        }))
-    };
+        }));
+        models = named::all(imgcalc_data::nets::model_names(&base)?, |name| {
+            imgcalc_data::nets::model_by_name(&base, name)
+        });
+    }
     let examples: Vec<Net> = serde_json::from_str(EXAMPLES)?;
     let all = examples.into_iter().chain(Net::PUBLISHED);
     let nets = all.map(|net| built_in(net, shape, arguments.classes));
@@ -171,7 +214,8 @@ fn list(arguments: ListArgs) -> anyhow::Result<()> {
         shape,
         classes: arguments.classes,
         nets: nets.collect::<Result<_, _>>()?,
-        scripts: arguments.base.map(of_base).transpose()?,
+        scripts,
+        models,
     };
     arguments.output.print(&list, text)
 }
@@ -224,10 +268,27 @@ fn text(list: &List) -> String {
     let built_in = output::table(&headings, list.nets.iter().map(row));
     let of_base = match list.scripts.as_deref() {
         None => String::new(),
+        Some([]) if !list.models.is_empty() => String::new(),
         Some([]) => "the base contains no other nets; add one with `imgcalc nets add`".into(),
         Some(all) => scripts(all).trim_fmt(),
     };
-    output::sections([built_in.trim_fmt(), of_base])
+    let added = (!list.models.is_empty()).then(|| models(&list.models).trim_fmt());
+    output::sections([built_in.trim_fmt(), of_base, added.unwrap_or_default()])
+}
+
+fn models<'a>(models: impl IntoIterator<Item = &'a Named<ModelFacts>>) -> Table {
+    let row = |Named { name, facts }: &Named<ModelFacts>| {
+        [
+            name.clone(),
+            facts.model.kind.name().into(),
+            facts.model.to_string(),
+            facts.model.digest.short(),
+        ]
+    };
+    output::table(
+        "model | kind | preprocessing | digest",
+        models.into_iter().map(row),
+    )
 }
 
 fn scripts<'a>(scripts: impl IntoIterator<Item = &'a Named<ScriptFacts>>) -> Table {

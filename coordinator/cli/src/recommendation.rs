@@ -66,6 +66,23 @@ impl AnswerArgs {
         let amended = changed.is_some();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
         let value = super::migrate::aliases::added(value);
+        if view.build.model.is_some() {
+            let next = answer
+                .confirmation
+                .as_ref()
+                .map(|found| super::confirm::after_model(&view.id, found, target));
+            self.output.print(&value, |_| {
+                output::sections([lead::of(&answer), next.unwrap_or_default()])
+            })?;
+            note!("report: {}", report.display());
+            ensure!(
+                answer.missing.is_empty(),
+                "the answer lacks {}; `imgcalc status {1} --tasks` shows why, and `imgcalc retry {1}` tries again",
+                answer.missing.join(", "),
+                view.id
+            );
+            return Ok(());
+        }
         self.output.print(&value, |_| {
             output::sections([above, lead::of(&answer), text(view, &answer)])
         })?;

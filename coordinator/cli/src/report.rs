@@ -2,6 +2,7 @@
 
 use super::output;
 use anyhow::Context;
+use imgcalc_client::model_answers::ModelAnswers;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::local_files;
@@ -48,5 +49,15 @@ pub(super) fn save(
 }
 
 fn write(view: &BuildView, plan: &Plan, answer: &Answer, path: &Path) -> anyhow::Result<()> {
-    local_files::write(path, imgcalc_web::report(view, plan, answer).as_bytes())
+    local_files::write(path, imgcalc_web::report(view, plan, answer).as_bytes())?;
+    if view.build.model.is_none() || !path.is_file() || local_files::is_stdout(path) {
+        return Ok(());
+    }
+    // The report says so if the base cannot be read.
+    if let Ok(Some(answers)) = tokio::task::block_in_place(|| ModelAnswers::of(&view.build, &plan.findings)) {
+        let beside = path.with_extension("answers.json");
+        local_files::write(&beside, &serde_json::to_vec(&answers)?)?;
+        imgcalc_program::note!("the answer to each image: {}", beside.display());
+    }
+    Ok(())
 }

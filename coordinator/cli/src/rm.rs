@@ -13,6 +13,7 @@ use imgcalc_data::space::Contents;
 use imgcalc_planning::build::BuildId;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::name_key;
+use imgcalc_shared::model::model_name_key;
 use imgcalc_shared::net::{script_name_key, weights_name_key};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -40,6 +41,8 @@ enum Verb {
     Columns(shrink::ColumnsArgs),
     /// Remove nets that were added to a base.
     Net(NamedArgs),
+    /// Remove models that were added to a base.
+    Model(NamedArgs),
     /// Remove weights that were added to a base.
     Weights(NamedArgs),
 }
@@ -65,6 +68,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         Verb::Dataset(named) => remove_named("dataset", name_key, named, target).await,
         Verb::Columns(arguments) => shrink::remove_columns(arguments, target).await,
         Verb::Net(named) => remove_named("net", script_name_key, named, target).await,
+        Verb::Model(named) => remove_named("model", model_name_key, named, target).await,
         Verb::Weights(named) => remove_named("weights", weights_name_key, named, target).await,
     }
 }

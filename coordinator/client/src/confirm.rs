@@ -9,10 +9,14 @@ use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::{Confirm, Goal};
+use imgcalc_planning::plan::Work;
 use imgcalc_planning::spec::ConfirmSpec;
 use imgcalc_shared::profile::class_serves;
 use serde::Serialize;
 use tokio::task::block_in_place;
+
+/// What one core takes to write and read a pixel with any codec but AVIF.
+const CODEC_PIXEL_SECONDS: f64 = 6e-8;
 
 /// A confirmation before it runs. The field names are part of the public interface.
 #[derive(Serialize)]
@@ -27,6 +31,9 @@ pub struct Forecast {
     images_wanted: u64,
     /// The most that its trainings can cost, in epochs on pixels.
     pub cost_epochs_max: f64,
+    /// About how often a model runs on an image, for all images together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    model_runs: Option<u64>,
 }
 
 /// The confirmation that a user asks for, with the rest of its settings filled in.
@@ -38,7 +45,11 @@ pub async fn request(view: &BuildView, asked: &ConfirmSpec, source: &mut Source)
     })?;
     let mut request = asked.resolve(build, &facts)?;
     let known = view.plan().feasible;
-    if let Some(format) = request.formats.iter().find(|format| !spans(&known, **format)) {
+    if let Some(format) = request
+        .formats
+        .iter()
+        .find(|format| build.model.is_none() && !spans(&known, **format))
+    {
         anyhow::bail!(
             "the design has not learned {format}; `imgcalc explore {} --all` lists its formats",
             view.id
@@ -75,6 +86,17 @@ pub(crate) fn timing_class(overview: &Overview, wanted: &str) -> String {
         .into()
 }
 
+fn model_runs(build: &Build, request: &Confirm) -> f64 {
+    (Work::of_model(build, request).epochs * f64::from(build.images.train)).round()
+}
+
+/// About how long one core takes for the confirmation of a model that takes `each` seconds for an image.
+pub fn model_seconds(build: &Build, request: &Confirm, each: f64) -> f64 {
+    let codec = CODEC_PIXEL_SECONDS * f64::from(build.size.height) * f64::from(build.size.width);
+    model_runs(build, request) * (each + codec)
+        + Work::of_model(build, request).avif_pixels * Work::AVIF_PIXEL_SECONDS
+}
+
 impl Forecast {
     pub fn of(build: &Build, request: &Confirm) -> Forecast {
         Forecast {
@@ -84,7 +106,9 @@ impl Forecast {
             images: request.images.total(),
             unseen: request.is_unseen(build.images),
             images_wanted: request.images_wanted(),
+            model_runs: build.model.as_ref().map(|_| model_runs(build, request) as u64),
             cost_epochs_max: request.trainings_max() as f64
+                * f64::from(build.model.is_none())
                 * f64::from(build.confirm_epochs())
                 * f64::from(build.confirm_images())
                 / f64::from(build.images.train),
@@ -103,9 +127,13 @@ impl Forecast {
         } else {
             "the fewest bytes"
         };
-        let plan = format!(
-            "{least} at a loss of at most {lose} points, decided on {images} {kind} images; at most {cost:.0} epochs on pixels"
-        );
+        let cost = self
+            .model_runs
+            .map_or(format!("at most {cost:.0} epochs on pixels"), |runs| {
+                format!("about {} runs of the model", grouped(runs))
+            });
+        let plan =
+            format!("{least} at a loss of at most {lose} points, decided on {images} {kind} images; {cost}");
         let warning = format!(
             "warning: the confirmation will probably be undecided; to prove a loss below {lose} points takes about {} images. Allow a \
              larger loss, or import more test images",

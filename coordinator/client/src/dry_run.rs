@@ -5,7 +5,7 @@ mod words;
 
 pub use summary::Summary;
 
-use crate::confirm::Forecast;
+use crate::confirm::{Forecast, model_seconds};
 use crate::spec_file::{self, SpecFile};
 use crate::units::duration;
 use crate::{classes, progress};
@@ -16,7 +16,7 @@ use imgcalc_planning::plan::{
     Plan, Planned, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse,
 };
 use imgcalc_planning::search::Budget;
-use imgcalc_planning::spec::DatasetFacts;
+use imgcalc_planning::spec::{DatasetFacts, SourceFacts};
 use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_shared::dataset::Splits;
 use imgcalc_shared::digest::Digest;
@@ -96,7 +96,14 @@ pub fn dry_run(
     let spec = file.spec.for_script(surroundings.script.as_ref());
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
-    let hours = earlier.and_then(|earlier| hours(&build, &whole, earlier));
+    let of_model = surroundings
+        .model
+        .as_ref()
+        .zip(build.confirmation())
+        .map(|(facts, request)| model_seconds(&build, request, facts.seconds));
+    let hours = of_model
+        .map(|seconds| seconds / 3600.0)
+        .or_else(|| hours(&build, &whole, earlier?));
     let confirmation = build.confirmation().map(|request| Forecast::of(&build, request));
     let confirming = confirmation.iter().flat_map(Forecast::lines).collect::<Vec<_>>();
     let value = Summary {
@@ -107,7 +114,11 @@ pub fn dry_run(
         families,
         buckets: build.buckets,
         buckets_sampled: build.buckets_sampled,
-        net: build.net.name(),
+        net: if build.model.is_some() {
+            "model"
+        } else {
+            build.net.name()
+        },
         preset: training.preset().name(),
         scratch: build.scratch.clone(),
         transfer: build.transfer.clone(),
@@ -137,6 +148,11 @@ pub fn dry_run(
         cost_epochs: cost,
         cost_epochs_brute_force: brute_force,
     };
+    if let Some((setup, seconds)) = build.model.as_ref().zip(of_model) {
+        let mut facts = words::model(setup, build.images.train, seconds);
+        facts.extend(["confirmation", ""].into_iter().zip(confirming));
+        return Ok(DryRun { value, facts });
+    }
     let facts = {
         let Size { height, width } = build.size;
         let (channels, classes) = (build.channels, build.classes);
@@ -350,7 +366,11 @@ fn imagined(size: Size, spec: &imgcalc_planning::spec::Spec) -> DatasetFacts {
         classes: 10,
         splits,
         has_jpeg_files: false,
-        source: Default::default(),
+        source: SourceFacts {
+            size: spec.model.as_ref().map(|_| size),
+            has_originals: true,
+            ..SourceFacts::default()
+        },
         has_avif: imgcalc_data::files::avif::is_available(),
         truth: spec.net.truth(),
         labels: Vec::new(),

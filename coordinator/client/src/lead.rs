@@ -4,7 +4,10 @@
 mod confirmed;
 mod estimate;
 mod headline;
+mod model;
+pub mod python;
 
+use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;
 
@@ -24,12 +27,20 @@ pub struct Lead {
     pub rows: Vec<Vec<String>>,
     /// What else there is to know, and what the answer covers.
     pub notes: Vec<String>,
+    /// For a model, the lines of Python that write and read the recommended images.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub code: String,
 }
 
 impl Lead {
     /// `None` until a format has an accuracy.
     pub fn of(answer: &Answer) -> Option<Lead> {
         match &answer.confirmation {
+            Some(
+                found @ Confirmation {
+                    model: Some(model), ..
+                },
+            ) => Some(model::lead(found, model)),
             Some(confirmation) => Some(confirmed::lead(confirmation)),
             None => estimate::lead(answer),
         }

@@ -22,6 +22,7 @@ pub mod limits;
 pub mod logs;
 pub mod min_accuracy;
 pub mod missing_worker;
+pub mod model_answers;
 pub mod notes;
 pub mod offline;
 pub mod old_ledger;

@@ -178,6 +178,9 @@ fn epochs_per_trial(search: &Search) -> f64 {
 /// Two costs in epochs on pixels: that of the embedding, the design, the chain and the strategies compared with it, as
 /// planned so far; and that of training every feasible format from scratch.
 pub fn costs(build: &Build, plan: &Plan) -> (f64, f64) {
+    if build.model.is_some() {
+        return (0.0, 0.0);
+    }
     let on_formats = |planned: &&Planned| {
         matches!(
             planned.stage,

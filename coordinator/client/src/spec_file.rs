@@ -4,9 +4,10 @@
 use anyhow::{Context, anyhow, bail};
 use imgcalc_data::{Base, dataset, local_files, nets};
 use imgcalc_planning::spec::{DatasetFacts, Spec, StartSpec, Surroundings};
-use imgcalc_program::arguments;
+use imgcalc_program::{arguments, note};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::field::FieldError;
+use imgcalc_shared::model::{outputs_of, short_name};
 use imgcalc_shared::task::Failure;
 use imgcalc_shared::training::Net;
 use std::path::Path;
@@ -46,7 +47,7 @@ pub fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
 }
 
 /// The text of a file, without the byte order mark that some editors put at the start.
-fn text(bytes: &[u8]) -> anyhow::Result<&str> {
+pub fn text(bytes: &[u8]) -> anyhow::Result<&str> {
     let start = &bytes[..bytes.len().min(2)];
     if [&b"\xff\xfe"[..], b"\xfe\xff"].contains(&start) || start.contains(&0) {
         bail!("it is encoded in UTF-16; save it as UTF-8");
@@ -87,7 +88,25 @@ pub fn surroundings(
         StartSpec::Weights(name) => Some(find(file, "training.start.weights", name, nets::weights_by_name)?),
         _ => None,
     };
+    let model = file
+        .spec
+        .model
+        .as_ref()
+        .map(|name| find(file, "model", name, nets::model_by_name))
+        .transpose()?;
+    if let Some(names) = script
+        .as_ref()
+        .map(|facts| &facts.class_names)
+        .filter(|names| !names.is_empty())
+        && let Err(class) = outputs_of(names, &dataset.source.class_names)
+    {
+        note!(
+            "the class {class:?} is not one of the net's, such as {:?}, so the net gets a new head",
+            short_name(&names[0])
+        );
+    }
     Ok(Surroundings {
+        model,
         base: file.base.clone(),
         dataset,
         hardware,

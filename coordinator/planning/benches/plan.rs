@@ -104,6 +104,7 @@ fn build(sampled: u16, per_bucket: u16, more: &str) -> anyhow::Result<Build> {
         hardware: "none".into(),
         script: None,
         weights: None,
+        model: None,
     };
     Ok(Spec::parse(&text)?.resolve(&surroundings)?)
 }

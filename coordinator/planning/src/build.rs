@@ -8,6 +8,7 @@ use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
 use crate::confirm::Confirm;
 use crate::confirm::curve::spans;
+use crate::confirm::model::ModelSetup;
 use crate::design::Design;
 use crate::embedding::EmbeddingSearch;
 use crate::search::{Budget, HyperSearch, NetSearch, Slots};
@@ -70,6 +71,9 @@ pub struct Build {
     /// The design that takes the place of the chain, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub design: Option<Design>,
+    /// The model, if there is one. Nothing is then trained, and only the confirmation is planned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<ModelSetup>,
     /// The search by embedding that finds the formats to train; `None` if buckets are sampled instead.
     pub embedding: Option<EmbeddingSearch>,
     /// The sensitivity analysis that specifies the formats to train; `None` if buckets are sampled instead.
@@ -169,6 +173,9 @@ impl Build {
         let is_like =
             |design: &Design| design.family() == format.family() && design.keeps.contains(&format.keep());
         let fits = self.channels == 3 || !format.quant().is_by_channel();
+        if let Some(setup) = &self.model {
+            return fits && format.family() == setup.family();
+        }
         if format.has_table() {
             return fits && self.design.as_ref().is_some_and(is_like);
         }
@@ -218,6 +225,7 @@ impl Build {
     /// What the accuracies of its net mean, for headings. `measure` applies only to a classifier.
     pub fn measure_words(&self, measure: Measure) -> &'static str {
         match self.net.truth() {
+            _ if self.confirmation().is_some_and(Confirm::counts_changes) => "same answers",
             Truth::Classes => measure.words(),
             Truth::Boxes => "box mAP@50",
             Truth::Masks => "mask mAP@50",

@@ -13,13 +13,16 @@
 //! - [`search`]: a coarser search, for files without estimates and for confirmations without [`Terms`].
 //! - [`paired`]: the difference between two nets, with its bounds.
 //! - [`result`]: the decisions, and what to use.
+//! - [`model`]: what differs for a model, which is never trained.
 //! - [`levers`]: the same check for quantisation and incremental inference.
 
+mod binomial;
 pub mod curve;
 pub mod field;
 mod groups;
 pub mod ladder;
 pub mod levers;
+pub mod model;
 pub mod paired;
 pub mod result;
 pub mod search;
@@ -106,6 +109,9 @@ pub struct Terms {
     /// The mean size of the source's files, if they are the reference.
     pub source_bytes: Option<f64>,
     pub has_avif: bool,
+    /// Whether a model's answers to the originals count as the truth.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_changes: bool,
 }
 
 impl Goal {
@@ -165,16 +171,29 @@ impl Confirm {
         self.search_images.test == 0 && [used, self.search_images].map(run).into_iter().all(is_apart)
     }
 
+    /// See [`Terms::counts_changes`].
+    pub fn counts_changes(&self) -> bool {
+        self.terms.is_some_and(|terms| terms.counts_changes)
+    }
+
+    fn disagreement(&self) -> f64 {
+        if self.counts_changes() {
+            self.lose
+        } else {
+            DISAGREEMENT
+        }
+    }
+
     /// What a search lets a candidate lose on the validation images. It is less than `lose`, because a finalist holds only
     /// if its whole interval is within that.
     pub fn search_loss(&self) -> f64 {
-        let margin = paired::Z * (DISAGREEMENT / f64::from(self.images.total())).sqrt();
+        let margin = paired::Z * (self.disagreement() / f64::from(self.images.total())).sqrt();
         self.lose - margin.min(self.lose / 2.0)
     }
 
     /// Number of images with which a format that loses nothing would hold in four of five confirmations.
     pub fn images_wanted(&self) -> u64 {
-        (DISAGREEMENT * (paired::Z_WITH_POWER / self.lose).powi(2)).ceil() as u64
+        (self.disagreement() * (paired::Z_WITH_POWER / self.lose).powi(2)).ceil() as u64
     }
 
     /// What is added to the build's seed for each compared training. With several seeds, the training of the search is not

@@ -184,7 +184,7 @@ impl Series {
         }
     }
 
-    fn of(storage: Storage) -> Series {
+    pub(crate) fn of(storage: Storage) -> Series {
         match storage.input() {
             Input::Format(format) if format.has_table() => Series::Tables,
             Input::Format(_) => Series::Flat,

@@ -205,17 +205,18 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let per_build = usize::from(build.buckets_sampled) * usize::from(build.formats_per_bucket);
     let mut chain_expected = match &build.sensitivity {
         Some(sensitivity) => sensitivity.formats.len(),
-        None if build.design.is_some() => 0,
+        None if build.design.is_some() || build.model.is_some() => 0,
         None => per_build.min(feasible.len()),
     };
     let mut refused = unknown_start(build, results);
-    if refused.is_none() {
+    let trains = build.model.is_none();
+    if refused.is_none() && trains {
         profile::plan(&mut draft);
     }
     let profiled = draft.have_ended();
-    let (mut chain_complete, mut complete, mut searching) = (false, false, None);
+    let (mut chain_complete, mut complete, mut searching) = (!trains, !trains, None);
     let mut ahead = path::whole_chain(build, &feasible);
-    if profiled && refused.is_none() {
+    if profiled && refused.is_none() && trains {
         refused = profile::refuse(build, &feasible, &draft.findings);
         if refused.is_none() {
             let chain = chain::plan(&mut draft);

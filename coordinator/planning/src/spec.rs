@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use confirm::{ConfirmSpec, Share};
 pub use design::DesignSpec;
 pub use embedding::{EmbeddingSpec, Method};
-pub use resolve::{DatasetFacts, SourceFacts, Surroundings};
+pub use resolve::{DatasetFacts, SourceFacts, Surroundings, match_labels};
 pub use search::{HyperSearchSpec, NetBudget, NetSearchSpec, SearchSpec};
 pub use sensitivity::SensitivitySpec;
 pub use syntax::toml_error;
@@ -42,6 +42,9 @@ pub struct Spec {
     pub base: String,
     /// Name of the dataset in the base.
     pub dataset: String,
+    /// Name of a model in the base, which is tested as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<String>,
     /// How the formats to train are found: `chain`, `design`, `embedding` or `sensitivity`.
     #[serde(default)]
     pub method: Method,

@@ -192,6 +192,8 @@ fn outcome_words(outcome: &Outcome) -> String {
         | Outcome::Evaluate(_)
         | Outcome::Sizes { .. }
         | Outcome::Score(_)
+        | Outcome::Probed(_)
+        | Outcome::Compared(_)
         | Outcome::Table { .. }
         | Outcome::ProfileAlternating { .. } => String::new(),
     }

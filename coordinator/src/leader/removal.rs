@@ -149,6 +149,7 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Embed(_)
         | Task::Evaluate(_)
         | Task::Sizes(_)
+        | Task::Model(_)
         | Task::Score(_)
         | Task::Table(_)
         | Task::ProfileAlternating(_) => quarantined.stage == Stage::Profile,

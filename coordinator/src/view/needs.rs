@@ -121,10 +121,15 @@ pub fn build_needs(id: &BuildId, build: &Build) -> BuildNeeds {
     BuildNeeds {
         build: id.to_string(),
         base: build.base.clone(),
-        uses: [Some(build.dataset), script, weights]
-            .into_iter()
-            .flatten()
-            .collect(),
+        uses: [
+            Some(build.dataset),
+            script,
+            weights,
+            build.model.as_ref().map(|setup| setup.model.digest),
+        ]
+        .into_iter()
+        .flatten()
+        .collect(),
     }
 }
 

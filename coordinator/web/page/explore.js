@@ -154,6 +154,11 @@ export function Explore({ id, build, reload, query }) {
   const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
   const pick = useCallback(at => setPicked(formats.format[at]), [formats]);
   if (!data && !problem) return html`<${Lead} id=${id} build=${build} reload=${reload} /><${Loading} id=${id} />`;
+  // The build of a model has a confirmation, but no profiled formats.
+  if (!formats && build.lead) {
+    return html`<${Trouble} problem=${problem} /><${Lead} id=${id} build=${build} reload=${reload} />
+      <${Chart} heading="Formats and ordinary files" path=${`${place}/charts/design?results=${build.tasks_done}`} />`;
+  }
   if (!formats) {
     return html`<${Trouble} problem=${problem} />${data && html`<${Empty}>No format has been measured yet. <a href=${`#/build/${encodeURIComponent(id)}/progress`}>View progress.</a></${Empty}>`}`;
   }

@@ -4,7 +4,7 @@ import { post } from './api.js';
 import { Action, Table } from './parts.js';
 import { html, useState } from './vendor.js';
 
-/** @typedef {{ confirmed: boolean, headline: string, warnings: string[], heads: string[], rows: string[][], notes: string[] }} Words */
+/** @typedef {{ confirmed: boolean, headline: string, warnings: string[], heads: string[], rows: string[][], notes: string[], code?: string }} Words */
 
 /**
  * Shows what is between backticks as code.
@@ -25,6 +25,7 @@ export function Lead({ id, build: { lead, confirming }, reload }) {
     ${lead.warnings.map(warning => html`<p class="trouble">${withCode(warning)}</p>`)}
     ${lead.rows.length > 0 && html`<${Table} caption="The confirmation" heads=${lead.heads} rows=${lead.rows} />`}
     ${lead.notes.map(note => html`<p class="quiet">${withCode(note)}</p>`)}
+    ${lead.code && html`<pre><code>${lead.code}</code></pre>`}
     ${confirming
       ? html`<p class="quiet">A confirmation is under way. “Progress” shows how far it has come.</p>`
       : html`<${Request} id=${id} reload=${reload} />`}
@@ -46,6 +47,6 @@ function Request({ id, reload }) {
       ${['0.5', '1', '2', '5'].map(points => html`<option value=${points}>${points} ${points === '1' ? 'point' : 'points'}</option>`)}</select></label>
     <label>and save <select value=${goal} onChange=${into(setGoal)}>
       <option value="bytes">bytes</option><option value="time">time</option></select></label>
-    <${Action} run=${run} title="Trains formats and ordinary files equally, and compares them on unseen images">Confirm</${Action}>
+    <${Action} run=${run} title="Compares formats and ordinary files on equal terms, on unseen images">Confirm</${Action}>
   </div>`;
 }

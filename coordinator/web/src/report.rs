@@ -7,6 +7,7 @@
 //!   [`search`], [`nets`], [`sensitivity`]: the results of a search over hyper-parameters or nets, and of a
 //!   sensitivity analysis.
 //! - [`design`]: the scores of a design, and its table.
+//! - [`model`]: the whole report of a model.
 //! - [`lead`]: the confirmation, or the best estimate.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
 //! - [`detections`]: a detector's precisions, and its boxes on a few images.
@@ -24,6 +25,7 @@ mod embedding;
 mod examples;
 mod facts;
 mod lead;
+mod model;
 mod nets;
 pub(crate) mod overlay;
 pub(crate) mod plot;
@@ -81,7 +83,7 @@ struct ReportFacts {
 /// Renders the report. The recommendations keep their order, and the plots name their formats.
 fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts) -> String {
     let front = answer.front();
-    let name = escape(&facts.name);
+
     let of_chain = |figure: fn(&Answer) -> String| {
         answer
             .design
@@ -111,6 +113,11 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
         tables::front(answer, &front, facts.has_top5),
         tables::missing(&answer.missing),
     ];
+    document(&facts.name, &parts.concat())
+}
+
+fn document(name: &str, body: &str) -> String {
+    let name = escape(name);
     format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n\
@@ -118,7 +125,7 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
          <style>{}</style>\n</head>\n<body>\n<main>\n{}</main>\n<p id=\"tip\" hidden=\"\"></p>\n\
          <script>{}</script>\n</body>\n</html>\n",
         style::css(),
-        parts.concat(),
+        body,
         style::SCRIPT,
     )
 }

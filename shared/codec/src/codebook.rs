@@ -175,9 +175,13 @@ impl Codebook {
 
     /// Encodes a picture of any size as a small file. It is scaled and converted as an import would do it.
     pub fn encode(&self, picture: Picture) -> Result<Vec<u8>, EncodedError> {
-        let (size, channels) = (self.layout.size(), self.layout.channels());
-        let picture = picture.fitted(size, self.fit)?.with_channels(channels)?;
-        let mut transform = Transform::new(self.format.family(), size, channels)?;
+        self.encode_fitted(picture.fitted(self.layout.size(), self.fit)?)
+    }
+
+    /// The same for a picture that has been fitted. A model's crop would take more of it a second time.
+    pub fn encode_fitted(&self, picture: Picture) -> Result<Vec<u8>, EncodedError> {
+        let picture = picture.with_channels(self.layout.channels())?;
+        let mut transform = Transform::new(self.format.family(), self.layout.size(), self.layout.channels())?;
         self.write(transform.values(&picture, self.format)?)
     }
 

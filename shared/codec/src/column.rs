@@ -262,6 +262,7 @@ mod tests {
             images: vec![object.clone(); images.div_ceil(row_group) as usize],
             labels: object,
             annotations: None,
+            originals: Vec::new(),
             jpeg_files: None,
             names: None,
             groups: None,

@@ -58,16 +58,20 @@ impl Inverse {
         let channels = usize::from(self.layout.channels());
         let mut planes = Array3::zeros((channels, sampled.height as usize, sampled.width as usize));
         for (channel, mut plane) in (0u16..).zip(planes.outer_iter_mut()) {
+            // For each frequency: where its values start, its place in a block, and its step.
+            let mut steps = Vec::new();
+            for diagonal in 0..keep {
+                let start = self.layout.run_start(diagonal, channel);
+                for (nth, cell) in family.cells(diagonal).enumerate() {
+                    let (i, j) = family.frequencies(cell);
+                    let factor = quant.step(family, channel.into(), cell).factor;
+                    steps.push((start + nth * blocks, [j, i].map(usize::from), f64::from(factor)));
+                }
+            }
             for (at, mut pixels) in plane.exact_chunks_mut((side, side)).into_iter().enumerate() {
                 self.frequencies.fill(0.0);
-                for diagonal in 0..keep {
-                    let start = self.layout.run_start(diagonal, channel);
-                    for (nth, cell) in family.cells(diagonal).enumerate() {
-                        let (i, j) = family.frequencies(cell);
-                        let factor = quant.step(family, channel.into(), cell).factor;
-                        let value = values[start + nth * blocks + at];
-                        self.frequencies[[j.into(), i.into()]] = f64::from(value) * f64::from(factor);
-                    }
+                for &(start, place, factor) in &steps {
+                    self.frequencies[place] = f64::from(values[start + at]) * factor;
                 }
                 self.inverse();
                 pixels.assign(&self.pixels);
@@ -103,6 +107,9 @@ impl Inverse {
     /// Transforms `frequencies` to `pixels`. Overwrites `frequencies`.
     fn inverse(&mut self) {
         for (j, column) in rows_mut(&mut self.frequencies).enumerate() {
+            if column.iter().all(|level| *level == 0.0) {
+                continue;
+            }
             for (i, level) in column.iter_mut().enumerate() {
                 *level *= self.scale[i] * self.scale[j];
             }

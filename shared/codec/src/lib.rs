@@ -33,6 +33,7 @@ mod place;
 mod places;
 mod planes;
 mod quantiser;
+mod resample;
 mod round;
 mod row;
 mod transform;

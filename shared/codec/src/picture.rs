@@ -50,8 +50,11 @@ impl Picture {
     pub fn fitted(self, size: Size, fit: Fit) -> Result<Picture, CodecError> {
         check_size(size)?;
         self.check_samples()?;
+        if let Fit::Model(resize) = fit {
+            return Ok(self.resized(resize, size));
+        }
         let Placement { source, target } = fit.placement(self.size, size);
-        Ok(self.cropped(source).scaled(target.size)?.padded(target, size))
+        Ok(self.cropped(source).scaled(target.size)?.padded(target, size, 0))
     }
 
     fn cropped(self, window: Window) -> Picture {
@@ -66,13 +69,13 @@ impl Picture {
         }
     }
 
-    /// A black picture of this size that shows this one in `window`.
-    fn padded(self, window: Window, size: Size) -> Picture {
+    /// A picture of this size and level that shows this one in `window`.
+    pub(crate) fn padded(self, window: Window, size: Size, level: u8) -> Picture {
         if size == self.size {
             return self;
         }
         let channels = self.channels;
-        let samples = vec![0; size.height as usize * size.width as usize * usize::from(channels)];
+        let samples = vec![level; size.height as usize * size.width as usize * usize::from(channels)];
         let mut padded = Picture {
             size,
             channels,
@@ -128,7 +131,13 @@ impl Picture {
             (1, 3) => self.samples.iter().flat_map(|&level| [level; 3]).collect(),
             _ => self.samples,
         };
-        Picture::new(self.size, channels, samples)
+        let picture = Picture {
+            size: self.size,
+            channels,
+            samples,
+        };
+        picture.check_samples()?;
+        Ok(picture)
     }
 
     /// Performs the same checks as [`Picture::new`]. The fields are public, so functions check them again before use.

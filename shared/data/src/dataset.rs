@@ -6,6 +6,7 @@ pub mod columns;
 pub(crate) mod commit;
 mod groups;
 mod keep;
+mod originals;
 pub mod pixels;
 pub(crate) mod record;
 pub mod sizes;
@@ -14,6 +15,7 @@ mod snapshot;
 pub use commit::Replaced;
 pub use groups::load_groups_by_class;
 pub use keep::{Copied, copy, keep_formats};
+pub use originals::load_originals;
 pub use record::{Part, Record};
 pub use snapshot::Snapshot;
 
@@ -169,7 +171,11 @@ pub(crate) fn label_objects(manifest: &Manifest) -> impl Iterator<Item = &Object
 
 /// The objects of a part that only builds and new columns need.
 pub(crate) fn pixel_objects(manifest: &Manifest) -> impl Iterator<Item = &ObjectRef> {
-    manifest.images.iter().chain(&manifest.jpeg_files)
+    manifest
+        .images
+        .iter()
+        .chain(&manifest.jpeg_files)
+        .chain(&manifest.originals)
 }
 
 /// Whether an object is damaged or missing, rather than its store unavailable.
@@ -393,6 +399,7 @@ mod tests {
             images: vec![object("pixels", 100)],
             labels: object("labels", 4),
             annotations: None,
+            originals: Vec::new(),
             jpeg_files: None,
             names: None,
             groups: None,

@@ -5,8 +5,10 @@ pub mod baseline;
 mod container;
 pub mod decode;
 pub mod encode;
+pub mod for_model;
 pub mod image_file;
 pub mod local_files;
 pub mod npy;
+mod pillow;
 
 pub use container::*;

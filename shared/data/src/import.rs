@@ -14,6 +14,7 @@ mod copies;
 mod cursor;
 mod groups;
 mod known;
+mod originals;
 mod plan;
 mod record;
 mod survey;
@@ -30,7 +31,7 @@ use crate::sources::source::{self, Shape, Source};
 pub use crate::sources::split::Split;
 use crate::{Base, Observer, dataset};
 use anyhow::{bail, ensure};
-use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, is_name};
+use imgcalc_shared::dataset::{Manifest, NAME_RULE, Note, UNLABELLED, is_name};
 use plan::Plan;
 pub(crate) use record::RECORDS;
 pub use survey::{Example, Preview, Survey, preview, survey};
@@ -158,7 +159,9 @@ impl Job<'_> {
 }
 
 fn check_trainable(manifest: &Manifest) -> anyhow::Result<()> {
-    if let ([class], None) = (&manifest.classes[..], &manifest.annotations) {
+    if let ([class], None) = (&manifest.classes[..], &manifest.annotations)
+        && class != UNLABELLED
+    {
         bail!("all usable images are in one class, {class:?}, so a net cannot learn anything");
     }
     let splits = manifest.splits;

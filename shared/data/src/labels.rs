@@ -7,6 +7,7 @@ mod layout;
 mod open;
 mod samples;
 mod table;
+mod unlabelled;
 mod weigh;
 
 pub(crate) use open::open_source;

@@ -27,6 +27,7 @@ fn manifest() -> Manifest {
         images: vec![object("a", 1), object("b", 1), object("c", 1)],
         labels: object("labels", 22),
         annotations: None,
+        originals: Vec::new(),
         jpeg_files: None,
         names: None,
         groups: None,

@@ -49,6 +49,9 @@ pub struct ScriptFacts {
     /// The learning rate for fine-tuning, if the usual one is too high for this net.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learning_rate: Option<f64>,
+    /// The classes that its head was trained for, if it names them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub class_names: Vec<String>,
 }
 
 impl ScriptFacts {
@@ -164,6 +167,7 @@ mod tests {
             classes: 10,
             sides: sides.iter().map(|&(first, last)| Sides { first, last }).collect(),
             pretrained: None,
+            class_names: Vec::new(),
             adapts: false,
             learning_rate: None,
         }

@@ -159,6 +159,18 @@ impl Model {
         }
     }
 
+    /// The bytes that add an entry to the metadata of any file to which they are appended.
+    pub(super) fn entry(key: &str, value: String) -> Vec<u8> {
+        Model {
+            metadata_props: vec![Property {
+                key: key.into(),
+                value,
+            }],
+            ..Model::default()
+        }
+        .encode_to_vec()
+    }
+
     /// The encoded graph in a file.
     pub(super) fn graph_of(file: &[u8]) -> Result<Vec<u8>, String> {
         let model = Model::decode(file).map_err(|error| format!("the net is not an ONNX file: {error}"))?;

@@ -8,8 +8,8 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &str = "imgcalc-package";
-/// Only a package whose format has a table needs version 2.
-const VERSION: u32 = 2;
+/// Only a package whose format has a table needs version 2, and only that of a model version 3.
+const VERSION: u32 = 3;
 const KEY: &str = "imgcalc";
 
 /// Why a file cannot be used as a package.
@@ -54,11 +54,22 @@ impl Seal {
 pub(super) fn file(package: &Package, graph: Vec<u8>) -> Vec<u8> {
     let seal = Seal {
         magic: MAGIC.into(),
-        version: if package.format.has_table() { VERSION } else { 1 },
+        version: if package.format.has_table() { 2 } else { 1 },
         checksum: checksum(&graph, &json(package)),
         package: package.clone(),
     };
     seal.file(graph)
+}
+
+/// The bytes of a model's package. The checksum covers the model's whole file.
+pub(super) fn appended(package: &Package, model: &[u8]) -> Vec<u8> {
+    let seal = Seal {
+        magic: MAGIC.into(),
+        version: VERSION,
+        checksum: checksum(model, &json(package)),
+        package: package.clone(),
+    };
+    [model, &onnx::Model::entry(KEY, json(&seal))].concat()
 }
 
 /// The description in a file, if the file is intact.
@@ -78,7 +89,13 @@ pub(super) fn open(bytes: &[u8]) -> Result<Package, BadPackage> {
             "it is {magic:?} version {version}; this program reads {MAGIC:?} up to version {VERSION}"
         )));
     }
-    if description(text).is_none_or(|description| checksum(&model.graph, description) != stated) {
+    let before = bytes
+        .strip_suffix(&onnx::Model::entry(KEY, text.into())[..])
+        .unwrap_or(bytes);
+    let covers = |covered: &[u8]| {
+        description(text).is_some_and(|description| checksum(covered, description) == stated)
+    };
+    if !covers(&model.graph) && !covers(before) {
         return Err(invalid("its checksum does not match: the file is damaged"));
     }
     if version > VERSION {
@@ -90,7 +107,12 @@ pub(super) fn open(bytes: &[u8]) -> Result<Package, BadPackage> {
         other => invalid(&other.to_string()),
     })?;
     // The checksum covers the graph and the description, but not the rest of the file or how it is encoded.
-    if seal.file(model.graph) != bytes {
+    let written = if seal.package.model.is_some() {
+        appended(&seal.package, before)
+    } else {
+        seal.file(model.graph)
+    };
+    if written != bytes {
         return Err(invalid(
             "it is not exactly as `imgcalc deploy` wrote it: the file is damaged or was edited",
         ));

@@ -47,22 +47,11 @@ impl Kind for AlternatingTask {
     }
 
     fn accepts(&self, outcome: &Outcome) -> bool {
-        let Outcome::ProfileAlternating { rows } = outcome else {
-            return false;
-        };
-        let is_possible = |time: &InferenceTime| {
-            let parts = [time.read_us, time.decode_us, time.transfer_us, time.execute_us];
-            parts.iter().all(|us| us.is_finite() && *us >= 0.0) && time.total_us() > 0.0
-        };
-        let is_whole =
-            |row: &Vec<InferenceTime>| row.len() == AlternatingTask::ROUNDS && row.iter().all(is_possible);
-        rows.len() == self.storages.len() && rows.iter().all(is_whole)
+        has_times(outcome, self.storages.len())
     }
 
     fn guess(&self, guess: &Guess) -> Outcome {
-        let time = InferenceTime::median(&guess.access(None).batch, &guess.timing(1));
-        let rows = vec![vec![time; AlternatingTask::ROUNDS]; self.storages.len()];
-        Outcome::ProfileAlternating { rows }
+        guessed_times(guess, self.storages.len())
     }
 }
 
@@ -70,4 +59,24 @@ impl std::fmt::Display for AlternatingTask {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("time the finalists in alternation")
     }
+}
+
+/// Whether an outcome has all rounds for this many storages.
+pub(super) fn has_times(outcome: &Outcome, storages: usize) -> bool {
+    let Outcome::ProfileAlternating { rows } = outcome else {
+        return false;
+    };
+    let is_possible = |time: &InferenceTime| {
+        let parts = [time.read_us, time.decode_us, time.transfer_us, time.execute_us];
+        parts.iter().all(|us| us.is_finite() && *us >= 0.0) && time.total_us() > 0.0
+    };
+    let is_whole =
+        |row: &Vec<InferenceTime>| row.len() == AlternatingTask::ROUNDS && row.iter().all(is_possible);
+    rows.len() == storages && rows.iter().all(is_whole)
+}
+
+pub(super) fn guessed_times(guess: &Guess, storages: usize) -> Outcome {
+    let time = InferenceTime::median(&guess.access(None).batch, &guess.timing(1));
+    let rows = vec![vec![time; AlternatingTask::ROUNDS]; storages];
+    Outcome::ProfileAlternating { rows }
 }

@@ -1,6 +1,6 @@
 //! Names of tasks in logs, tables and errors.
 
-use super::{FailureClass, Input, Task, TaskId};
+use super::{FailureClass, Input, Storage, Task, TaskId};
 use crate::format::Format;
 
 impl std::fmt::Display for TaskId {
@@ -49,5 +49,18 @@ impl std::fmt::Display for FailureClass {
             FailureClass::Machine => "machine",
             FailureClass::Application => "application",
         })
+    }
+}
+
+/// Prints the first storage, and the number of the others.
+pub(super) struct Storages<'a>(pub(super) &'a [Storage]);
+
+impl std::fmt::Display for Storages<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0 {
+            [] => f.write_str("nothing"),
+            [only] => only.fmt(f),
+            [first, rest @ ..] => write!(f, "{first} and {} more", rest.len()),
+        }
     }
 }

@@ -180,6 +180,13 @@ impl Encoding {
         })
     }
 
+    /// Like [`Encoding::scaled`] for any size.
+    pub fn rounded_up(self, size: Size) -> Size {
+        let [height, width] = [size.height, size.width]
+            .map(|side| (side * u32::from(self.multiplier)).div_ceil(self.divisor.into()));
+        Size { height, width }
+    }
+
     /// Number of channels of coefficients that the net reads; `None` if it reads all of them, or pixels.
     pub fn selected(self) -> Option<u16> {
         let Codec::JpegDctTop { channels, .. } = self.codec else {

@@ -109,9 +109,10 @@ impl fmt::Display for Storage {
 
 impl fmt::Display for SizesTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.storages[..] {
-            [first, rest @ ..] => write!(f, "count the bytes of {first} and {} more", rest.len()),
-            [] => f.write_str("count no bytes"),
-        }
+        write!(
+            f,
+            "count the bytes of {}",
+            super::display::Storages(&self.storages)
+        )
     }
 }

@@ -11,10 +11,11 @@ const LATER_INPUTS: &str = "later_inputs";
 const REVISED_INPUTS: &str = "revised_inputs";
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 16] = [
+const CURRENT: [(&str, u32); 17] = [
     ("columns", 1),
     ("embed", 1),
     ("evaluate", 1),
+    ("model", 1),
     (LATER_INPUTS, 1),
     (REVISED_INPUTS, 1),
     ("profile_access", 2),

@@ -26,6 +26,7 @@ pub fn package(picture: &Picture, format: Format) -> anyhow::Result<Vec<u8>> {
         task: TaskId(Digest::of(b"none")),
         codebook: None,
         fit: Default::default(),
+        model: None,
         variant: Default::default(),
         first: None,
     };

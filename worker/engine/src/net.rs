@@ -102,7 +102,7 @@ impl Network {
     ) -> Result<Self, EngineError> {
         let missing = || script::bad(format!("the bytes of {:?} were not provided", definition.net()));
         let bytes = definition.script().ok_or_else(missing)?;
-        let (script, variables) = Script::load(bytes, classes, device)?;
+        let (script, variables) = Script::load(bytes, classes, &definition.classes, device)?;
         let (variables, tensors): (_, Vec<Tensor>) = variables.into_iter().unzip();
         let mut network = Network::flat(variables, Body::Script(script), device)?;
         // From here on, the module's own tensors share the flat tensor's storage.

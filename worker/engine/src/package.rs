@@ -143,6 +143,7 @@ for name in sys.argv[1:]:
             task: TaskId(Digest::of(b"t")),
             codebook: None,
             fit: Default::default(),
+            model: None,
             variant: Default::default(),
             first: None,
         };

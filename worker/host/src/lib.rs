@@ -3,6 +3,7 @@
 //! - [`planes`]: images → integers like those that the net was trained on.
 //! - [`runtime`]: ONNX Runtime, on a CPU or a GPU.
 //! - [`net`]: one package in that runtime.
+//! - [`model`]: a user's own ONNX file in that runtime.
 //! - [`arrival`]: when the machine received a request.
 //! - [`admission`]: which requests can be answered in time, and when the others are refused.
 //! - [`engine`]: runs nets on batches of images. A batch is whatever is waiting when the previous one finishes.
@@ -18,6 +19,7 @@ pub mod doubts;
 pub mod engine;
 mod error;
 pub mod limits;
+pub mod model;
 pub mod net;
 pub mod nets;
 pub mod planes;

@@ -1,8 +1,11 @@
 //! The net of one package in ONNX Runtime: from the planes of a batch to predictions.
 
-use anyhow::{Context, ensure};
+use crate::model::ModelSession;
+use anyhow::{Context, bail, ensure};
+use imgcalc_codec::Transform;
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
+use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package};
 use ort::session::{Session, SessionOutputs};
 use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
@@ -12,8 +15,15 @@ pub const BATCH_MAX: usize = 32;
 
 #[derive(Debug)]
 pub struct Net {
-    session: Session,
+    body: Body,
     pub package: Package,
+}
+
+#[derive(Debug)]
+enum Body {
+    /// A graph that starts from planes.
+    Graph(Session),
+    Model(Box<(ModelSession, Model)>),
 }
 
 /// What a net finds in one image.
@@ -23,6 +33,8 @@ pub enum Prediction {
     Probabilities(Vec<f32>),
     /// The most confident first.
     Objects(Vec<Detection>),
+    /// An embedder's.
+    Vector(Vec<f32>),
 }
 
 impl Prediction {
@@ -30,15 +42,24 @@ impl Prediction {
     pub fn probabilities(&self) -> &[f32] {
         match self {
             Prediction::Probabilities(all) => all,
-            Prediction::Objects(_) => &[],
+            Prediction::Objects(_) | Prediction::Vector(_) => &[],
         }
     }
 
     /// Empty for a classifier.
     pub fn objects(&self) -> &[Detection] {
         match self {
-            Prediction::Probabilities(_) => &[],
+            Prediction::Probabilities(_) | Prediction::Vector(_) => &[],
             Prediction::Objects(all) => all,
+        }
+    }
+
+    /// Empty unless it is an embedder's.
+    pub fn vector(&self) -> &[f32] {
+        if let Prediction::Vector(all) = self {
+            all
+        } else {
+            &[]
         }
     }
 
@@ -52,11 +73,24 @@ impl Prediction {
 
 impl Net {
     pub(crate) fn new(session: Session, package: Package) -> Net {
-        Net { session, package }
+        Net {
+            body: Body::Graph(session),
+            package,
+        }
+    }
+
+    pub(crate) fn of_model(session: ModelSession, model: Model, package: Package) -> Net {
+        Net {
+            body: Body::Model((session, model).into()),
+            package,
+        }
     }
 
     /// One prediction for each image. There must be at least one.
     pub fn predict(&mut self, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
+        if let Body::Model(own) = &mut self.body {
+            return by_model(&mut own.0, &own.1, &self.package, planes);
+        }
         let (finds, classes) = (self.package.variant.finds, self.package.classes.len());
         let images = planes.len() / self.package.shape().values();
         let outputs = self.run(planes)?;
@@ -79,7 +113,10 @@ impl Net {
         Ok(output(&self.run(planes)?, "logits")?.to_vec())
     }
 
-    fn run(&mut self, planes: &[i16]) -> ort::Result<SessionOutputs<'_>> {
+    fn run(&mut self, planes: &[i16]) -> anyhow::Result<SessionOutputs<'_>> {
+        let Body::Graph(session) = &mut self.body else {
+            bail!("a model does not read planes")
+        };
         let shape = self.package.shape();
         let sides = [
             planes.len() / shape.values(),
@@ -87,17 +124,43 @@ impl Net {
             shape.height.into(),
             shape.width.into(),
         ];
-        match self.package.variant.input {
-            InputType::Int16 => self
-                .session
-                .run(ort::inputs!["planes" => TensorRef::from_array_view((sides, planes))?]),
+        Ok(match self.package.variant.input {
+            InputType::Int16 => {
+                session.run(ort::inputs!["planes" => TensorRef::from_array_view((sides, planes))?])
+            }
             InputType::Float32 => {
                 let floats = Vec::from_iter(planes.iter().copied().map(f32::from));
-                self.session
-                    .run(ort::inputs!["planes" => Tensor::from_array((sides, floats))?])
+                session.run(ort::inputs!["planes" => Tensor::from_array((sides, floats))?])
             }
+        }?)
+    }
+}
+
+/// Decodes each image to 8 bits and preprocesses it, as its build did.
+fn by_model(
+    session: &mut ModelSession,
+    model: &Model,
+    package: &Package,
+    values: &[i16],
+) -> anyhow::Result<Vec<Prediction>> {
+    let format = package.format;
+    let mut transform = Transform::new(format.family(), package.size, package.channels)?;
+    let mut pictures = Vec::new();
+    for values in values.chunks(package.shape().values()) {
+        pictures.push(
+            transform
+                .picture(values, format.keep(), format.quant())?
+                .resized(model.reading(), model.size),
+        );
+    }
+    let mut predictions = session.predict(model, &Vec::from_iter(&pictures))?;
+    for prediction in &mut predictions {
+        if let Prediction::Objects(objects) = prediction {
+            objects.retain(|one| f64::from(one.score) >= model.threshold);
+            objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
         }
     }
+    Ok(predictions)
 }
 
 fn output<'a, T: PrimitiveTensorElementType>(

@@ -10,8 +10,11 @@ pub fn of_file(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     of_values(&prepare::values(file, package)?, package)
 }
 
-/// The planes of an image, from its values in storage order.
+/// The planes of an image, from its values in storage order. For a model, they stay in that order until they are decoded.
 pub fn of_values(values: &[i16], package: &Package) -> Result<Vec<i16>, String> {
+    if package.model.is_some() {
+        return Ok(values.into());
+    }
     let (family, keep) = (package.format.family(), package.format.keep());
     let mut planes = vec![0; package.shape().values()];
     let placed = place(values, family, package.size, package.channels, keep, &mut planes);

@@ -1,5 +1,6 @@
 //! ONNX Runtime, and the device on which it runs nets.
 
+use crate::model::ModelSession;
 use crate::net::Net;
 use anyhow::Context;
 use imgcalc_shared::package::Package;
@@ -10,6 +11,9 @@ use ort::session::Session;
 use ort::session::builder::SessionBuilder;
 use std::path::Path;
 use std::str::FromStr;
+
+/// The size of a model's batches on a GPU: 32 colour images of 224 pixels.
+const GPU_BATCH_VALUES: usize = 32 * 3 * 224 * 224;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Device {
@@ -70,6 +74,9 @@ impl Runtime {
     /// Checks the file of a package, and prepares its net for running.
     pub fn open(&self, file: &[u8]) -> anyhow::Result<Net> {
         let package = Package::open(file)?;
+        if let Some(model) = package.model.clone() {
+            return Ok(Net::of_model(self.open_model(file)?, model, package));
+        }
         if self.device != Device::Cpu {
             let strict = self.builder()?.with_disable_cpu_fallback();
             match strict.map_err(ort::Error::<()>::from)?.commit_from_memory(file) {
@@ -79,6 +86,24 @@ impl Runtime {
             }
         }
         Ok(Net::new(self.builder()?.commit_from_memory(file)?, package))
+    }
+
+    /// Prepares a user's ONNX file for running.
+    pub fn open_model(&self, file: &[u8]) -> anyhow::Result<ModelSession> {
+        // One image at a time stays in a CPU's cache.
+        let batch_values = if self.device == Device::Cpu {
+            0
+        } else {
+            GPU_BATCH_VALUES
+        };
+        // Spinning threads would take the cores from the codecs, which run between the batches.
+        let builder = self.builder()?.with_intra_op_spinning(false);
+        ModelSession::new(
+            builder
+                .map_err(ort::Error::<()>::from)?
+                .commit_from_memory(file)?,
+            batch_values,
+        )
     }
 
     fn builder(&self) -> anyhow::Result<SessionBuilder> {

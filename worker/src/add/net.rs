@@ -26,6 +26,9 @@ pub struct Args {
     side_max: u16,
     #[arg(long)]
     seconds_max: u64,
+    /// Replaces the script's own, as JSON.
+    #[arg(long)]
+    normalisation: Option<String>,
 }
 
 pub fn add(args: &Args) -> anyhow::Result<ScriptFacts> {
@@ -79,7 +82,13 @@ fn check(args: &Args, bytes: &[u8]) -> anyhow::Result<ScriptFacts> {
         channels,
         classes,
         sides,
-        pretrained: script.pretrained()?,
+        pretrained: args
+            .normalisation
+            .as_deref()
+            .map(serde_json::from_str)
+            .transpose()?
+            .or(script.pretrained()?),
+        class_names: script.class_names(),
         adapts: script.adapts(),
         learning_rate: script.learning_rate(),
     };

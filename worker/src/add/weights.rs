@@ -65,6 +65,10 @@ impl Args {
         if let Some(weights) = name.strip_prefix("torchvision:") {
             return Ok((torchvision::download(net, weights)?, None));
         }
+        ensure!(
+            !self.file.is_dir() && !name.to_lowercase().ends_with(".onnx"),
+            "{name:?} is a folder or an ONNX file, not a file of weights; `imgcalc find --model` tests such a model as it is, and `--net` trains one in a folder further"
+        );
         if self.file.exists() || !hub::is_model(&name) {
             return Ok((local_files::read(&self.file, WEIGHTS_BYTES_MAX)?, None));
         }

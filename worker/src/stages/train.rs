@@ -7,7 +7,7 @@ mod keys;
 mod retention;
 mod stream;
 
-use super::{Attempt, Context, Observer, Progress, definition};
+use super::{Attempt, Context, Observer, Progress};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
 use imgcalc_engine::{Course, Definition, Feeds, Init, Position, Team, Wish};
@@ -51,7 +51,7 @@ pub(super) fn run(
     let checkpoints = Checkpoints::new(context.base.clone(), id, attempt.token, context.cadence);
     let until = range.map_or(hyper.epochs, |range| range.until);
     let mut watch = Watch::new(observer, checkpoints, until);
-    let net = definition::of(&context.base, net)?;
+    let net = context.definition(net)?;
     let is_large = context.images.is_large();
     let first = || first_weights(&context.base, start, attempt);
     let trained = with_fitting_batch(hyper, &mut context.images, &mut watch, |hyper, watch| {

@@ -54,6 +54,9 @@ pub(super) struct Args {
     /// columns. A build creates missing columns automatically.
     #[arg(long, value_name = "FORMAT,…", value_delimiter = ',')]
     columns: Vec<Format>,
+    /// Also keep the source's files, which a spec with a `model` needs. The source's own splits and boxes are ignored: use --split 20/80.
+    #[arg(long)]
+    originals: bool,
     /// What to do with a corrupt, empty or unsupported image.
     #[arg(long, value_enum, default_value_t = OnBad::Skip)]
     on_bad: OnBad,
@@ -76,6 +79,7 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         split: arguments.split,
         seed: arguments.seed,
         limit: arguments.limit,
+        originals: arguments.originals,
         columns: arguments.columns,
         refuse_bad: arguments.on_bad == OnBad::Refuse,
         ..arguments.source.options(arguments.name.unwrap_or_default())

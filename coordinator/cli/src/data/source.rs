@@ -23,6 +23,9 @@ pub(crate) struct SourceArgs {
     /// A table or a COCO file to read, in the source or on this machine; may be repeated [default: all that name the images].
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     labels: Vec<PathBuf>,
+    /// Take all images, and no labels. Such a dataset serves a model, the search by embedding, and the loader.
+    #[arg(long, conflicts_with_all = ["label_column", "class_level", "classes"], help_heading = HEADING)]
+    no_labels: bool,
     /// The column with the file names or the images; for WebDataset shards, the extension of the images.
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     file_column: Option<String>,
@@ -72,6 +75,7 @@ impl SourceArgs {
                     .collect(),
                 group_column: self.group_column.clone(),
                 class_level: self.class_level,
+                none: self.no_labels,
                 corner_boxes: self.box_format.as_ref().map(|format| format == "xyxy"),
             },
             classes: self.classes.clone(),

@@ -28,6 +28,9 @@ pub(super) enum Named {
 impl Named {
     pub(super) fn parse(text: &str) -> Result<Named, String> {
         let published = Net::PUBLISHED.into_iter().find(|net| net.name() == text);
+        if text.to_lowercase().ends_with(".onnx") {
+            return Err("an ONNX file cannot be trained; --model tests it as it is".into());
+        }
         match published.or_else(|| serde_json::from_str(text).ok()) {
             Some(Net::Torchscript { .. }) => {
                 Err("give the script's file, or the model that it was made from".into())
@@ -102,7 +105,7 @@ impl Named {
     }
 }
 
-fn name_of(kind: &str, source: &str) -> String {
+pub(super) fn name_of(kind: &str, source: &str) -> String {
     format!("{kind}-{}", Digest::of(source.as_bytes()).short())
 }
 

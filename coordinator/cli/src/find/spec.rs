@@ -7,6 +7,9 @@ use imgcalc_shared::dataset::{are_unequal, class_sizes};
 use imgcalc_shared::training::Net;
 use std::path::Path;
 
+pub(super) const HEAD: &str =
+    "# Written by `imgcalc find`, which replaces it on every run. Copy it before you change it.";
+pub(super) const NO_AVIF: &str = "avif = false   # libavif is missing here\n";
 /// The number of images that the first trainings should see in all.
 const SEEN: u32 = 16_000;
 /// Maximum number of validation images for the scores, of which there are more than a hundred, and for the searches.
@@ -68,7 +71,7 @@ impl Recipe {
             splits.validation.div_ceil(2)
         };
         format!(
-            "# Written by `imgcalc find`, which replaces it on every run. Copy it before you change it.\n\
+            "{HEAD}\n\
              name = \"{name}\"\nbase = {}\ndataset = \"{name}\"\nmethod = \"design\"\n\n{}\n\n\
              [training]\n{start}\nepochs = {epochs}\nwarmup_epochs = {}\nbatch_size = 32\nlabel_smoothing = 0.1\n\
              validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}\n\
@@ -87,11 +90,7 @@ impl Recipe {
             },
             self.lose,
             self.goal.name(),
-            if dataset.has_avif {
-                ""
-            } else {
-                "avif = false   # libavif is missing here\n"
-            },
+            if dataset.has_avif { "" } else { NO_AVIF },
             self.workers,
             self.threads
         )

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 fn script() -> ScriptFacts {
     ScriptFacts {
+        class_names: Vec::new(),
         adapts: false,
         learning_rate: None,
         digest: Digest::of(b"script"),

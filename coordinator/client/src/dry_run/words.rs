@@ -2,6 +2,7 @@
 
 use imgcalc_planning::build::Build;
 use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::design::{Design, DesignFacts};
 use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_planning::explore::{NetSearchFacts, SearchFacts};
@@ -60,6 +61,33 @@ pub(super) fn training(spec: &TrainingSpec, build: &Build) -> String {
         words += ", deterministic";
     }
     words
+}
+
+/// What a build does with a model, which takes one core these seconds.
+pub(super) fn model(setup: &ModelSetup, choice_images: u32, seconds: f64) -> Vec<(&'static str, String)> {
+    let claim = if setup.outputs.is_empty() {
+        "changed answers"
+    } else {
+        "accuracy"
+    };
+    let mut facts = vec![
+        (
+            "model",
+            format!("{}, tested as it is for {claim}", setup.model.kind.name()),
+        ),
+        ("preprocessing", setup.model.to_string()),
+    ];
+    facts.extend((!setup.assumed.is_empty()).then(|| ("assumed", setup.assumed.join(" "))));
+    facts.extend(setup.unused_labels.clone().map(|why| ("labels unused", why)));
+    facts.push(("chosen on", format!("{choice_images} images")));
+    facts.push((
+        "hours",
+        format!(
+            "about {} of one core, which workers share",
+            crate::units::duration(seconds)
+        ),
+    ));
+    facts
 }
 
 /// What a design does. `shared` is the cost of its shared net.

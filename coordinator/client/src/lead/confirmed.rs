@@ -35,10 +35,11 @@ pub(super) fn lead(found: &Confirmation) -> Lead {
         heads: heads.map(String::from).into(),
         rows,
         notes: notes(found),
+        code: String::new(),
     }
 }
 
-fn shown(found: &Confirmation) -> impl Iterator<Item = &Contender> {
+pub(super) fn shown(found: &Confirmation) -> impl Iterator<Item = &Contender> {
     let usual = [&found.reference]
         .into_iter()
         .chain(&found.rival)
@@ -50,17 +51,21 @@ fn shown(found: &Confirmation) -> impl Iterator<Item = &Contender> {
     usual.chain(guess)
 }
 
+pub(super) fn decision_word(decision: Decision) -> &'static str {
+    match decision {
+        Decision::Holds => "holds",
+        Decision::Fails => "fails",
+        Decision::Undecided => "undecided",
+    }
+}
+
 fn row(one: &Contender, found: &Confirmation) -> Vec<String> {
     let speed = one.speed;
     let signed = |share: f64| format!("{:+.2}", 100.0 * share);
     let [difference, worst, decision, faster] = one.comparison.as_ref().map_or_else(
         || ["", "", "reference", ""].map(String::from),
         |own| {
-            let decision = match own.decision {
-                Decision::Holds => "holds",
-                Decision::Fails => "fails",
-                Decision::Undecided => "undecided",
-            };
+            let decision = decision_word(own.decision);
             let faster = format!(
                 "{:.1}× ({:.1}–{:.1})",
                 speed.speedup, speed.speedup_low, speed.speedup_high
@@ -103,7 +108,7 @@ fn row(one: &Contender, found: &Confirmation) -> Vec<String> {
     cells
 }
 
-fn warnings(found: &Confirmation) -> Vec<String> {
+pub(super) fn warnings(found: &Confirmation) -> Vec<String> {
     let seen = "The build has no unseen images, so this is only an estimate, and probably too good. Build again with \
                 [confirm] in the spec, or import the dataset with test images.";
     let guessing = percent(Some(found.guessing));
@@ -148,7 +153,17 @@ fn against_files(found: &Confirmation) -> String {
         "as fast, as far as the times can tell".into()
     };
     let bytes = found.equal_accuracy.map_or(String::new(), |equal| format!(" At an equal validation accuracy of {}, formats are about {} than files: {} against {} bytes, by interpolation.", percent(Some(equal.accuracy)), compared(equal.format_bytes, equal.rival_bytes, SIZE), grouped(equal.format_bytes.round() as u64), grouped(equal.rival_bytes.round() as u64)));
-    let avif = match found.avif {
+    let avif = about_avif(found, rival);
+    format!(
+        "{} is {}: {which}. Against them, the format is {speed}.{bytes}{avif}",
+        rival.name,
+        described(rival)
+    )
+}
+
+/// A sentence with a space before it, or nothing.
+pub(super) fn about_avif(found: &Confirmation, rival: &Contender) -> &'static str {
+    match found.avif {
         Avif::Compared if rival.name.input().codec().is_some_and(Codec::is_avif) => {
             " AVIF was written by libaom with speed 6 and tune=ssim."
         }
@@ -158,12 +173,7 @@ fn against_files(found: &Confirmation) -> String {
             " AVIF was not compared: it is turned off in the spec, or libavif is missing, which `pip install pillow` brings."
         }
         Avif::TooSlow => " AVIF was not compared, nor was WebP, because JPEG decodes faster.",
-    };
-    format!(
-        "{} is {}: {which}. Against them, the format is {speed}.{bytes}{avif}",
-        rival.name,
-        described(rival)
-    )
+    }
 }
 
 fn notes(found: &Confirmation) -> Vec<String> {
@@ -173,18 +183,7 @@ fn notes(found: &Confirmation) -> Vec<String> {
         .as_ref()
         .filter(|_| found.winner == Winner::Rival)
         .unwrap_or(format);
-    let worst = winner
-        .comparison
-        .as_ref()
-        .and_then(|own| own.worst_class.as_ref());
-    let worst = worst.map_or(format!("On {}, no class loses anything.", winner.name), |class| {
-        let [own, theirs] = [class.accuracy, class.reference_accuracy].map(Some).map(percent);
-        format!(
-            "On {}, the class “{}” loses most: {own} instead of {theirs}.",
-            winner.name,
-            printable(&class.name)
-        )
-    });
+    let worst = worst_class(winner);
     let open = found
         .tempting()
         .filter(|(one, _)| shown(found).all(|other| other.name != one.name));
@@ -227,6 +226,21 @@ fn notes(found: &Confirmation) -> Vec<String> {
         .chain(size)
         .chain([worst, training, times])
         .collect()
+}
+
+pub(super) fn worst_class(winner: &Contender) -> String {
+    let worst = winner
+        .comparison
+        .as_ref()
+        .and_then(|own| own.worst_class.as_ref());
+    worst.map_or(format!("On {}, no class loses anything.", winner.name), |class| {
+        let [own, theirs] = [class.accuracy, class.reference_accuracy].map(Some).map(percent);
+        format!(
+            "On {}, the class “{}” loses most: {own} instead of {theirs}.",
+            winner.name,
+            printable(&class.name)
+        )
+    })
 }
 
 fn training(found: &Confirmation) -> String {

@@ -4,7 +4,7 @@ use super::points;
 use crate::units::grouped;
 use imgcalc_planning::confirm::result::{Comparison, Confirmation, Contender, Decision, Winner};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::task::{Codec, Files, Storage};
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 
 pub(super) fn headline(found: &Confirmation) -> String {
     let (advice, reasons) = advice(found);
@@ -49,7 +49,13 @@ fn advice(found: &Confirmation) -> (String, String) {
 pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
     let guess = found.best_guess?;
     let (one, own) = found.most_promising()?;
-    let proved = if guess.loss_proved < 1.0 {
+    let unit = if counts_changes(found) { " %" } else { "" };
+    let proved = if guess.loss_proved < 1.0 && counts_changes(found) {
+        format!(
+            "It is proved to change at most {} % of the answers",
+            points(guess.loss_proved)
+        )
+    } else if guess.loss_proved < 1.0 {
         format!(
             "It is proved to lose at most {} points",
             points(guess.loss_proved)
@@ -79,12 +85,16 @@ pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
     Some((
         described(one),
         format!(
-            "{proved}, where {} is allowed {}. As measured, it {}. {more} would more likely {outlook} it{needed}.",
+            "{proved}, where {}{unit} is allowed {}. As measured, it {}. {more} would more likely {outlook} it{needed}.",
             points(found.lose),
             basis(found),
             difference(own, found)
         ),
     ))
+}
+
+fn counts_changes(found: &Confirmation) -> bool {
+    found.model.as_ref().is_some_and(|model| !model.labelled)
 }
 
 fn basis(found: &Confirmation) -> String {
@@ -96,14 +106,20 @@ fn basis(found: &Confirmation) -> String {
     let groups = found
         .groups
         .map_or(String::new(), |groups| format!(" in {groups} groups"));
-    format!(
-        "(95 %, {} {images}{groups}, equal training)",
-        grouped(found.images.into())
-    )
+    let net = if found.model.is_some() {
+        "your model as it is"
+    } else {
+        "equal training"
+    };
+    format!("(95 %, {} {images}{groups}, {net})", grouped(found.images.into()))
 }
 
 fn difference(comparison: &Comparison, found: &Confirmation) -> String {
+    if counts_changes(found) {
+        return format!("changes {} % of the answers", points(comparison.difference));
+    }
     let reference = match found.reference.name {
+        _ if found.model.is_some() => "your files".into(),
         name if name.input().codec().is_some() => described(&found.reference),
         _ if found.scaled => "the scaled images".into(),
         Storage::Files(Files::Source) => "your JPEG files".into(),
@@ -122,15 +138,19 @@ fn difference(comparison: &Comparison, found: &Confirmation) -> String {
 
 /// The difference and its bound, to follow a subject.
 fn loss(comparison: &Comparison, found: &Confirmation) -> String {
-    let allowed = points(found.lose);
+    let unit = if counts_changes(found) { " %" } else { "" };
+    let allowed = points(found.lose) + unit;
     let bound = match comparison.decision {
         // The sequence of tests proves the allowed loss, not the bound of the finalist at which it stopped.
         Decision::Holds if comparison.difference > 0.0 => format!("and loses at most {allowed}"),
         Decision::Holds => format!("and at most {allowed}"),
         Decision::Fails => format!(
-            "and at least {} where {allowed} is allowed",
+            "and at least {}{unit} where {allowed} is allowed",
             points(comparison.difference_high)
         ),
+        Decision::Undecided if counts_changes(found) => {
+            format!("but may change more than the {allowed} allowed")
+        }
         Decision::Undecided => format!("but may lose more than the {allowed} allowed"),
     };
     format!("{}, {bound} {}", difference(comparison, found), basis(found))
@@ -145,6 +165,7 @@ pub(super) fn described(one: &Contender) -> String {
         Some(Codec::WebpSharp(quality)) => format!("WebP of quality {quality} with sharp YUV"),
         Some(Codec::Avif(quality)) => format!("AVIF of quality {quality}"),
         Some(Codec::Avif444(quality)) => format!("AVIF of quality {quality} in 4:4:4"),
+        None if one.name == Storage::Files(Files::Encoded(Encoding::divided(Codec::Png, 1))) => "PNG".into(),
         _ => return one.name.to_string(),
     };
     format!("{files} at {}×{} pixels", one.size.height, one.size.width)

@@ -53,6 +53,14 @@ impl Build {
     /// Returns why this build cannot accept an amendment, or `None` if it can.
     pub fn unfit(&self, amendment: &Amendment) -> Option<String> {
         match amendment {
+            Amendment::Refine { .. } | Amendment::Deploy { .. } | Amendment::Columns { .. }
+                if self.model.is_some() =>
+            {
+                Some(format!(
+                    "build {0} tests a model, and trains nothing; `imgcalc confirm {0}` tests other formats or another loss",
+                    self.id()
+                ))
+            }
             Amendment::Refine { .. } if self.design.is_some() => Some(format!(
                 "build {0} is a design, which scores all its formats; `imgcalc confirm {0} --formats …` trains some of them",
                 self.id()
@@ -151,6 +159,18 @@ impl Build {
     /// Returns an error if this build cannot be confirmed in this way.
     pub fn check_confirmation(&self, request: &Confirm) -> Result<(), FieldError> {
         request.check()?;
+        ensure(
+            self.model.is_none() || request.seeds == 1,
+            "seeds",
+            request.seeds,
+            "a model is not trained, so it has no seeds",
+        )?;
+        ensure(
+            request.measure.is_plain() || !request.counts_changes(),
+            "measure",
+            "balanced_accuracy",
+            "needs labels whose names are the model's",
+        )?;
         let is_measurable = request.measure.is_plain() || self.net.detector().is_none();
         let allowed = "a detector is always measured by its mAP";
         ensure(is_measurable, "measure", "balanced_accuracy", allowed)?;

@@ -103,6 +103,26 @@ pub fn rival_files(channels: u16, has_avif: bool) -> Vec<Vec<Encoding>> {
     at_every_size(&codecs)
 }
 
+/// The files for a model, in one list for each size. It needs higher qualities than a net that is trained on them, and Pillow must be
+/// able to write them, which rules out sharp YUV.
+pub fn model_files(channels: u16, has_avif: bool) -> Vec<Vec<Encoding>> {
+    let colour: &[(Codec, &[u8])] = &[
+        (Codec::Avif(0), &[20, 50, 80]),
+        (Codec::Avif444(0), &[10, 35, 60, 80, 95]),
+        (Codec::Webp(0), &[5, 50, 80, 95]),
+        (Codec::Jpeg(0), &[25, 75, 95]),
+        (Codec::Jpeg444(0), &[50, 90]),
+    ];
+    let grey: &[(Codec, &[u8])] = &[
+        (Codec::Avif(0), &[10, 35, 60, 80, 95]),
+        (Codec::Webp(0), &[5, 50, 80, 95]),
+        (Codec::Jpeg(0), &[25, 60, 90]),
+    ];
+    let mut codecs = if channels == 1 { grey } else { colour }.to_vec();
+    codecs.retain(|(codec, _)| has_avif || !codec.is_avif());
+    at_every_size(&codecs)
+}
+
 /// The files with which the tests begin.
 pub fn nearly_lossless(channels: u16) -> Storage {
     let codec = if channels == 1 {

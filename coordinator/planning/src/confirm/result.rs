@@ -2,6 +2,7 @@
 //! interface.
 
 use super::curve::EqualAccuracy;
+use super::model::ModelFindings;
 use super::paired::{Paired, Score};
 use super::search::Tried;
 use super::{Confirm, Goal};
@@ -104,6 +105,9 @@ pub struct Confirmation {
     pub groups: Option<usize>,
     /// Number of different confirmations on this dataset's unseen images, including this one.
     pub looks: usize,
+    /// `None` unless the build has a model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<ModelFindings>,
 }
 
 /// Whether AVIF competed.
@@ -217,7 +221,8 @@ pub fn compare(
             difference_low: low,
             difference_high: high,
             images_needed: is_open.then(|| paired.images_needed(lose)).flatten(),
-            worst_class: worst_class(&Score::of(own, measure), &theirs, names),
+            worst_class: worst_class(&Score::of(own, measure), &theirs, names)
+                .filter(|_| !request.counts_changes()),
         }
     };
     finalists.iter().map(one).collect()
@@ -228,7 +233,12 @@ impl Confirm {
         if self.terms.is_none() {
             return Paired::uncorrected(own, reference, self.measure, self.images.total());
         }
-        Paired::of(own, reference, self.measure, self.images.total(), groups)
+        let paired = Paired::of(own, reference, self.measure, self.images.total(), groups);
+        if self.counts_changes() {
+            paired.of_changes()
+        } else {
+            paired
+        }
     }
 }
 
@@ -356,6 +366,14 @@ impl Confirmation {
             (Winner::Rival, Some(rival)) => rival,
             _ => &self.reference,
         }
+    }
+
+    /// The finalist to look at: the recommended one, or else the best guess, or else the format.
+    pub fn featured(&self) -> &Contender {
+        if self.winner != Winner::Reference {
+            return self.used();
+        }
+        self.most_promising().map_or(&self.format, |(one, _)| one)
     }
 
     /// The undecided finalists that would be cheaper than that.

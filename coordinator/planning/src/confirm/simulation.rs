@@ -78,6 +78,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         avif: None,
         groups: None,
         terms: Some(Terms {
+            counts_changes: false,
             reference: Files::Source,
             source_size: None,
             is_scaled: false,

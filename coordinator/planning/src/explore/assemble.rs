@@ -6,6 +6,7 @@ use super::{
 use crate::bucket::Buckets;
 use crate::build::Build;
 use crate::chain::{Link, Strategy};
+use crate::confirm::model::ImageAnswers;
 use crate::confirm::result::Confirmation;
 use crate::design::DesignFacts;
 use crate::embedding::EmbeddingFacts;
@@ -64,6 +65,8 @@ pub struct Findings {
     pub hyper: Option<SearchFound>,
     /// The latest confirmation, once it has ended.
     pub confirmation: Option<Confirmation>,
+    /// A model's answers to the tested images, as originals and in [`Confirmation::featured`].
+    pub model_answers: Vec<ImageAnswers>,
     /// Final trainings, in the order in which they were requested.
     pub deployed: Vec<Deployed>,
     /// Descriptions of results that are missing, for example because a task failed.

@@ -6,6 +6,7 @@
 mod fields;
 mod judge;
 mod ladders;
+mod model;
 
 use super::draft::Draft;
 use super::{Stage, Work, design, training};
@@ -74,7 +75,9 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
         avif: Avif::NotCompared,
     };
     confirming.ahead = [0, 1].map(|side| confirming.expected(side, None));
-    let found = if is_profiled {
+    let found = if let Some(setup) = &confirming.draft.build.model {
+        model::plan(&mut confirming, setup)
+    } else if is_profiled {
         confirming.run()
     } else {
         Err(Lacking::Waits)

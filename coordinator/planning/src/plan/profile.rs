@@ -165,6 +165,8 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
             | Outcome::Evaluate(_)
             | Outcome::Sizes { .. }
             | Outcome::Score(_)
+            | Outcome::Probed(_)
+            | Outcome::Compared(_)
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. },
             _,

@@ -4,6 +4,7 @@ mod confirm;
 mod deploy;
 mod design;
 mod embedding;
+mod model;
 mod nets;
 mod refine;
 mod sensitivity;

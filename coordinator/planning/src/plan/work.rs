@@ -1,14 +1,16 @@
 //! The work in a task, for estimates of the time left. Encoding AVIF can take longer than the net, so it is counted apart.
 
 use crate::build::Build;
-use imgcalc_shared::task::{Codec, Input, Task};
+use crate::confirm::Confirm;
+use crate::confirm::model::{PROBED_IMAGES, SCREENED_IMAGES};
+use imgcalc_shared::task::{Codec, Input, ModelStep, Task};
 
 /// Running a net takes about this share of the time of training it.
 const FORWARD_SHARE: f64 = 0.3;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Work {
-    /// In epochs on the pixels of all the build's training images.
+    /// In epochs on the pixels of all the build's training images. For a model, an epoch is one pass over them.
     pub epochs: f64,
     /// The pixels that are encoded as AVIF.
     pub avif_pixels: f64,
@@ -35,11 +37,50 @@ impl Work {
                 task.input,
                 task.shared.images.validation + task.shared.calibration,
             ),
+            Task::Model(task) => {
+                let mut work = Work::of_passes(build, task.passes() as f64, 0.0);
+                if let ModelStep::Compare { storages, .. } = &task.step {
+                    work.avif_pixels = storages
+                        .iter()
+                        .map(|storage| {
+                            Work::of_running(build, storage.input(), task.images.len() as u32).avif_pixels
+                        })
+                        .sum();
+                }
+                work
+            }
             Task::Table(_) => Work {
                 epochs,
                 avif_pixels: 0.0,
             },
             _ => Work::default(),
+        }
+    }
+
+    /// The usual work of a model's whole confirmation.
+    pub fn of_model(build: &Build, request: &Confirm) -> Work {
+        let choice = request.search_images.total();
+        let has_avif = request.terms.is_some_and(|terms| terms.has_avif);
+        let mut work = Work::default();
+        // The images of each step, the passes over them, and how many of those are AVIF of full size.
+        for (images, passes, avif) in [
+            (PROBED_IMAGES.min(choice), 25.0, 0.0),
+            (SCREENED_IMAGES.min(choice), 90.0, 16.0),
+            (choice, 20.0, 6.0),
+            (request.images.total(), 8.0, 2.5),
+        ] {
+            work.add(
+                images.into(),
+                Work::of_passes(build, passes, avif * f64::from(has_avif)),
+            );
+        }
+        work
+    }
+
+    fn of_passes(build: &Build, passes: f64, avif_images: f64) -> Work {
+        Work {
+            epochs: passes / f64::from(build.images.train),
+            avif_pixels: avif_images * f64::from(build.size.height) * f64::from(build.size.width),
         }
     }
 

@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 
 /// The default budget of each search.
 const TRAININGS: u16 = 6;
+/// The same for a model, whose candidates are cheap enough for every search to end.
+const MODEL_RUNS: u16 = 9;
 
 /// Maximum number of validation images of the searches. Differences are then known to about a quarter of a point.
 const SEARCH_IMAGES_MAX: u32 = 10_000;
@@ -80,20 +82,27 @@ impl ConfirmSpec {
     /// The confirmation of a build on this dataset.
     pub fn resolve(&self, build: &Build, dataset: &DatasetFacts) -> Result<Confirm, FieldError> {
         self.check()?;
-        let unseen = unseen(
-            build.images,
-            dataset,
-            self.images.unwrap_or(EvaluateTask::IMAGES_MAX),
-        );
-        let searched = searched(
-            build.images,
-            dataset,
-            self.search_images.unwrap_or(SEARCH_IMAGES_MAX),
-        );
+        let most = self.images.unwrap_or(EvaluateTask::IMAGES_MAX);
+        let searched_max = self.search_images.unwrap_or(SEARCH_IMAGES_MAX);
+        let [searched, unseen] = if build.model.is_some() {
+            let validation = dataset.splits.validation.min(most);
+            [
+                Subset::first(build.images.train.min(searched_max), 0, 0),
+                Subset::first(0, validation, dataset.splits.test.min(most - validation)),
+            ]
+        } else {
+            [
+                searched(build.images, dataset, searched_max),
+                unseen(build.images, dataset, most),
+            ]
+        };
         let before = build.confirmation().cloned();
         let before =
             before.unwrap_or_else(|| defaults([searched, unseen], build.scratch.measure, &build.hardware));
         let mut request = self.over(&before)?;
+        if build.model.is_some() && self.trainings.is_none() && build.confirmation().is_none() {
+            request.trainings = MODEL_RUNS;
+        }
         if self.images.is_some() {
             request.images = unseen;
         }
@@ -102,7 +111,13 @@ impl ConfirmSpec {
         }
         // The same request keeps its answer, also one from an earlier release.
         if build.confirmation() != Some(&request) {
-            request.terms = Some(terms(dataset, request.avif));
+            let terms = terms(dataset, request.avif);
+            request.terms = Some(build.model.as_ref().map_or(terms, |setup| Terms {
+                reference: Files::Source,
+                is_scaled: false,
+                counts_changes: setup.outputs.is_empty(),
+                ..terms
+            }));
             request.groups = dataset
                 .source
                 .groups
@@ -156,6 +171,7 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Terms {
         source_bytes: (!is_scaled && source.bytes > 0)
             .then(|| source.bytes as f64 / f64::from(dataset.splits.total())),
         has_avif: avif.unwrap_or(dataset.has_avif),
+        counts_changes: false,
     }
 }
 

@@ -4,19 +4,23 @@
 mod baselines;
 mod detector;
 mod images;
+mod model;
 mod net;
 mod start;
 
-use super::{Spec, StartSpec};
+pub use model::match_labels;
+
+use super::{Method, Spec, StartSpec};
 use crate::build::Build;
 use crate::chain::Strategy;
 use crate::design::Design;
 use crate::search::{HyperSearch, NetSearch};
 use crate::versions::BuildVersions;
-use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, Truth};
+use imgcalc_shared::dataset::{Manifest, ObjectRef, Splits, Truth, UNLABELLED};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::model::ModelFacts;
 use imgcalc_shared::net::{ScriptFacts, WeightsFacts};
 use imgcalc_shared::profile::earlier_classes;
 use imgcalc_shared::space::Space;
@@ -69,6 +73,8 @@ pub struct SourceFacts {
     /// Total size of its files; 0 if it is not known.
     pub bytes: u64,
     pub groups: Option<ObjectRef>,
+    pub class_names: Vec<String>,
+    pub has_originals: bool,
 }
 
 /// The facts from outside the spec that a build depends on.
@@ -84,6 +90,8 @@ pub struct Surroundings {
     pub script: Option<ScriptFacts>,
     /// The weights in the base from which trainings start, if the spec names any.
     pub weights: Option<WeightsFacts>,
+    /// The model that the spec names, if any.
+    pub model: Option<ModelFacts>,
 }
 
 impl From<&Manifest> for DatasetFacts {
@@ -101,6 +109,8 @@ impl From<&Manifest> for DatasetFacts {
                 size: manifest.source_size,
                 bytes: manifest.source_bytes,
                 groups: manifest.groups.clone(),
+                class_names: manifest.classes.clone(),
+                has_originals: !manifest.originals.is_empty(),
             },
             has_avif: false,
         }
@@ -135,7 +145,11 @@ impl Spec {
     /// Resolves the spec to a build. Fails with the first field that does not fit the dataset or the files in
     /// the base.
     pub fn resolve(&self, surroundings: &Surroundings) -> Result<Build, FieldError> {
+        if let Some(name) = &self.model {
+            return self.resolve_model(name, surroundings);
+        }
         let mut spec = self.for_script(surroundings.script.as_ref());
+        spec.leave_out_trainings(&surroundings.dataset)?;
         let design = spec.resolve_design(surroundings)?;
         // Other presets have other epochs and blocks, which some fields must fit.
         super::check::check(&spec)?;
@@ -215,6 +229,7 @@ impl Spec {
             choice: self.buckets.choice,
             choice_seed: self.buckets.seed,
             design,
+            model: None,
             embedding: self.embedding_search(),
             sensitivity,
             search_nets: self.search_nets_of(&feasible)?,
@@ -244,6 +259,25 @@ impl Spec {
             }
             None => Ok(build),
         }
+    }
+
+    /// Without labels, only the search by embedding can run, and nothing verifies it.
+    fn leave_out_trainings(&mut self, dataset: &DatasetFacts) -> Result<(), FieldError> {
+        if dataset.source.class_names != [UNLABELLED] {
+            return Ok(());
+        }
+        let trains = self.method != Method::Embedding
+            || *self.embedding.verify.get_or_insert(false)
+            || self.confirm.is_some()
+            || self.search != Default::default()
+            || self.baselines != Default::default();
+        self.baselines.files = Some(Vec::new());
+        ensure(
+            !trains,
+            "dataset",
+            format!("{:?}", self.dataset),
+            "it has no labels, so no net can be trained on it; test a `model` on it, or use `method = \"embedding\"` without verify, baselines, searches and [confirm]",
+        )
     }
 
     /// The net of the build. A script is identified by the digest of its bytes instead of its name.

@@ -32,5 +32,6 @@ pub(crate) fn surroundings(side: u32) -> Surroundings {
         hardware: "cpu".into(),
         script: None,
         weights: None,
+        model: None,
     }
 }

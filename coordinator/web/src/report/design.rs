@@ -3,9 +3,10 @@
 use super::plot::{Area, Axis, Mark, Plot, chart, section};
 use super::scale::Scale;
 use super::text::{bytes, escape, number, percent, trimmed};
-use imgcalc_planning::design::{DesignFacts, Series};
+use imgcalc_planning::design::{DesignFacts, Estimate, Series};
 use imgcalc_planning::explore::{Answer, Query};
 use imgcalc_shared::format::Format;
+use imgcalc_shared::task::Storage;
 
 const HEIGHT: f64 = 400.0;
 const AREA: Area = Area {
@@ -18,6 +19,13 @@ const AREA: Area = Area {
 const SHOWN_BELOW: f64 = 0.15;
 const LINES: [&str; 5] = ["l0", "l1", "l2", "l3", "l4"];
 const DOTS: [&str; 5] = ["p0", "p1", "p2", "p3", "p4"];
+
+/// A candidate on a curve.
+pub(super) struct Point {
+    pub(super) name: Storage,
+    pub(super) bytes: f64,
+    pub(super) share: f64,
+}
 
 /// Both figures; empty if the build is not a design.
 pub(super) fn figures(answer: &Answer) -> String {
@@ -38,6 +46,13 @@ pub(super) fn figures(answer: &Answer) -> String {
 
 /// Empty until the shared net has scored something.
 pub(crate) fn curves(answer: &Answer) -> String {
+    if let Some(model) = answer
+        .confirmation
+        .as_ref()
+        .and_then(|found| found.model.as_ref())
+    {
+        return super::model::curves(model);
+    }
     answer
         .design
         .as_ref()
@@ -48,48 +63,77 @@ pub(crate) fn curves(answer: &Answer) -> String {
 fn curves_of(facts: &DesignFacts) -> String {
     let all = || facts.scored.iter().map(|one| one.scores);
     let least = all().map(|scores| scores.accuracy).fold(0.0, f64::max) - SHOWN_BELOW;
-    let shown = || all().filter(|scores| scores.accuracy >= least);
-    let x = Scale::log_bytes(shown().map(|scores| scores.bytes), AREA.left, AREA.right);
-    let y = Scale::share(shown().map(|scores| scores.accuracy), AREA.bottom, AREA.top);
-    let mut plot = Plot::new(HEIGHT, "scored accuracy against bytes");
+    let point = |one: &Estimate| Point {
+        name: one.name,
+        bytes: one.scores.bytes,
+        share: one.scores.accuracy,
+    };
+    let lines = Series::ALL.map(|series| {
+        facts
+            .front(series)
+            .iter()
+            .map(point)
+            .filter(|one| one.share >= least)
+            .collect()
+    });
+    let caption = "All were scored on the same images without a training of their own, so these are estimates. Each line has the best picture size for its bytes.";
+    by_bytes(
+        &lines,
+        Scale::share,
+        [
+            "scored accuracy against bytes",
+            "bytes per image in a dataset",
+            "scored validation accuracy",
+        ],
+        caption,
+    )
+}
+
+/// One line for each of [`Series::ALL`]. The titles are those of the plot and of its axes.
+pub(super) fn by_bytes(
+    lines: &[Vec<Point>; 5],
+    scale: fn(Vec<f64>, f64, f64) -> Scale,
+    [title, across, up]: [&str; 3],
+    caption: &str,
+) -> String {
+    let x = Scale::log_bytes(lines.iter().flatten().map(|one| one.bytes), AREA.left, AREA.right);
+    let y = scale(
+        lines.iter().flatten().map(|one| one.share).collect(),
+        AREA.bottom,
+        AREA.top,
+    );
+    let mut plot = Plot::new(HEIGHT, title);
     let share_text = |share: f64| trimmed(&format!("{:.2} %", share * 100.0));
     plot.axes(
         AREA,
         Axis {
             scale: &x,
-            title: "bytes per image in a dataset",
+            title: across,
             text: bytes,
             ticks: 8,
         },
         Axis {
             scale: &y,
-            title: "scored validation accuracy",
+            title: up,
             text: share_text,
             ticks: 6,
         },
     );
     let mut legend = Vec::new();
-    for ((series, line), dot) in Series::ALL.into_iter().zip(LINES).zip(DOTS) {
-        let front = facts
-            .front(series)
-            .into_iter()
-            .filter(|one| one.scores.accuracy >= least);
+    for (((series, line), dot), front) in Series::ALL.into_iter().zip(LINES).zip(DOTS).zip(lines) {
         let front = Vec::from_iter(
-            front.filter_map(|one| Some((one, x.at(one.scores.bytes).zip(y.at(one.scores.accuracy))?))),
+            front
+                .iter()
+                .filter_map(|one| Some((one, x.at(one.bytes).zip(y.at(one.share))?))),
         );
         plot.lines(line, &Vec::from_iter(front.iter().map(|(_, at)| *at)));
         for (one, at) in &front {
-            let title = format!(
-                "{}: {}, {}",
-                one.name,
-                percent(one.scores.accuracy),
-                bytes(one.scores.bytes)
-            );
+            let title = format!("{}: {}, {}", one.name, percent(one.share), bytes(one.bytes));
             plot.dot(dot, *at, 3.5, &title);
         }
         legend.extend((!front.is_empty()).then_some((line, Mark::Line, series.words())));
     }
-    let caption = "All were scored on the same images without a training of their own, so these are estimates. Each line has the best picture size for its bytes.";
+
     chart(&legend, &plot.finish(), caption)
 }
 

@@ -1,6 +1,6 @@
 //! Collects what a report shows besides the answer.
 
-use super::{ReportFacts, examples, html};
+use super::{ReportFacts, document, examples, html, model};
 use imgcalc_client::{candidate, progress};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::Answer;
@@ -10,6 +10,12 @@ use std::time::SystemTime;
 
 /// The report of a build.
 pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
+    if let Some(setup) = &view.build.model {
+        return document(
+            &view.id.0,
+            &model::body(&view.build, &setup.model, &plan.findings, answer),
+        );
+    }
     let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
     let (spent, brute_force) = progress::costs(&view.build, plan);
     let ended = plan.tasks.iter().filter(|planned| planned.has_ended());

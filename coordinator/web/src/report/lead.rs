@@ -16,13 +16,18 @@ pub(super) fn section(answer: &Answer) -> String {
             .map(|text| format!("<p class=\"{class}\">{}</p>\n", with_code(text)))
             .collect()
     };
+    let code = if lead.code.is_empty() {
+        String::new()
+    } else {
+        format!("<pre><code>{}</code></pre>\n", escape(&lead.code))
+    };
     let heads = Vec::from_iter(lead.heads.iter().map(|head| head.trim_start_matches('>')));
     let rows = lead
         .rows
         .iter()
         .map(|row| row.iter().map(|cell| escape(cell)).collect());
     format!(
-        "<section><h2>What to use</h2>\n<p class=\"lead\">{}</p>\n{}{}{}</section>\n",
+        "<section><h2>What to use</h2>\n<p class=\"lead\">{}</p>\n{}{}{}{code}</section>\n",
         escape(&lead.headline),
         paragraphs("warning", &lead.warnings),
         if heads.is_empty() {

@@ -104,6 +104,9 @@ code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospac
 #tip{position:fixed;left:12px;right:12px;bottom:12px;max-width:640px;margin:0 auto;padding:10px 14px;border-radius:8px;background:var(--ink);color:var(--card);font-size:.9rem}
 .scenes{display:flex;flex-wrap:wrap;gap:8px}
 .scenes svg{width:220px}
+.scenes figure{margin:0;width:360px;max-width:100%;overflow-wrap:anywhere}
+.scenes img{width:49%;margin-right:1%}
+pre{white-space:pre-wrap;overflow-wrap:anywhere}
 .scenes rect{fill:none;stroke-width:2}
 .scenes .truth{stroke:#fff;stroke-dasharray:4 3}
 .scenes .found{stroke:#ffd400}

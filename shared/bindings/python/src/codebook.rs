@@ -33,10 +33,10 @@ impl PyCodebook {
         self.0.image_fit().to_string()
     }
 
-    /// Encodes pixels (rows × columns × channels) as a small file.
+    /// Encodes fitted pixels (rows × columns × channels) as a small file.
     fn encode(&self, py: Python<'_>, image: PyReadonlyArray3<'_, u8>) -> PyResult<Vec<u8>> {
         let picture = picture(&image)?;
-        py.detach(|| self.0.encode(picture)).map_err(data_error)
+        py.detach(|| self.0.encode_fitted(picture)).map_err(data_error)
     }
 
     /// The self-contained file with the same values.

@@ -83,7 +83,7 @@ fn encoded_small(image: &[u8], from: Size, codebook: &[u8]) -> Result<Vec<u8>, S
         codebook.image_fit(),
         codebook.layout().channels(),
     )?;
-    codebook.encode(picture).map_err(|error| error.to_string())
+    codebook.encode_fitted(picture).map_err(|error| error.to_string())
 }
 
 fn encoded_as(image: &[u8], from: Size, format: &[u8], to: Size, channels: u16) -> Result<Vec<u8>, String> {

@@ -207,6 +207,7 @@ pub fn manifests() -> Vec<Vec<u8>> {
         images: vec![object("a", 1), object("b", 1), object("c", 1)],
         labels: object("labels", 22),
         annotations: None,
+        originals: Vec::new(),
         jpeg_files: Some(object("jpeg", 9)),
         names: None,
         groups: None,
@@ -272,6 +273,7 @@ pub fn packages() -> Vec<Vec<u8>> {
         task: TaskId(Digest::of(b"t")),
         codebook: None,
         fit: Default::default(),
+        model: None,
         variant: Default::default(),
         first: Some(First {
             model: "first".into(),

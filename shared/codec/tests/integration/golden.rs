@@ -97,6 +97,7 @@ fn the_bytes_of_manifests_are_unchanged() {
         images: vec![object("images/0", 100), object("images/1", 90)],
         labels: object("labels/0", 16),
         annotations: None,
+        originals: Vec::new(),
         jpeg_files: Some(object("jpeg/0", 7)),
         names: None,
         groups: None,

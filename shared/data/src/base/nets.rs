@@ -1,4 +1,4 @@
-//! Scripts and weights that users add to a base, by digest and by name.
+//! Scripts, models and weights that users add to a base, by digest and by name.
 //!
 //! A file is written before the name that refers to it, so a name never refers to a missing file.
 
@@ -8,6 +8,7 @@ use bytes::Bytes;
 use imgcalc_shared::dataset::{NAME_RULE, ObjectRef, is_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope::BadEnvelope;
+use imgcalc_shared::model::{MODEL_BYTES_MAX, MODEL_NAMES, ModelFacts, model_key, model_name_key};
 use imgcalc_shared::net::{
     SCRIPT_BYTES_MAX, SCRIPT_NAMES, ScriptFacts, WEIGHTS_BYTES_MAX, WEIGHTS_NAMES, WeightsFacts, open_script,
     open_weights, script_key, script_name_key, seal_script, seal_weights, weights_file_key, weights_name_key,
@@ -15,7 +16,7 @@ use imgcalc_shared::net::{
 use imgcalc_shared::task::Failure;
 
 /// Maximum size of the object stored under a name, in bytes. Real ones are much smaller.
-const FACTS_BYTES_MAX: u64 = 1 << 20;
+const FACTS_BYTES_MAX: u64 = 8 << 20;
 
 pub fn load_script(base: &Base, digest: &Digest) -> Result<Bytes, Failure> {
     load(base, script_key(digest), digest, SCRIPT_BYTES_MAX, "nets add")
@@ -73,6 +74,38 @@ pub fn publish_weights(
     check_replaceable(base, &weights_name_key(name), open_weights)?;
     base.put(&weights_file_key(&facts.digest), bytes)?;
     base.put(&weights_name_key(name), seal_weights(facts)).map(|_| ())
+}
+
+pub fn load_model(base: &Base, digest: &Digest) -> Result<Bytes, Failure> {
+    load(
+        base,
+        model_key(digest),
+        digest,
+        MODEL_BYTES_MAX,
+        "nets add --unchanged",
+    )
+}
+
+pub fn model_by_name(base: &Base, name: &str) -> Result<ModelFacts, Failure> {
+    by_name(
+        base,
+        name,
+        &model_name_key(name),
+        "nets add --unchanged",
+        ModelFacts::from_bytes,
+    )
+}
+
+pub fn model_names(base: &Base) -> Result<Vec<String>, Failure> {
+    base.names(MODEL_NAMES)
+}
+
+/// Like [`publish_script`], for a model.
+pub fn publish_model(base: &Base, name: &str, facts: &ModelFacts, bytes: Bytes) -> Result<(), Failure> {
+    check_name(name)?;
+    check_replaceable(base, &model_name_key(name), ModelFacts::from_bytes)?;
+    base.put(&model_key(&facts.model.digest), bytes)?;
+    base.put(&model_name_key(name), facts.to_bytes()).map(drop)
 }
 
 pub fn check_name(name: &str) -> Result<(), Failure> {

@@ -87,7 +87,7 @@ fn standard_jpeg(picture: &Picture, quality: u8, sampling: SamplingFactor) -> an
     Ok(file)
 }
 
-fn webp(picture: &Picture, quality: u8, is_sharp: bool) -> anyhow::Result<Vec<u8>> {
+pub(super) fn webp(picture: &Picture, quality: u8, is_sharp: bool) -> anyhow::Result<Vec<u8>> {
     // WebP has no grey images. Three equal channels take hardly any more bytes.
     let colours = picture.clone().with_channels(3)?.samples;
     let encoder = webp::Encoder::from_rgb(&colours, picture.size.width, picture.size.height);

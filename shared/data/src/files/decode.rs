@@ -63,7 +63,7 @@ fn decode_file(job: &Job, codebook: Option<&Codebook>) -> anyhow::Result<Decoded
     })
 }
 
-pub(crate) fn png(picture: &Picture) -> image::ImageResult<Vec<u8>> {
+pub fn png(picture: &Picture) -> image::ImageResult<Vec<u8>> {
     let mut bytes = Vec::new();
     let colour = if picture.channels == 1 {
         ExtendedColorType::L8

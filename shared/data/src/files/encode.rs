@@ -86,7 +86,7 @@ fn encode_file(job: &Job, form: Form) -> anyhow::Result<Encoded> {
             encoded::encode(&picture, format).map(|bytes| (bytes.clone(), bytes))?
         }
         Form::Small(codebook) => {
-            let bytes = codebook.encode(picture.clone())?;
+            let bytes = codebook.encode_fitted(picture.clone())?;
             (bytes.clone(), codebook.expand(bytes)?)
         }
     };

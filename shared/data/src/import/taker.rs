@@ -9,7 +9,7 @@ use crate::sources::loaded::Remarks;
 use crate::sources::note::note;
 use crate::sources::options::Options;
 use crate::sources::source::{Part, Shape, Source};
-use crate::{Base, files};
+use crate::{Base, Observer, files};
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::{
     Annotations, Manifest, Note, ObjectRef, Skipped, Splits, seal_image_names, seal_instances,
@@ -186,6 +186,7 @@ impl<'a> Taker<'a> {
         shape: Shape,
         options: &Options,
         readers: &ThreadPool,
+        observer: &dyn Observer,
     ) -> anyhow::Result<Manifest> {
         if self.labels.is_empty() {
             let first = self
@@ -228,6 +229,11 @@ impl<'a> Taker<'a> {
         self.notes
             .extend(remarks.filter_map(|(remark, names)| note(remark.what(), names)));
         let jpeg_files = self.keep_jpegs(base, splits.train..splits.train + splits.validation, readers)?;
+        let originals = if options.originals {
+            super::originals::store(base, self.source, &self.origins, readers, observer)?
+        } else {
+            Vec::new()
+        };
         let source_size = super::survey::typical_size(self.source);
         self.source.check_store()?;
         let labels: Vec<u8> = self.labels.iter().flat_map(|label| label.to_le_bytes()).collect();
@@ -244,6 +250,7 @@ impl<'a> Taker<'a> {
             labels: base.put_content(CONTENT, labels)?,
             annotations: instances.map(|images| annotations(base, &images)).transpose()?,
             jpeg_files,
+            originals,
             names: Some(base.put_content(CONTENT, names)?),
             groups: self.store_groups(base)?,
             source_size,

@@ -74,7 +74,7 @@ pub(super) fn write(
     })?;
     groups.extend(written);
     taker
-        .finish(base, groups, shape, options, readers)
+        .finish(base, groups, shape, options, readers, observer)
         .map(|manifest| Written {
             manifest,
             decoded: decoding.decoded,

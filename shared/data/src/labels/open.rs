@@ -11,6 +11,8 @@ use crate::sources::scan::Scan;
 use crate::sources::source::{Source, readers};
 use crate::sources::{idx, unread};
 use anyhow::{Context, bail, ensure};
+use imgcalc_shared::dataset::UNLABELLED;
+use imgcalc_shared::digest::Digest;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -42,12 +44,21 @@ fn open(
 ) -> anyhow::Result<Source> {
     let labels = &options.labels;
     if options.source.is_dir()
-        && let Some(source) = idx::open(&options.source, options)?
+        && let Some(mut source) = idx::open(&options.source, options)?
     {
         ensure!(
             !labels.names_a_table() && labels.class_level.is_none(),
             "it holds IDX files, whose labels are in neither tables nor folders"
         );
+        if labels.none {
+            source.classes = vec![UNLABELLED.into()];
+            source
+                .candidates
+                .iter_mut()
+                .flatten()
+                .for_each(|candidate| candidate.label = 0);
+            source.listing = Digest::of_value(&(source.listing, UNLABELLED));
+        }
         return Ok(source);
     }
     if let Some(prefix) = &options.prefix {
@@ -82,8 +93,9 @@ fn open(
         return list(scan, Vec::new(), Findings::default());
     }
     let loose = match list(scan.clone(), Vec::new(), Findings::default()) {
-        Ok(source) => return Ok(source),
-        Err(error) => error,
+        Ok(source) if !labels.none => return Ok(source),
+        // Without labels, even the picture of a README would do as a dataset.
+        loose => loose,
     };
     budget.check()?;
     budget.release_to(0);
@@ -92,7 +104,7 @@ fn open(
     if scan.images.is_empty() {
         scan.images = beside;
     } else if scan.images.len() < beside.len() {
-        return Err(loose);
+        return loose;
     } else {
         beside
             .into_iter()

@@ -3,6 +3,7 @@
 use super::index::{Index, Match};
 use super::layout::{self, Layout};
 use super::table::{Listing, Table, take_sidecars};
+use super::unlabelled::{pool, unlabelled};
 use super::weigh::{Meaning, weigh};
 use super::{coco, doubts};
 use crate::sources::containers::Rows;
@@ -45,7 +46,10 @@ pub(super) fn open(
         "it holds no images: neither image files, nor zip, tar or Parquet files with images, nor IDX files"
     );
     let mut tables = Table::of_rows(rows, |image| positions[image]);
-    if choice.files.is_empty() {
+    if choice.none && choice.columns().next().is_none() {
+        tables.clear();
+        scan.texts.clear();
+    } else if choice.files.is_empty() {
         tables.extend(take_sidecars(&mut scan, choice, findings)?);
     } else {
         tables.clear();
@@ -59,7 +63,8 @@ pub(super) fn open(
             .map(|role| role.part.filter(|_| layout.is_divided)),
     );
     let index = std::cell::LazyCell::new(|| Index::new(&scan.images, &parts));
-    if choice.class_level.is_none()
+    if !options.originals
+        && choice.class_level.is_none()
         && choice.columns().next().is_none()
         && let Some(source) = coco::open(&scan, &|| &*index, options, findings)?
     {
@@ -70,7 +75,14 @@ pub(super) fn open(
     } else {
         listing(&scan, tables, &index, &layout, choice, findings)?
     };
-    let meanings = weigh(&scan, &layout, &listing, options, findings)?;
+    let mut meanings = if choice.none {
+        unlabelled(&layout, &listing)
+    } else {
+        weigh(&scan, &layout, &listing, options, findings)?
+    };
+    if options.originals {
+        pool(&mut meanings, findings);
+    }
     source(&scan, &layout, &listing, meanings, options, findings)
 }
 

@@ -126,13 +126,12 @@ fn origin<'a>(
     let are_classes =
         folders.len() > 1 && doubt.is_none() || !folders.is_empty() && folders.keys().all(is_known);
     if labelled == 0 && (!are_classes || !choice.label_columns.is_empty()) {
-        let advice =
-            "make a folder for each class, or write a table labels.csv with the columns file and class";
+        let advice = "make a folder for each class, or write a table labels.csv with the columns file and class; --no-labels imports images without classes";
         findings
             .warnings
             .add_all("tables that are not used", listing.reasons.iter().skip(1));
         match (listing.reasons.first(), doubt, folders.keys().next()) {
-            (Some(why), ..) => bail!("{why}"),
+            (Some(why), ..) => bail!("{why}; --no-labels imports images without classes"),
             _ if !listing.of_classes.is_empty() => {
                 bail!("no image gets a class from {}", listed(&listing.of_classes))
             }

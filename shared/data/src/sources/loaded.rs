@@ -85,6 +85,7 @@ impl Loaded {
 pub(crate) fn distortion(own: Size, shape: Shape) -> Option<Remark> {
     let (remark, size) = match shape.fit {
         Fit::Stretch => (Remark::Stretched, shape.size),
+        Fit::Model(_) => return None,
         Fit::Inset(inner) => (Remark::Stretched, inner),
         Fit::Crop => (Remark::Cropped, shape.size),
         Fit::Pad => (Remark::Padded, shape.size),

@@ -1,7 +1,7 @@
 //! What the user says about a source, and about the dataset that it becomes.
 
 use super::split::Split;
-use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::dataset::{Manifest, UNLABELLED};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use std::path::PathBuf;
@@ -34,6 +34,8 @@ pub struct Options {
     pub columns: Vec<Format>,
     /// Whether an unusable image fails the import instead of being left out.
     pub refuse_bad: bool,
+    /// Whether the source's files are kept, for a model. The splits of its folders and tables are then ignored, and so are boxes.
+    pub originals: bool,
     /// The dataset that the images are appended to; see [`Options::appending_to`].
     pub continues: Option<Manifest>,
 }
@@ -49,6 +51,10 @@ impl Options {
                 train: 100,
                 validation: 0,
                 test: 0,
+            },
+            labels: Labels {
+                none: dataset.classes == [UNLABELLED],
+                ..self.labels
             },
             continues: Some(dataset),
             ..self
@@ -74,6 +80,8 @@ pub struct Labels {
     pub class_level: Option<u8>,
     /// Whether COCO files give two corners of each box, instead of one corner and the sides.
     pub corner_boxes: Option<bool>,
+    /// Whether the images get no labels, whatever the source says.
+    pub none: bool,
 }
 
 impl Labels {

@@ -21,7 +21,7 @@ pub(super) enum Object<'a> {
     Annotations(&'a ObjectRef),
     Names(&'a ObjectRef),
     Groups(&'a ObjectRef),
-    /// The JPEG files of the baseline.
+    /// The JPEG files of the baseline, or some originals.
     Files(&'a ObjectRef),
     /// Columns of a row group, with the header that the object must have.
     Columns {
@@ -48,7 +48,11 @@ pub(super) fn named(manifest: &Manifest, with_pixels: bool) -> Vec<Object<'_>> {
     let pixels = (0u32..)
         .zip(&manifest.images)
         .map(|(group, object)| Object::Pixels(group, object));
-    let files = manifest.jpeg_files.iter().map(Object::Files);
+    let files = manifest
+        .jpeg_files
+        .iter()
+        .chain(&manifest.originals)
+        .map(Object::Files);
     pixels
         .chain([Object::Labels(&manifest.labels)])
         .chain(

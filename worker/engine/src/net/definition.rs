@@ -9,6 +9,7 @@ use std::sync::Arc;
 pub struct Definition {
     net: Net,
     script: Option<Arc<[u8]>>,
+    pub(super) classes: Vec<String>,
 }
 
 impl Definition {
@@ -21,7 +22,13 @@ impl Definition {
                 script: Digest::of(&bytes).to_string(),
             },
             script: Some(bytes),
+            classes: Vec::new(),
         }
+    }
+
+    /// The same net for classes of these names. A script that names its own keeps only the rows of its head that match them all.
+    pub fn for_classes(self, classes: Vec<String>) -> Self {
+        Definition { classes, ..self }
     }
 
     pub fn net(&self) -> &Net {
@@ -40,6 +47,7 @@ impl From<&Net> for Definition {
         Definition {
             net: net.clone(),
             script: None,
+            classes: Vec::new(),
         }
     }
 }

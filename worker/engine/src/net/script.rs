@@ -9,7 +9,9 @@ use super::graph::Pass;
 use crate::EngineError;
 use crate::container::Refusal;
 use imgcalc_shared::envelope::higher_version;
+use imgcalc_shared::model::outputs_of;
 use imgcalc_shared::net::{Role, SCRIPT_BYTES_MAX, Variable};
+use imgcalc_shared::package::Hex;
 use imgcalc_shared::training::Normalisation;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashSet};
@@ -22,6 +24,8 @@ const MARK: &str = "imgcalc_export";
 const VERSION: i64 = 2;
 /// Method that returns the names of the arrays that have a row for each class, separated by spaces.
 const HEAD: &str = "imgcalc_head";
+/// Method that returns the names of those classes, as the hexadecimal digits of a JSON list.
+const CLASSES: &str = "imgcalc_classes";
 /// Method that returns the learning rate for fine-tuning.
 const LEARNING_RATE: &str = "imgcalc_learning_rate";
 /// Method of a pretrained net, which returns the means and then the standard deviations of red, green and blue.
@@ -40,10 +44,11 @@ pub(super) struct Script {
 }
 
 impl Script {
-    /// Loads the module and its variables with their initial values, sorted by name.
+    /// Loads the module and its variables with their initial values, sorted by name. `names` are those of the classes, if they are known.
     pub(super) fn load(
         bytes: &[u8],
         classes: Option<u16>,
+        names: &[String],
         device: Device,
     ) -> Result<(Self, Vec<(Variable, Tensor)>), EngineError> {
         if bytes.len() as u64 > SCRIPT_BYTES_MAX {
@@ -77,19 +82,28 @@ impl Script {
             trains: Cell::new(None),
         };
         let head = script.head();
+        let own = script.class_names();
+        let matched = (!own.is_empty() && !names.is_empty()).then(|| outputs_of(&own, names).ok());
         for (variable, tensor) in variables
             .iter_mut()
             .filter(|(variable, _)| head.contains(&variable.name))
         {
             if let Some((rows, classes)) = variable.shape.first_mut().zip(classes)
-                && *rows != i64::from(classes)
+                && (*rows != i64::from(classes) || matched.is_some())
             {
+                let kept = matched.clone().flatten().filter(|_| *rows == own.len() as i64);
                 *rows = classes.into();
                 let random = Variable {
                     role: Role::Normal(0.01),
                     ..variable.clone()
                 };
-                let values = Tensor::f_from_slice(&super::seeded(&random, 0))?;
+                let values = match kept {
+                    Some(rows) => {
+                        let rows = Tensor::f_from_slice(&Vec::from_iter(rows.into_iter().map(i64::from)))?;
+                        tensor.f_detach()?.f_index_select(0, &rows.f_to_device(device)?)?
+                    }
+                    None => Tensor::f_from_slice(&super::seeded(&random, 0))?,
+                };
                 tensor.f_set_data(&values.f_view(variable.shape.as_slice())?.f_to_device(device)?)?;
             }
         }
@@ -102,6 +116,15 @@ impl Script {
             Ok(IValue::String(names)) => names.split(' ').map(String::from).collect(),
             _ => Vec::new(),
         }
+    }
+
+    pub(super) fn class_names(&self) -> Vec<String> {
+        let Ok(IValue::String(digits)) = self.module.borrow().method_is::<IValue>(CLASSES, &[]) else {
+            return Vec::new();
+        };
+        serde_json::from_value(digits.into())
+            .and_then(|Hex(list)| serde_json::from_slice(&list))
+            .unwrap_or_default()
     }
 
     pub(super) fn learning_rate(&self) -> Option<f64> {
@@ -237,7 +260,9 @@ fn fault(what: &str, error: TchError) -> EngineError {
         other => other.to_string(),
     };
     let mut errors = text.lines().filter(|line| line.contains("Error: "));
-    let line = errors.next_back().or_else(|| text.lines().next());
+    let line = errors
+        .next_back()
+        .or_else(|| text.lines().find(|line| !line.trim().is_empty()));
     let reason: String = line.unwrap_or_default().chars().take(SHOWN).collect();
     EngineError::of_resources(&text, &reason).unwrap_or_else(|| bad(format!("it {what}: {reason}")))
 }

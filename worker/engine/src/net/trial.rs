@@ -35,6 +35,14 @@ impl ScriptCheck {
         matches!(&self.0.body, Body::Script(script) if !script.head().is_empty())
     }
 
+    /// The classes that its head was trained for; empty if it does not name them.
+    pub fn class_names(&self) -> Vec<String> {
+        match &self.0.body {
+            Body::Script(script) => script.class_names(),
+            Body::Graph(_) => Vec::new(),
+        }
+    }
+
     /// The learning rate that it suggests for fine-tuning.
     pub fn learning_rate(&self) -> Option<f64> {
         match &self.0.body {

@@ -157,6 +157,7 @@ fn package() -> Package {
         task: TaskId(Digest::of(b"")),
         codebook: None,
         fit: Default::default(),
+        model: None,
         variant: Default::default(),
         first: None,
     }

@@ -175,6 +175,7 @@ async fn classify(State(nets): State<Arc<Nets>>, Path(model): Path<Model>, reque
     let object = |one: &Detection| json!({ "class": answer.class(one.class), "confidence": one.score, "box": one.edges });
     Ok(Json(match answer.predictions[0].best() {
         Some((class, confidence)) => json!({ "class": answer.class(class), "confidence": confidence }),
+        None if answer.net.package.embeds() => json!({ "embedding": answer.predictions[0].vector() }),
         None => json!({ "objects": Value::from_iter(answer.predictions[0].objects().iter().map(object)) }),
     }))
 }

@@ -44,12 +44,14 @@ enum Kind {
     Boxes,
     Count,
     Masks,
+    Embedding,
 }
 
 impl Kind {
     fn all(package: &Package) -> &'static [Kind] {
         use Kind::*;
         match package.variant.finds {
+            _ if package.embeds() => &[Embedding],
             Truth::Classes if package.first.is_some() => &[Class, Confidence, Probabilities, Sure],
             Truth::Classes => &[Class, Confidence, Probabilities],
             Truth::Boxes => &[ObjectClasses, ObjectConfidences, Boxes, Count],
@@ -66,6 +68,7 @@ impl Kind {
             Kind::Boxes => "boxes",
             Kind::Count => "count",
             Kind::Masks => "masks",
+            Kind::Embedding => "embedding",
         }
     }
 
@@ -81,6 +84,7 @@ impl Kind {
             Kind::Class => ("BYTES", vec![images]),
             Kind::Confidence => ("FP32", vec![images]),
             Kind::Probabilities => ("FP32", vec![images, package.classes.len() as i64]),
+            Kind::Embedding => ("FP32", vec![images, objects]),
             Kind::Sure => ("BOOL", vec![images]),
             Kind::ObjectClasses => ("BYTES", vec![images, objects]),
             Kind::ObjectConfidences => ("FP32", vec![images, objects]),
@@ -172,15 +176,22 @@ impl Answer {
         request.outputs.iter().filter_map(one).collect()
     }
 
-    pub(super) fn class(&self, class: u16) -> &str {
-        &self.net.package.classes[usize::from(class)]
+    /// A model may not name its classes.
+    pub(super) fn class(&self, class: u16) -> Cow<'_, str> {
+        self.net
+            .package
+            .classes
+            .get(usize::from(class))
+            .map_or_else(|| class.to_string().into(), Cow::from)
     }
 
     fn output(&self, kind: Kind, is_binary: bool) -> Output<'_> {
         let images = || self.predictions.iter();
         let best = images().filter_map(Prediction::best);
         // A tensor has equally many objects for every image. There is at least one, so that no client meets an empty tensor.
-        let most = images().map(|image| image.objects().len()).fold(1, usize::max);
+        let most = images()
+            .map(|image| image.objects().len().max(image.vector().len()))
+            .fold(1, usize::max);
         let objects = images().flat_map(|image| (0..most).map(|at| image.objects().get(at)));
         let cells = |object: Option<&Detection>| {
             let mask = object.and_then(|object| object.mask);
@@ -188,7 +199,7 @@ impl Answer {
                 .map(move |at| mask.is_some_and(|mask| mask.has(at / MASK_SIDE, at % MASK_SIDE)))
         };
         let data = match kind {
-            Kind::Class => Data::Strings(best.map(|(class, _)| self.class(class).into()).collect()),
+            Kind::Class => Data::Strings(best.map(|(class, _)| self.class(class)).collect()),
             Kind::Confidence => Data::Numbers(best.map(|(_, confidence)| confidence).collect()),
             Kind::Probabilities => {
                 Data::Numbers(Vec::from_iter(images().map(Prediction::probabilities)).concat())
@@ -196,7 +207,7 @@ impl Answer {
             Kind::Sure => Data::Flags(self.sure.clone().unwrap_or_else(|| vec![true; images().len()])),
             Kind::ObjectClasses => Data::Strings(
                 objects
-                    .map(|one| one.map_or("", |one| self.class(one.class)).into())
+                    .map(|one| one.map_or("".into(), |one| self.class(one.class)))
                     .collect(),
             ),
             Kind::ObjectConfidences => {
@@ -208,6 +219,7 @@ impl Answer {
                     .collect(),
             ),
             Kind::Count => Data::Counts(images().map(|image| image.objects().len() as i32).collect()),
+            Kind::Embedding => Data::Numbers(Vec::from_iter(images().map(Prediction::vector)).concat()),
             Kind::Masks => Data::Flags(objects.flat_map(cells).collect()),
         };
         Output {

@@ -7,7 +7,7 @@
 //!     companion ─▶ runner    one line when it has loaded its images, and one if it fails
 //! ```
 
-use super::super::{Context, definition};
+use super::super::Context;
 use crate::runner::protocol::{self, Event};
 use imgcalc_engine::{Course, Init, Position, Team, Wish};
 use imgcalc_shared::attempt::Progress;
@@ -266,8 +266,9 @@ fn train_part(part: &Part, open: impl FnOnce() -> Result<Context, Failure>) -> R
     if !part.is_large {
         context.images.use_windows();
     }
-    let net = definition::of(context.base(), &task.net)?;
+
     let (mut feeds, read) = context.feeds_of(task)?;
+    let net = context.definition(&task.net)?;
     report(&Report::Ready).map_err(|error| Failure::machine(error.to_string()))?;
     let team = Team::join(&part.meeting, part.number, part.devices)?;
     let course = Course {

@@ -12,7 +12,8 @@ use crate::confirm::result::{
 use crate::confirm::search::Tried;
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::task::{AlternatingTask, Answers, ImageBytes, Outcome, Storage, Task};
+use imgcalc_shared::profile::InferenceTime;
+use imgcalc_shared::task::{AlternatingTask, Answers, Files, ImageBytes, Outcome, Storage, Task};
 use std::collections::BTreeSet;
 
 /// Bytes are counted on images with this many pixels together, or on a row group if that has fewer.
@@ -40,7 +41,7 @@ impl Confirming<'_, '_> {
         let [(_, formats), (_, rivals)] = sides else {
             unreachable!("there are two searches");
         };
-        let no_format = || Lacking::Missing("a trained format".into());
+
         formats.first().ok_or_else(no_format)?;
         let everyone = || std::iter::once(reference).chain(formats).chain(rivals);
         let storages: Vec<Storage> = everyone().map(|nets| nets.storage).collect();
@@ -59,16 +60,34 @@ impl Confirming<'_, '_> {
             return Err(Lacking::Waits);
         };
 
-        let theirs = reference.answers();
-        let told = reference.evaluated[0];
-        let tested = Vec::from_iter(everyone().skip(1));
         let sequences = sequences(
-            &tested,
+            &Vec::from_iter(everyone().skip(1)),
             sides,
             request.terms.map(|_| nearly_lossless(build.channels)),
         );
+        Ok(Confirmation {
+            equal_accuracy,
+            ..self.decide(reference, sides, &sequences, &bytes, times)?
+        })
+    }
+
+    /// Tests the finalists in these sequences. `bytes` and `times` are those of the reference, and then of each finalist.
+    pub(super) fn decide(
+        &self,
+        reference: &Nets,
+        sides: &[(Vec<Tried>, Vec<Nets>)],
+        sequences: &[Vec<usize>],
+        bytes: &[ImageBytes],
+        times: &[Vec<InferenceTime>],
+    ) -> Result<Confirmation, Lacking> {
+        let build = self.draft.build;
+        let request = self.request;
+        let tested = Vec::from_iter(sides.iter().flat_map(|(_, nets)| nets));
+        let everyone = || std::iter::once(reference).chain(tested.iter().copied());
+        let theirs = reference.answers();
+        let told = reference.evaluated[0];
         let mut comparisons = vec![None; 1 + tested.len()];
-        for sequence in &sequences {
+        for sequence in sequences {
             let answers = Vec::from_iter(sequence.iter().map(|&at| tested[at].answers()));
             for (at, comparison) in
                 sequence
@@ -86,12 +105,18 @@ impl Confirming<'_, '_> {
             };
             Contender {
                 name: nets.storage,
-                size: Size {
-                    height: shape.height.into(),
-                    width: shape.width.into(),
+                size: match nets.storage {
+                    Storage::Files(Files::Encoded(encoding)) if build.model.is_some() => {
+                        encoding.rounded_up(build.size)
+                    }
+                    _ => Size {
+                        height: shape.height.into(),
+                        width: shape.width.into(),
+                    },
                 },
                 accuracy: Score::of(&answers, request.measure).accuracy,
-                beats_guessing: beats_guessing(&answers, request.measure, request.images.total()),
+                beats_guessing: request.counts_changes()
+                    || beats_guessing(&answers, request.measure, request.images.total()),
                 comparison,
                 bytes: bytes[at].in_dataset,
                 file_bytes: bytes[at].as_file,
@@ -103,7 +128,7 @@ impl Confirming<'_, '_> {
         };
         let mut finalists = Vec::from_iter(everyone().zip(comparisons).enumerate().map(contender));
         let reference = finalists.remove(0);
-        let (formats, rivals) = finalists.split_at(formats.len());
+        let (formats, rivals) = finalists.split_at(sides[0].1.len());
         let format = Contender::chosen(formats, request).ok_or_else(no_format)?.clone();
         let rival = Contender::chosen(rivals, request).cloned();
         let is_unequal = matches!(theirs[0], Answers::Classes { sizes, .. } if are_unequal(sizes));
@@ -140,7 +165,8 @@ impl Confirming<'_, '_> {
                 .map(|&at| tested[at].storage)
                 .collect(),
             avif: self.avif,
-            equal_accuracy,
+            equal_accuracy: None,
+            model: None,
             best_guess: None,
             groups: request
                 .groups
@@ -215,6 +241,10 @@ impl Confirming<'_, '_> {
             .ok_or(Lacking::Waits)?;
         Ok(EqualAccuracy::of([formats?, files?], best - self.request.lose))
     }
+}
+
+fn no_format() -> Lacking {
+    Lacking::Missing("a trained format".into())
 }
 
 /// The sequences of tests, as places in `tested`. There is one, which begins with `first`; without that, each side has its own.

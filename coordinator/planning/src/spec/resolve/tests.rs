@@ -193,6 +193,7 @@ fn script(sides: &[(u16, u16)]) -> ScriptFacts {
             .map(|&(first, last)| imgcalc_shared::net::Sides { first, last })
             .collect(),
         pretrained: None,
+        class_names: Vec::new(),
         adapts: false,
         learning_rate: None,
     }
@@ -262,6 +263,7 @@ fn a_transformer_from_the_hub_fits_any_dataset_and_sizes_that_it_does_not_tile_a
     let vit = ScriptFacts {
         classes: 1000,
         channels: 3,
+        class_names: Vec::new(),
         adapts: true,
         pretrained: Some(Normalisation::default()),
         learning_rate: Some(5e-5),

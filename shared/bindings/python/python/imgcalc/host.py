@@ -124,6 +124,8 @@ class Host:
         return self._predict(images, timeout, detects=True)
 
     def _predict(self, images: collections.abc.Iterable, timeout: float | None, detects: bool) -> list:
+        if self.package.get("model", {}).get("kind") == "embedder":
+            raise HostError(f"{self.package['name']} gives vectors; post a file to {_path(self.package['name'])}/classify")
         finds = self.package.get("variant", {}).get("finds", "classes")
         if detects == (finds == "classes"):
             raise HostError(f"{self.package['name']} finds {finds}; use `{'classify' if detects else 'detect'}`")

@@ -29,7 +29,15 @@ pub(super) fn report(name: &str, bytes: &[u8]) -> Result<Report, BadEnvelope> {
         .fact("row group", manifest.row_group)
         .fact("pixel objects", manifest.images.len())
         .fact("pixel bytes", manifest.images.iter().map(length).sum::<u64>())
-        .fact("kept file bytes", manifest.jpeg_files.as_ref().map_or(0, length))
+        .fact(
+            "kept file bytes",
+            manifest
+                .jpeg_files
+                .iter()
+                .chain(&manifest.originals)
+                .map(length)
+                .sum::<u64>(),
+        )
         .fact("skipped", manifest.skipped_count)
         .fact("notes", notes)
         .fact("intact", true);

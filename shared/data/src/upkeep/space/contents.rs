@@ -11,6 +11,7 @@ use imgcalc_shared::dataset::{Manifest, ObjectRef, name_key, open_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope::BadEnvelope;
 use imgcalc_shared::format::Format;
+use imgcalc_shared::model::ModelFacts;
 use imgcalc_shared::net::{open_script, open_weights};
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +60,9 @@ impl Contents {
             let name = match Key::of(key) {
                 Key::DatasetName => read(base, key, damaged, open_name)?,
                 Key::ScriptName => read(base, key, damaged, open_script)?.map(|facts| facts.digest),
+                Key::ModelName => {
+                    read(base, key, damaged, ModelFacts::from_bytes)?.map(|facts| facts.model.digest)
+                }
                 Key::WeightsName => read(base, key, damaged, open_weights)?.map(|facts| facts.digest),
                 Key::Note => {
                     let note = read(base, key, damaged, notes::open)?;

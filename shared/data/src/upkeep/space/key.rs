@@ -9,6 +9,7 @@ use imgcalc_codec::column;
 use imgcalc_shared::dataset::{manifest_key, name_key};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
+use imgcalc_shared::model::{MODEL_NAMES, model_key};
 use imgcalc_shared::net::{SCRIPT_NAMES, WEIGHTS_NAMES, script_key, weights_file_key};
 use imgcalc_shared::task::TaskId;
 
@@ -16,6 +17,7 @@ use imgcalc_shared::task::TaskId;
 pub(super) enum Key<'k> {
     DatasetName,
     ScriptName,
+    ModelName,
     WeightsName,
     Note,
     /// A version of the record of a dataset, or a lease.
@@ -28,6 +30,7 @@ pub(super) enum Key<'k> {
     /// A record of an import, with the folder of that import.
     Import(&'k str),
     Columns(Digest, Format),
+    /// A script or a model.
     Script(Digest),
     Weights(Digest),
     /// Written by an attempt at a task, with its token and the name of the object.
@@ -56,6 +59,8 @@ impl Key<'_> {
             Key::DatasetName
         } else if folder == SCRIPT_NAMES {
             Key::ScriptName
+        } else if folder == MODEL_NAMES {
+            Key::ModelName
         } else if folder == WEIGHTS_NAMES {
             Key::WeightsName
         } else if below(LEASES) || record::parse_key(key).is_some() {
@@ -72,7 +77,7 @@ impl Key<'_> {
             Key::Scratch
         } else if let Some(digest) = digest(parent, manifest_key) {
             Key::Manifest(digest)
-        } else if let Some(digest) = digest(name, script_key) {
+        } else if let Some(digest) = digest(name, script_key).or_else(|| digest(name, model_key)) {
             Key::Script(digest)
         } else if let Some(digest) = digest(name, weights_file_key) {
             Key::Weights(digest)

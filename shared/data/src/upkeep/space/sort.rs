@@ -158,7 +158,12 @@ impl<'a> Sorter<'a> {
         let unused = |what| What::Unused { what };
         match Key::of(&object.key) {
             Key::Guard if self.named.is_empty() && !self.names_unknown => unused(Unused::Remains),
-            Key::Guard | Key::Record | Key::DatasetName | Key::ScriptName | Key::WeightsName => What::Names,
+            Key::Guard
+            | Key::Record
+            | Key::DatasetName
+            | Key::ScriptName
+            | Key::ModelName
+            | Key::WeightsName => What::Names,
             Key::Note => match self.contents.notes.get(&object.key) {
                 Some(note) if !self.may_exist(note.ledger, &note.place, &note.needs.build) => {
                     unused(Unused::Remains)

@@ -26,6 +26,7 @@ fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
         images: vec![content(vec![pixels; 10])],
         labels: content(vec![0, 0]),
         annotations: None,
+        originals: Vec::new(),
         jpeg_files: None,
         names: None,
         groups: None,

@@ -43,6 +43,7 @@ pub fn package(name: &str, format: &str, first: Option<First>) -> Package {
         task: TaskId(Digest::of(b"t")),
         codebook: None,
         fit: Default::default(),
+        model: None,
         variant: Default::default(),
         first,
     }

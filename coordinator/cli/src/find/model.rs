@@ -1,0 +1,156 @@
+//! `imgcalc find --model`: adds the model, imports a sample with its original files, and writes the spec that tests the two.
+
+use super::{Args, PATIENCE, import, net, save};
+use imgcalc_client::confirm::model_seconds;
+use imgcalc_client::{spec_file, units};
+use imgcalc_data::Base;
+use imgcalc_data::files::avif;
+use imgcalc_data::import::{Options, preview};
+use imgcalc_planning::spec::match_labels;
+use imgcalc_program::{note, printable};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::{Kind, ModelFacts};
+use std::path::{Path, PathBuf};
+
+/// The default number of images. Four fifths of them prove one point, unless the answers are very unsteady.
+const LIMIT: u32 = 5_000;
+/// A model reads only the originals. The dataset's own pixels are thumbnails, so that it serves every model.
+const THUMBNAIL: Size = Size {
+    height: 32,
+    width: 32,
+};
+/// Maximum number of local workers by default. Each holds the model in memory.
+const WORKERS_MAX: u16 = 4;
+
+impl Args {
+    /// Returns the spec.
+    pub(super) fn prepare_for_model(&self, place: &Path, data_dir: &Path) -> anyhow::Result<PathBuf> {
+        let name = self.name()?;
+        let base = self.base(data_dir)?;
+        let model = net::name_of("model", &place.to_string_lossy());
+        let facts = self.running.add(place, self.size, base.url(), &model)?;
+        let dataset = self.import_originals(&base, &name, &facts)?;
+
+        // The default must not be taken for the build that trains on this folder.
+        let name = self.name.clone().unwrap_or(format!("{name}-model"));
+        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16);
+        let workers = self.workers.unwrap_or(cores.min(WORKERS_MAX));
+        let text = format!(
+            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{}\n[workers]\ncount = {workers}\nthreads = {}\n",
+            super::spec::HEAD,
+            toml::Value::from(base.url()),
+            self.lose,
+            self.goal.goal().name(),
+            if avif::is_available() {
+                ""
+            } else {
+                super::spec::NO_AVIF
+            },
+            cores.div_ceil(workers)
+        );
+        let file = spec_file::parse(text.as_bytes(), Path::new(""))?;
+        let build = file.spec.resolve(&spec_file::surroundings(
+            &file,
+            spec_file::dataset(&file)?,
+            "any".into(),
+        )?)?;
+        let seconds = build
+            .confirm
+            .iter()
+            .map(|request| model_seconds(&build, request, facts.seconds))
+            .sum::<f64>()
+            / f64::from(cores);
+        note!(
+            "a first run takes about {} on this machine's cores. After Ctrl-C, the same command continues",
+            units::time_left(seconds)
+        );
+        if seconds > PATIENCE {
+            note!(
+                "if time is short, use a GPU with onnxruntime-gpu, or a lower --limit; proving {} % takes at least {:.0} images",
+                100.0 * self.lose,
+                4.0 / self.lose
+            );
+        }
+        save(data_dir, &build.name, &text)
+    }
+
+    /// Returns the name of the dataset.
+    fn import_originals(&self, base: &Base, name: &str, facts: &ModelFacts) -> anyhow::Result<String> {
+        let limit = self.limit.unwrap_or(LIMIT);
+        let mut options = Options {
+            size: Some(THUMBNAIL),
+            split: "20/80".parse().map_err(anyhow::Error::msg)?,
+            limit: Some(limit),
+            originals: true,
+            ..self.images.options(String::new())
+        };
+        options.labels.none = options.labels.none || !has_labels(base, &options, facts)?;
+        options.name = format!(
+            "{name:.55}-{}",
+            if options.labels.none { "files" } else { "labelled" }
+        );
+        let imported = import::with_progress(base, &options)?.imported;
+        let manifest = &imported.manifest;
+        let splits = manifest.splits;
+        note!(
+            "images: {} to choose on and {} to test on, {} in all{}",
+            splits.train,
+            splits.validation + splits.test,
+            units::bytes(manifest.source_bytes as f64),
+            if splits.total() >= limit {
+                "; a random sample, which --limit changes"
+            } else {
+                ""
+            }
+        );
+        if let Some(first) = manifest.skipped.first() {
+            note!(
+                "skipped: {}, such as {}: {}",
+                manifest.skipped_count,
+                printable(&first.name),
+                printable(&first.reason)
+            );
+        }
+        // How the thumbnails were fitted does not matter.
+        for found in manifest
+            .notes
+            .iter()
+            .filter(|found| !found.what.contains("--fit"))
+        {
+            note!(
+                "{}{}",
+                if imported.warnings.contains(found) {
+                    "warning: "
+                } else {
+                    ""
+                },
+                printable(found.to_string())
+            );
+        }
+        Ok(options.name)
+    }
+}
+
+/// Whether the source has labels that are the model's classes. That is an error only if an option has named labels.
+fn has_labels(base: &Base, options: &Options, facts: &ModelFacts) -> anyhow::Result<bool> {
+    let labels = &options.labels;
+    let is_wanted = !labels.label_columns.is_empty()
+        || labels.class_level.is_some()
+        || !options.classes.is_empty()
+        || !labels.files.is_empty() && labels.group_column.is_none();
+    if !is_wanted && facts.model.kind != Kind::Classifier {
+        note!("labels are not used: only a classifier is scored against them");
+        return Ok(false);
+    }
+    let why = match preview(imgcalc_program::arguments::local(base.url()).ok(), options, &())
+        .map(|found| match_labels(facts, &found.classes))
+    {
+        Ok(Ok(_)) => return Ok(true),
+        Ok(Err(why)) if is_wanted => anyhow::bail!("the labels cannot be used: {why}"),
+        Err(error) if is_wanted => return Err(error),
+        Ok(Err(why)) => why,
+        Err(_) => "none were found; `imgcalc data import --dry-run` says why".into(),
+    };
+    note!("labels are not used, so changed answers are counted: {why}");
+    Ok(false)
+}

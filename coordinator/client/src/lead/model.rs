@@ -1,0 +1,197 @@
+//! The confirmation of a model in words.
+
+use super::confirmed::{self, about_avif, decision_word, worst_class};
+use super::headline::{best_guess, described, headline};
+use super::{Lead, SIZE, compared, points, python};
+use crate::units::{self, grouped, percent};
+use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
+use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
+use imgcalc_shared::model::Kind;
+
+/// If one answer has this share, few answers could change, and the test says little.
+const COMMONEST_MAX: f64 = 0.9;
+
+pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Lead {
+    let mut heads = vec![
+        "stored as".into(),
+        ">bytes".into(),
+        ">decoding".into(),
+        ">changed".into(),
+    ];
+    if model.labelled {
+        heads.extend([format!(">{}", found.measure), ">difference".into()]);
+    }
+    heads.extend([">at worst".into(), "decision".into()]);
+    if model.model.kind.detects() {
+        heads.extend([">objects lost".into(), ">gained".into()]);
+    }
+    let mut shown = Vec::from_iter(confirmed::shown(found));
+    if let Some(shrunk) = only_shrunk(found, model).filter(|shrunk| !shown.contains(shrunk)) {
+        shown.insert(1, shrunk);
+    }
+    let has_advice = found.winner != Winner::Reference || found.best_guess.is_some();
+    Lead {
+        confirmed: true,
+        headline: headline(found),
+        warnings: [warnings(model), confirmed::warnings(found)].concat(),
+        heads,
+        rows: shown.into_iter().map(|one| row(one, model)).collect(),
+        notes: notes(found, model),
+        code: if has_advice {
+            python::lines(&model.model, found.featured().name, &model.package)
+        } else {
+            String::new()
+        },
+    }
+}
+
+fn only_shrunk<'a>(found: &'a Confirmation, model: &ModelFindings) -> Option<&'a Contender> {
+    found
+        .finalists
+        .iter()
+        .find(|one| Some(one.name) == model.only_shrunk)
+}
+
+fn bytes(bytes: f64) -> String {
+    grouped(bytes.round() as u64)
+}
+
+fn row(one: &Contender, model: &ModelFindings) -> Vec<String> {
+    let own = one.comparison.as_ref();
+    let effect = model.effect(one.name);
+    let share = |share: f64| format!("{:.2} %", 100.0 * share.abs());
+    let signed = |share: f64| format!("{:+.2}", 100.0 * share);
+    let mut cells = vec![
+        Some(own.map_or("your files".into(), |_| one.name.to_string())),
+        Some(bytes(one.bytes)),
+        Some(units::time(one.speed.time_us)),
+        effect.map(|effect| share(effect.changed)),
+    ];
+    if model.labelled {
+        cells.extend([
+            Some(percent(Some(one.accuracy))),
+            own.map(|own| signed(own.difference)),
+        ]);
+    }
+    cells.push(
+        own.map(|own| own.difference_low)
+            .map(if model.labelled { signed } else { share }),
+    );
+    cells.push(Some(
+        own.map_or("reference", |own| decision_word(own.decision)).into(),
+    ));
+    if model.model.kind.detects() {
+        cells.extend([
+            effect.map(|effect| grouped(effect.objects_lost)),
+            effect.map(|effect| grouped(effect.objects_gained)),
+        ]);
+    }
+    cells.into_iter().map(Option::unwrap_or_default).collect()
+}
+
+fn warnings(model: &ModelFindings) -> Vec<String> {
+    let assumed = (!model.assumed.is_empty()).then(|| format!("The model's files do not say how it is run, so `{}` was assumed. If your code differs, this answer is not about it; give the right options.", model.assumed.join(" ")));
+    let same = (model.commonest >= COMMONEST_MAX).then(|| format!("The model gives {} of the originals the same answer, so few could change. Check its preprocessing, and that the images suit it.", percent(Some(model.commonest))));
+    assumed.into_iter().chain(same).collect()
+}
+
+fn notes(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
+    let guess = best_guess(found)
+        .filter(|_| found.winner != Winner::Reference)
+        .map(|(name, rest)| format!("A cheaper best guess is {name}. {rest}"));
+    let margin = |one: &Margin| {
+        format!(
+            "{} %: {} ({} bytes)",
+            points(one.lose),
+            one.choice.name,
+            bytes(one.choice.bytes)
+        )
+    };
+    let margins = (!model.other_margins.is_empty()).then(|| {
+        format!(
+            "Estimates for another `--lose`, from the {} images for choosing. {}.",
+            grouped(model.choice_images.into()),
+            Vec::from_iter(model.other_margins.iter().map(margin)).join("; ")
+        )
+    });
+    let claim = match model.model.kind {
+        Kind::Classifier if model.labelled => worst_class(found.featured()),
+        Kind::Classifier => {
+            "An answer is the most probable class. Accuracy cannot fall by more than the share that changes."
+                .into()
+        }
+        Kind::Embedder => {
+            format!("An answer is the nearest of up to {GALLERY_MAX} other originals, by cosine.")
+        }
+        _ => format!(
+            "An image's answer changes if any object is lost or gained at `--threshold {}`. The originals have {} objects.",
+            model.model.threshold,
+            grouped(model.objects)
+        ),
+    };
+    let unused = model
+        .unused_labels
+        .as_ref()
+        .map(|why| format!("The labels are not used: {why}."));
+    let whole = if model.model.whole.is_some() {
+        " The whole image is stored, so sizes are those of a typical one; a format stretches all to one size."
+    } else {
+        ""
+    };
+    let method = [
+        format!("Preprocessing: {}.{whole}", model.model),
+        "The images must be new to the model, and like those that it will get: it is surer of those that it has learned from. Decoding includes resizing, on one core; the model's own time does not change.".into(),
+    ];
+    [savings(found, model), against_files(found, model)]
+        .into_iter()
+        .chain(guess)
+        .chain(margins)
+        .chain([claim])
+        .chain(unused)
+        .chain(method)
+        .collect()
+}
+
+fn savings(found: &Confirmation, model: &ModelFindings) -> String {
+    let own = found.featured();
+    let Some(shrunk) = only_shrunk(found, model) else {
+        let shrinking = if found.rival.is_some() {
+            "Shrinking to the model's input saves nothing, because your images are no larger. "
+        } else {
+            ""
+        };
+        return format!(
+            "{shrinking}As {}, the images are {}.",
+            own.name,
+            compared(own.bytes, found.reference.bytes, SIZE)
+        );
+    };
+    format!(
+        "Shrinking to the model's input alone makes your files {} ({}, about as they are written). Against that, {} is {}.",
+        compared(shrunk.bytes, found.reference.bytes, SIZE),
+        described(shrunk),
+        own.name,
+        compared(own.bytes, shrunk.bytes, SIZE)
+    )
+}
+
+fn against_files(found: &Confirmation, model: &ModelFindings) -> String {
+    let equal = model.equal_distance.map_or(String::new(), |[formats, files]| {
+        format!(
+            " With equally changed outputs, formats are about {} than ordinary files: {} against {} bytes.",
+            compared(formats, files, SIZE),
+            bytes(formats),
+            bytes(files)
+        )
+    });
+    let avif = found
+        .rival
+        .as_ref()
+        .map_or(" No ordinary files were compared.", |rival| {
+            about_avif(found, rival)
+        });
+    format!(
+        "The format's files share a codebook; without it they take {} bytes.{equal}{avif}",
+        bytes(found.format.file_bytes)
+    )
+}

@@ -1,0 +1,162 @@
+//! The lines of Python that write and read a model's images. They give the very pixels that `imgcalc_data::files::for_model` gives.
+
+use imgcalc_shared::fit::{Filter, Frame, Resize};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::Model;
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+
+/// The functions `write` and `read`. `package` is the name of the build, and so needs no quoting.
+pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
+    let mode = if model.channels == 1 { "L" } else { "RGB" };
+    let mut write = vec![format!(
+        "image = ImageOps.exif_transpose(Image.open(source)).convert(\"{mode}\")"
+    )];
+    let mut read = Vec::new();
+    let mut book = String::new();
+    if let Storage::Files(Files::Encoded(encoding)) = storage {
+        write.extend(to_file(model, encoding));
+        read.push(format!("image = Image.open(file).convert(\"{mode}\")"));
+    } else {
+        book = format!(
+            "\ncodebook = imgcalc.Codebook(\"{package}.codebook\")  # from `imgcalc deploy`; it also resizes\n"
+        );
+        write.push("Path(target).write_bytes(codebook.encode(np.asarray(image)))".into());
+        read.push(
+            "image = Image.fromarray(imgcalc.decode_image(codebook.expand(Path(file).read_bytes())))".into(),
+        );
+    }
+    if model.whole.is_some() || storage.format().is_none() && storage.input().area_share(model.size) < 1.0 {
+        read.extend(resized(model.reading(), model.size));
+    }
+    let [mean, std] = [model.mean, model.std]
+        .map(|levels| Vec::from_iter(levels[..model.channels.into()].iter().map(|&level| level as f32)));
+    read.push(format!(
+        "values = (np.atleast_3d(image){} - {mean:?}) / {std:?}",
+        if model.bgr { "[..., ::-1]" } else { "" }
+    ));
+    read.push("return values.transpose(2, 0, 1).astype(np.float32)".into());
+    let body = format!(
+        "{book}\ndef write(source, target):\n    {}\n\ndef read(file):  # the model's input: channels, rows, columns\n    {}\n",
+        write.join("\n    "),
+        read.join("\n    ")
+    );
+    let imports = [
+        ("cv2.resize", "import cv2\n"),
+        ("imgcalc.Codebook", "import imgcalc\n"),
+        ("", "import numpy as np\n"),
+        ("Path(", "from pathlib import Path\n"),
+        ("", "from PIL import Image, ImageOps\n"),
+        (
+            "F.resize",
+            "from torchvision.transforms.v2 import functional as F\n",
+        ),
+    ];
+    imports
+        .into_iter()
+        .filter(|(usage, _)| body.contains(usage))
+        .map(|(_, line)| line)
+        .chain([&*body])
+        .collect()
+}
+
+fn to_file(model: &Model, encoding: Encoding) -> Vec<String> {
+    let mut lines = Vec::new();
+    if model.whole.is_none() {
+        lines = resized(model.resize, model.size);
+    } else if model.resize.frame != Frame::Unchanged {
+        lines = size_of(model.resize.frame, model.size);
+        lines.extend([
+            "if size[0] < image.width or size[1] < image.height:".into(),
+            format!("    {}", scaled(model.resize.filter)),
+        ]);
+    }
+    let Encoding {
+        multiplier,
+        divisor,
+        codec,
+    } = encoding;
+    if divisor > 1 {
+        lines.push(format!(
+            "size = [(side * {multiplier} + {}) // {divisor} for side in image.size]",
+            divisor - 1
+        ));
+        lines.push(scaled(Filter::Lanczos));
+    }
+    let chroma = if matches!(codec, Codec::Jpeg444(_) | Codec::Avif444(_)) {
+        "4:4:4"
+    } else {
+        "4:2:0"
+    };
+    let settings = match codec {
+        Codec::Jpeg(quality) => format!("\"JPEG\", quality={quality}, optimize=True"),
+        Codec::Jpeg444(quality) => {
+            format!("\"JPEG\", quality={quality}, subsampling=\"{chroma}\", optimize=True")
+        }
+        Codec::Avif(quality) | Codec::Avif444(quality) => format!(
+            "\"AVIF\", quality={quality}, subsampling=\"{}\", speed=6,\n               max_threads=1, autotiling=False, advanced={{\"tune\": \"ssim\"}}",
+            if model.channels == 1 { "4:0:0" } else { chroma }
+        ),
+        Codec::Webp(quality) => format!("\"WEBP\", quality={quality}"),
+        _ => "\"PNG\"".into(),
+    };
+    lines.extend([
+        "image.info.clear()  # no metadata".into(),
+        format!("image.save(target, {settings})"),
+    ]);
+    lines
+}
+
+fn resized(resize: Resize, input: Size) -> Vec<String> {
+    let Size { height, width } = input;
+    let corner = |round: &str| {
+        format!("left, top = {round}((image.width - {width}) / 2), {round}((image.height - {height}) / 2)")
+    };
+    let crop = format!("image = image.crop((left, top, left + {width}, top + {height}))");
+    let rest = match resize.frame {
+        Frame::Unchanged => return Vec::new(),
+        Frame::Stretch | Frame::Shorter(..) => Vec::new(),
+        Frame::Crop(_) | Frame::Squash(_) => vec![corner("round"), crop],
+        Frame::CropFloor(_) => vec![corner("int"), crop],
+        Frame::Letterbox => vec![
+            format!("x, y = {width} - image.width, {height} - image.height"),
+            format!(
+                "image = ImageOps.expand(image, (x // 2, y // 2, x - x // 2, y - y // 2), \"rgb({0},{0},{0})\")",
+                Frame::GREY
+            ),
+        ],
+    };
+    [size_of(resize.frame, input), vec![scaled(resize.filter)], rest].concat()
+}
+
+/// Sets `size` to the width and height after scaling.
+fn size_of(frame: Frame, Size { height, width }: Size) -> Vec<String> {
+    match frame {
+        Frame::Stretch | Frame::Unchanged => vec![format!("size = [{width}, {height}]")],
+        Frame::Squash(length) => vec![format!("size = [{length}, {length}]")],
+        Frame::Crop(length) | Frame::CropFloor(length) => vec![format!(
+            "size = [{length} * side // min(image.size) for side in image.size]"
+        )],
+        Frame::Letterbox => vec![format!(
+            "size = [round(side * min({width} / image.width, {height} / image.height)) for side in image.size]"
+        )],
+        Frame::Shorter(length, most) => vec![
+            "short = min(image.size)".into(),
+            format!("new = min({length}, {most} * short / max(image.size))"),
+            "size = [round(new) if side == short else int(new * side / short) for side in image.size]".into(),
+            "size = image.size if round(new) == short else size".into(),
+        ],
+    }
+}
+
+fn scaled(filter: Filter) -> String {
+    let name = filter.to_string().to_uppercase();
+    match name.strip_prefix("TORCH-") {
+        Some(name) => {
+            format!("image = F.to_pil_image(F.resize(F.pil_to_tensor(image), size[::-1], Image.{name}))")
+        }
+        None if filter == Filter::OpenCv => {
+            "image = Image.fromarray(cv2.resize(np.asarray(image), size))".into()
+        }
+        None => format!("image = image.resize(size, Image.{name})"),
+    }
+}

@@ -1,0 +1,70 @@
+//! A model's answer to each tested image, by name. The names come straight from the base.
+
+use imgcalc_data::{Base, dataset};
+use imgcalc_planning::build::Build;
+use imgcalc_planning::confirm::model::{GALLERY_MAX, ImageAnswers};
+use imgcalc_planning::explore::Findings;
+use imgcalc_shared::model::Kind;
+use imgcalc_shared::task::{ModelAnswer, Storage};
+use serde::Serialize;
+
+/// The field names are part of the public interface.
+#[derive(Debug, Serialize)]
+pub struct ModelAnswers {
+    pub stored_as: Storage,
+    /// The images among which an embedder's neighbours are.
+    pub gallery: Vec<String>,
+    pub images: Vec<NamedAnswers>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct NamedAnswers {
+    /// Its number in the dataset, and its name in the source.
+    pub image: u32,
+    pub name: String,
+    pub changed: bool,
+    /// A class, an image of the gallery, or the classes of the objects.
+    pub before: Vec<String>,
+    pub after: Vec<String>,
+}
+
+impl ModelAnswers {
+    /// `None` unless the build has confirmed something for a model. It blocks.
+    pub fn of(build: &Build, findings: &Findings) -> anyhow::Result<Option<ModelAnswers>> {
+        let (Some(setup), Some(found)) = (&build.model, &findings.confirmation) else {
+            return Ok(None);
+        };
+        let base = Base::open_existing(&build.base)?;
+        let names = dataset::load_image_names(&base, &dataset::load_manifest(&base, &build.dataset)?)?
+            .unwrap_or_default();
+        let name = |image: u32| names.get(image as usize).cloned().unwrap_or_default();
+        let embeds = setup.model.kind == Kind::Embedder;
+        let words = |answer: &ModelAnswer| {
+            answer
+                .iter()
+                .map(|&number| {
+                    if embeds {
+                        name(number.into())
+                    } else {
+                        setup.class(number)
+                    }
+                })
+                .collect()
+        };
+        let named = |one: &ImageAnswers| NamedAnswers {
+            image: one.image,
+            name: name(one.image),
+            changed: one.after.is_some(),
+            before: words(&one.before),
+            after: words(one.after.as_ref().unwrap_or(&one.before)),
+        };
+        Ok(Some(ModelAnswers {
+            stored_as: found.featured().name,
+            gallery: (0..build.images.train.min(GALLERY_MAX))
+                .filter(|_| embeds)
+                .map(name)
+                .collect(),
+            images: findings.model_answers.iter().map(named).collect(),
+        }))
+    }
+}

@@ -1,0 +1,30 @@
+//! The exact bounds of Clopper and Pearson on a share.
+
+/// The largest share that `count` of `all` do not rule out, at `z` standard deviations. Fractions are rounded cautiously.
+pub(super) fn upper(count: f64, all: f64, z: f64) -> f64 {
+    let count = count.ceil();
+    let all = all.floor();
+    if count >= all {
+        return 1.0;
+    }
+    let risk = libm::erfc(z / std::f64::consts::SQRT_2) / 2.0;
+    let mut range = [count / all, 1.0];
+    for _ in 0..40 {
+        let middle = f64::midpoint(range[0], range[1]);
+        range[usize::from(at_most(count, all, middle) < risk)] = middle;
+    }
+    range[1]
+}
+
+/// The probability of at most `count` of `all`. `share` is above their quotient, so the terms shrink from `count` downwards.
+fn at_most(mut count: f64, all: f64, share: f64) -> f64 {
+    let ways = libm::lgamma(all + 1.0) - libm::lgamma(count + 1.0) - libm::lgamma(all - count + 1.0);
+    let mut term = (ways + count * share.ln() + (all - count) * (-share).ln_1p()).exp();
+    let mut sum = 0.0;
+    while term > 1e-12 {
+        sum += term;
+        term *= count * (1.0 - share) / ((all - count + 1.0) * share);
+        count -= 1.0;
+    }
+    sum
+}

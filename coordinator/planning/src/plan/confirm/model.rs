@@ -1,0 +1,136 @@
+//! The confirmation of a model: the same ladders and tests, with a run of the model in place of every training.
+
+mod choice;
+mod runs;
+
+use super::{Confirming, Lacking, Nets};
+use crate::confirm::Goal;
+use crate::confirm::curve::EqualAccuracy;
+use crate::confirm::model::{Effect, ModelFindings, ModelSetup};
+use crate::confirm::result::{Avif, Confirmation};
+use crate::plan::Work;
+use choice::Choice;
+use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
+use runs::{Run, Runner};
+use std::collections::BTreeMap;
+
+/// Maximum number of images on which decoding is timed.
+const TIMED_IMAGES: u32 = 16;
+
+pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetup) -> Result<(), Lacking> {
+    let request = confirming.request;
+    confirming.unknown = 0;
+    confirming.ahead = [Work::of_model(confirming.draft.build, request), Work::default()];
+    confirming.avif = match request.goal {
+        Goal::Time => Avif::TooSlow,
+        Goal::Bytes if request.terms.is_some_and(|terms| terms.has_avif) => Avif::Compared,
+        Goal::Bytes => Avif::NotCompared,
+    };
+    let mut runner = Runner { confirming, setup };
+    let mut choice = Choice::make(&mut runner)?;
+    runner.confirming.ahead = Default::default();
+
+    let finalists = choice.finalists.concat();
+    let tested = runner.compare(
+        &finalists,
+        setup.first_tested..setup.first_tested.saturating_add(request.images.total()),
+    );
+    let other_margins = choice.other_margins(&mut runner)?;
+    let tested = tested?;
+    let storages = [&[Storage::Files(Files::Source)], &finalists[..]].concat();
+    let step = ModelStep::Time {
+        storages,
+        hardware: request.hardware.clone(),
+    };
+    let (_, Outcome::ProfileAlternating { rows: times }) =
+        runner.outcome(step, 0..TIMED_IMAGES.min(request.search_images.total()))?
+    else {
+        return Err(Lacking::Waits);
+    };
+
+    let originals = tested[0].on_originals();
+    let runs = Vec::from_iter([&originals].into_iter().chain(&tested));
+    let evaluated: Vec<Evaluated> = runs.iter().map(|run| run.evaluated(setup)).collect();
+    let mut nets = runs.iter().zip(&evaluated).map(|(run, evaluated)| Nets {
+        storage: run.storage,
+        task: run.task,
+        evaluated: vec![evaluated],
+    });
+    let reference = nets.next().ok_or(Lacking::Waits)?;
+    let sides = [0, 1].map(|side| {
+        (
+            choice.tried[side].clone(),
+            nets.by_ref().take(choice.finalists[side].len()).collect(),
+        )
+    });
+    let mut order = Vec::from_iter(0..finalists.len());
+    order.sort_by(|&a, &b| choice.safer(finalists[a], finalists[b]));
+    let bytes = Vec::from_iter(runs.iter().map(|run| run.bytes()));
+    let found = confirming.decide(&reference, &sides, &[order], &bytes, times)?;
+
+    let featured = found.featured().name;
+    let searched = Vec::from_iter(choice.searched.values().copied());
+    let model = ModelFindings {
+        model: setup.model.clone(),
+        package: confirming.draft.build.name.clone(),
+        assumed: setup.assumed.clone(),
+        labelled: !request.counts_changes(),
+        unused_labels: setup.unused_labels.clone(),
+        choice_images: request.search_images.total(),
+        commonest: commonest(&originals),
+        objects: originals.parts.iter().map(|part| u64::from(part.objects)).sum(),
+        tested: tested
+            .iter()
+            .map(|run| run.effect(setup, request.measure))
+            .collect(),
+        equal_distance: equal_distance(&searched, choice.searched[&featured].distance)
+            .filter(|_| request.goal == Goal::Bytes && request.formats.is_empty()),
+        searched,
+        screened: choice.screened,
+        only_shrunk: choice.only_shrunk,
+        other_margins,
+    };
+    let findings = &mut confirming.draft.findings;
+    findings.model_answers = tested
+        .iter()
+        .filter(|run| run.storage == featured)
+        .flat_map(Run::answers)
+        .collect();
+    findings.confirmation = Some(Confirmation {
+        guessing: if model.labelled {
+            found.guessing
+        } else {
+            model.commonest
+        },
+        model: Some(model),
+        epochs: 0,
+        train_images: 0,
+        tuning_images: 0,
+        ..found
+    });
+    Ok(())
+}
+
+fn commonest(run: &Run) -> f64 {
+    let mut counts = BTreeMap::new();
+    for answer in run.parts.iter().flat_map(|part| &part.answers) {
+        *counts.entry(answer).or_insert(0.0) += 1.0;
+    }
+    counts.into_values().fold(0.0, f64::max) / run.images.len() as f64
+}
+
+/// See [`ModelFindings::equal_distance`]. Only the candidates count that no smaller one of their side outdoes.
+fn equal_distance(searched: &[Effect], wanted: f64) -> Option<[f64; 2]> {
+    let sides = [true, false].map(|is_format| {
+        let side = searched
+            .iter()
+            .filter(|one| one.name.format().is_some() == is_format && one.distance > 0.0);
+        let front = side.clone().filter(|one| {
+            !side
+                .clone()
+                .any(|other| other.bytes < one.bytes && other.distance <= one.distance)
+        });
+        front.map(|one| (one.bytes, -one.distance.ln())).collect()
+    });
+    EqualAccuracy::of(sides, -wanted.ln()).map(|equal| [equal.format_bytes, equal.rival_bytes])
+}

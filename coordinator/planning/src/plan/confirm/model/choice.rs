@@ -1,0 +1,237 @@
+//! Chooses a model's finalists. None of this sees the tested images.
+
+use super::runs::Runner;
+use crate::confirm::Goal;
+use crate::confirm::curve::{filled, rising};
+use crate::confirm::field::{Candidate, model_files, nearly_lossless};
+use crate::confirm::ladder::{bisect, rungs};
+use crate::confirm::model::{Effect, Margin, SCREENED_IMAGES, table_of};
+use crate::confirm::result::Avif;
+use crate::confirm::search::Tried;
+use crate::plan::confirm::{Lacking, all};
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+/// A smaller size is screened with all codecs unless it alone loses this much more than is allowed.
+const HOPELESS: f64 = 0.05;
+/// The allowed losses for which there are estimates.
+const MARGINS: [f64; 5] = [0.005, 0.01, 0.02, 0.05, 0.1];
+
+#[derive(Default)]
+pub(super) struct Choice {
+    pub(super) screened: Vec<Effect>,
+    /// What has run on all images for choosing.
+    pub(super) searched: BTreeMap<Storage, Effect>,
+    /// For formats and for files.
+    pub(super) tried: [Vec<Tried>; 2],
+    /// The same, each with the safest first.
+    pub(super) finalists: [Vec<Storage>; 2],
+    pub(super) only_shrunk: Option<Storage>,
+    /// The mean size of the originals.
+    source_bytes: f64,
+}
+
+fn files(encoding: Encoding) -> Storage {
+    Storage::Files(Files::Encoded(encoding))
+}
+
+impl Choice {
+    pub(super) fn make(runner: &mut Runner) -> Result<Choice, Lacking> {
+        let mut choice = Choice::default();
+        let sides = [choice.among_formats(runner), choice.among_files(runner)];
+        let mut sides = all(sides.into_iter())?;
+        all(sides.iter().flatten().map(|&name| choice.run(runner, name)))?;
+        for (side, finalists) in sides.iter_mut().enumerate() {
+            finalists.sort_by(|&a, &b| choice.safer(a, b));
+            finalists.dedup();
+            choice.finalists[side].append(finalists);
+        }
+        Ok(choice)
+    }
+
+    /// The order of the tests. Both have been searched.
+    pub(super) fn safer(&self, one: Storage, other: Storage) -> Ordering {
+        let [a, b] = [one, other].map(|name| self.searched[&name]);
+        a.distance
+            .total_cmp(&b.distance)
+            .then(b.bytes.total_cmp(&a.bytes))
+            .then(one.cmp(&other))
+    }
+
+    fn among_formats(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Lacking> {
+        let named = &runner.confirming.request.formats;
+        if !named.is_empty() {
+            return Ok(named.iter().copied().map(Storage::Format).collect());
+        }
+        let flat = self.screen(
+            runner,
+            runner
+                .confirming
+                .draft
+                .feasible
+                .iter()
+                .copied()
+                .map(Storage::Format)
+                .collect(),
+        );
+        let tables = runner
+            .setup
+            .formats(runner.setup.block, table_of(&runner.probe()?));
+        let tables = self.screen(runner, tables.into_iter().map(Storage::Format).collect());
+        self.bisect(runner, 0, &[flat?, tables?].concat())
+    }
+
+    fn among_files(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Lacking> {
+        let request = runner.confirming.request;
+        let model = &runner.setup.model;
+        let best = nearly_lossless(model.channels);
+        let Some(codec) = best.input().codec().filter(|_| request.trainings > 0) else {
+            return Ok(Vec::new());
+        };
+        let mut sizes = model_files(model.channels, runner.confirming.avif == Avif::Compared);
+        for encodings in &mut sizes {
+            encodings.retain(|one| {
+                request.goal == Goal::Bytes || matches!(one.codec, Codec::Jpeg(_) | Codec::Jpeg444(_))
+            });
+        }
+        let lossless = files(Encoding::divided(Codec::Png, 1));
+        let mut shrunk = self.screen(
+            runner,
+            sizes
+                .iter()
+                .map(|encodings| {
+                    files(Encoding {
+                        codec,
+                        ..encodings[0]
+                    })
+                })
+                .chain([lossless])
+                .collect(),
+        )?;
+        let is_lossless_smaller = shrunk.pop().is_some_and(|png| png.bytes < self.source_bytes);
+        let hopeful = 1 + shrunk[1..]
+            .iter()
+            .take_while(|one| one.loss <= request.lose + HOPELESS)
+            .count();
+        let screened = all(sizes[..hopeful]
+            .iter()
+            .map(|encodings| self.screen(runner, encodings.iter().copied().map(files).collect())))?;
+
+        let source = request.terms.and_then(|terms| terms.source_size);
+        let area = |size: imgcalc_shared::format::Size| f64::from(size.height) * f64::from(size.width);
+        if source.is_some_and(|source| area(source) > 1.1 * area(model.stored_size())) {
+            let mut like = Vec::from_iter(runner.probe()?.iter().map(|probed| probed.like_source));
+            like.sort();
+            self.only_shrunk = like.get(like.len() / 2).copied().map(files);
+        }
+        let mut finalists = self.bisect(runner, 1, &[&screened.concat(), &shrunk[..hopeful]].concat())?;
+        finalists.extend(
+            [best]
+                .into_iter()
+                .chain(self.only_shrunk)
+                .chain(is_lossless_smaller.then_some(lossless)),
+        );
+        Ok(finalists)
+    }
+
+    fn screen(&mut self, runner: &mut Runner, storages: Vec<Storage>) -> Result<Vec<Effect>, Lacking> {
+        let runs = runner.compare(&storages, runner.first(SCREENED_IMAGES))?;
+        let effects = Vec::from_iter(
+            runs.iter()
+                .map(|run| run.effect(runner.setup, runner.confirming.request.measure)),
+        );
+        self.source_bytes = runs
+            .first()
+            .map_or(self.source_bytes, |run| run.on_originals().bytes().in_dataset);
+        self.screened.extend(&effects);
+        Ok(effects)
+    }
+
+    /// Runs a candidate on all images for choosing.
+    fn run(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Lacking> {
+        let request = runner.confirming.request;
+        let run = runner.compare(&[name], runner.first(u32::MAX))?.remove(0);
+        let effect = run.effect(runner.setup, request.measure);
+        self.searched.insert(name, effect);
+        Ok(Tried {
+            name,
+            accuracy: Some(run.accuracy(runner.setup, request.measure)),
+            qualifies: effect.loss <= request.search_loss() + 1e-9,
+        })
+    }
+
+    fn bisect(
+        &mut self,
+        runner: &mut Runner,
+        side: usize,
+        screened: &[Effect],
+    ) -> Result<Vec<Storage>, Lacking> {
+        let request = runner.confirming.request;
+        let mut lacking = Lacking::Waits;
+        let ladder = rungs(estimated(screened, runner), request.goal, f64::INFINITY);
+        let searched = bisect(&ladder, request.trainings, &[], |name| {
+            self.run(runner, name).map_err(|why| lacking = why).ok()
+        });
+        self.tried[side] = searched.tried;
+        searched.finalists.ok_or(lacking)
+    }
+
+    /// For each margin, runs the candidate that the losses so far point to, and takes the smallest that is then within it.
+    pub(super) fn other_margins(&mut self, runner: &mut Runner) -> Result<Vec<Margin>, Lacking> {
+        let margins = Vec::from_iter(
+            MARGINS
+                .into_iter()
+                .filter(|margin| (margin - runner.confirming.request.lose).abs() > 1e-9),
+        );
+        let known = filled(estimated(&self.screened, runner));
+        let distance = |estimate: f64| (-estimate).exp();
+        // The loss is about proportional to the distance.
+        let both = known
+            .iter()
+            .filter_map(|(one, estimate)| Some((self.searched.get(&one.storage)?.loss, distance(*estimate))));
+        let slope = both.clone().map(|(loss, distance)| loss * distance).sum::<f64>()
+            / both.map(|(_, distance)| distance * distance).sum::<f64>();
+        let pick = |margin: &f64| {
+            known
+                .iter()
+                .filter(|(_, estimate)| slope * distance(*estimate) <= 0.8 * margin)
+                .min_by(|a, b| a.0.bytes.total_cmp(&b.0.bytes))
+        };
+        all(margins
+            .iter()
+            .filter_map(pick)
+            .map(|(one, _)| self.run(runner, one.storage)))?;
+
+        let mut ranked = Vec::from_iter(self.searched.values().copied());
+        ranked.sort_by(|a, b| self.safer(a.name, b.name));
+        let losses = rising(ranked.iter().map(|one| one.loss));
+        let smallest = |lose: f64| {
+            let within = ranked
+                .iter()
+                .zip(&losses)
+                .filter(|(one, loss)| loss.max(one.loss) <= lose + 1e-9 && one.bytes < self.source_bytes);
+            within
+                .map(|(&choice, _)| Margin { lose, choice })
+                .min_by(|a, b| a.choice.bytes.total_cmp(&b.choice.bytes))
+        };
+        Ok(margins.into_iter().filter_map(smallest).collect())
+    }
+}
+
+/// Candidates for a ladder. Their estimate is the negative logarithm of their distance, which is about linear in that of their bytes.
+fn estimated(screened: &[Effect], runner: &Runner) -> Vec<(Candidate, f64)> {
+    let size = runner.setup.model.stored_size();
+    let one = |one: &Effect| {
+        (
+            Candidate {
+                storage: one.name,
+                area: one.name.input().area_share(size),
+                bytes: one.bytes,
+                time_us: None,
+            },
+            -one.distance.max(1e-12).ln(),
+        )
+    };
+    screened.iter().map(one).collect()
+}

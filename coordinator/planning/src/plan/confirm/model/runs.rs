@@ -1,0 +1,237 @@
+//! Divides a run of the model into tasks, and joins their outcomes.
+
+use crate::confirm::model::{Effect, GALLERY_MAX, ImageAnswers, ModelSetup, PROBED_IMAGES};
+use crate::confirm::paired::Score;
+use crate::plan::confirm::{Confirming, Lacking, all};
+use crate::plan::{Stage, Work};
+use imgcalc_shared::dataset::class_sizes;
+use imgcalc_shared::format::Table;
+use imgcalc_shared::task::{
+    Answers, Bits, Changes, Compared, Evaluated, Files, ImageBytes, ModelStep, ModelTask, Outcome, Probed,
+    Storage, Task, TaskId,
+};
+use imgcalc_shared::training::Measure;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+pub(super) struct Runner<'c, 'd, 'a> {
+    pub(super) confirming: &'c mut Confirming<'d, 'a>,
+    pub(super) setup: &'a ModelSetup,
+}
+
+/// The model on some images in one storage.
+#[derive(Clone)]
+pub(super) struct Run<'a> {
+    pub(super) storage: Storage,
+    pub(super) images: Range<u32>,
+    /// The first of its tasks, and the outcomes of all.
+    pub(super) task: TaskId,
+    pub(super) parts: Vec<&'a Compared>,
+    /// Its row in each of them; none for the originals.
+    rows: Vec<&'a Changes>,
+}
+
+impl<'a> Runner<'_, '_, 'a> {
+    /// At most this many of the images for choosing.
+    pub(super) fn first(&self, most: u32) -> Range<u32> {
+        0..self.confirming.request.search_images.total().min(most)
+    }
+
+    pub(super) fn outcome(
+        &mut self,
+        step: ModelStep,
+        images: Range<u32>,
+    ) -> Result<(TaskId, &'a Outcome), Lacking> {
+        let build = self.confirming.draft.build;
+        let task = Task::Model(ModelTask {
+            dataset: build.dataset,
+            model: self.setup.model.clone().into(),
+            gallery: build.images.train.min(GALLERY_MAX),
+            images,
+            step,
+        });
+        let wanted = self
+            .confirming
+            .draft
+            .want_after(None, task.clone(), Stage::Confirm);
+        if wanted.is_new {
+            let ahead = &mut self.confirming.ahead[0];
+            ahead.add(-1.0, Work::of(build, &task));
+            *ahead = Work {
+                epochs: ahead.epochs.max(0.0),
+                avif_pixels: ahead.avif_pixels.max(0.0),
+            };
+        }
+        if wanted.is_abandoned() {
+            return Err(Lacking::Missing(format!("the task “{task}”")));
+        }
+        Ok((wanted.id, wanted.outcome.ok_or(Lacking::Waits)?))
+    }
+
+    /// `passes` is the number for each image.
+    fn in_parts(
+        &mut self,
+        step: &ModelStep,
+        passes: usize,
+        images: Range<u32>,
+    ) -> Result<Vec<(TaskId, &'a Outcome)>, Lacking> {
+        let each = self.setup.images_per_task(passes);
+        all(images
+            .clone()
+            .step_by(each as usize)
+            .map(|first| self.outcome(step.clone(), first..images.end.min(first.saturating_add(each)))))
+    }
+
+    pub(super) fn probe(&mut self) -> Result<Vec<&'a Probed>, Lacking> {
+        let parts = self.in_parts(
+            &ModelStep::Probe(self.setup.family()),
+            2 * Table::BYTES,
+            self.first(PROBED_IMAGES),
+        )?;
+        all(parts.into_iter().map(|(_, outcome)| {
+            if let Outcome::Probed(probed) = outcome {
+                Ok(probed)
+            } else {
+                Err(Lacking::Waits)
+            }
+        }))
+    }
+
+    /// One run for each storage.
+    pub(super) fn compare(
+        &mut self,
+        storages: &[Storage],
+        images: Range<u32>,
+    ) -> Result<Vec<Run<'a>>, Lacking> {
+        let groups = self
+            .confirming
+            .request
+            .groups
+            .clone()
+            .filter(|_| images.start > 0);
+        let outcomes = self.in_parts(
+            &ModelStep::Compare {
+                storages: storages.into(),
+                groups,
+            },
+            1 + storages.len(),
+            images.clone(),
+        )?;
+        let task = outcomes
+            .first()
+            .ok_or_else(|| Lacking::Missing("images".into()))?
+            .0;
+        let parts = all(outcomes.into_iter().map(|(_, outcome)| {
+            if let Outcome::Compared(part) = outcome {
+                Ok(part)
+            } else {
+                Err(Lacking::Waits)
+            }
+        }))?;
+        let run = |(at, &storage): (usize, &Storage)| Run {
+            storage,
+            images: images.clone(),
+            task,
+            rows: parts.iter().map(|part| &part.rows[at]).collect(),
+            parts: parts.clone(),
+        };
+        Ok(storages.iter().enumerate().map(run).collect())
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn on_originals(&self) -> Run<'a> {
+        Run {
+            storage: Storage::Files(Files::Source),
+            rows: Vec::new(),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn answers(&self) -> Vec<ImageAnswers> {
+        let mut changed = BTreeMap::from_iter(self.rows.iter().flat_map(|row| row.changed.clone()));
+        let before = self.parts.iter().flat_map(|part| part.answers.clone());
+        self.images
+            .clone()
+            .zip(before)
+            .map(|(image, before)| ImageAnswers {
+                image,
+                before,
+                after: changed.remove(&image),
+            })
+            .collect()
+    }
+
+    /// Which images get their label; or without labels, which keep their answer.
+    pub(super) fn evaluated(&self, setup: &ModelSetup) -> Evaluated {
+        let is_labelled = !setup.outputs.is_empty();
+        let labels = Vec::from_iter(
+            self.parts
+                .iter()
+                .flat_map(|part| &part.labels)
+                .map(|&label| if is_labelled { label } else { 0 }),
+        );
+        let groups = Vec::from_iter(self.parts.iter().flat_map(|part| &part.groups));
+        let answers = self.answers();
+        let is_right = |&at: &usize| {
+            let ImageAnswers { before, after, .. } = &answers[at];
+            if is_labelled {
+                after.as_ref().unwrap_or(before).first() == setup.outputs.get(usize::from(labels[at]))
+            } else {
+                after.is_none()
+            }
+        };
+        let mut order = Vec::from_iter(0..labels.len());
+        order.sort_by_key(|&at| labels[at]);
+        Evaluated {
+            answers: Answers::Classes {
+                sizes: class_sizes(&labels),
+                right: Bits::of(&Vec::from_iter(order.iter().map(is_right))),
+            },
+            names: setup.outputs.iter().map(|&output| setup.class(output)).collect(),
+            groups: order
+                .iter()
+                .filter_map(|&at| groups.get(at).copied())
+                .copied()
+                .collect(),
+        }
+    }
+
+    pub(super) fn accuracy(&self, setup: &ModelSetup, measure: Measure) -> f64 {
+        Score::of(&[&self.evaluated(setup).answers], measure).accuracy
+    }
+
+    fn mean(&self, of: impl Fn(&Changes) -> f64) -> f64 {
+        self.rows.iter().map(|row| of(row)).sum::<f64>() / self.images.len() as f64
+    }
+
+    /// A model's images are stored one by one, so a format counts with its small files.
+    pub(super) fn bytes(&self) -> ImageBytes {
+        let source = self.parts.iter().map(|part| part.bytes as f64).sum::<f64>() / self.images.len() as f64;
+        let [small, as_file] = if self.rows.is_empty() {
+            [source; 2]
+        } else {
+            [
+                self.mean(|row| row.bytes as f64),
+                self.mean(|row| row.file_bytes as f64),
+            ]
+        };
+        ImageBytes {
+            in_dataset: small,
+            as_file,
+            as_small_file: small,
+        }
+    }
+
+    pub(super) fn effect(&self, setup: &ModelSetup, measure: Measure) -> Effect {
+        Effect {
+            name: self.storage,
+            bytes: self.bytes().in_dataset,
+            distance: self.mean(|row| row.distance),
+            changed: self.mean(|row| row.changed.len() as f64),
+            loss: self.on_originals().accuracy(setup, measure) - self.accuracy(setup, measure),
+            objects_lost: self.rows.iter().map(|row| u64::from(row.lost)).sum(),
+            objects_gained: self.rows.iter().map(|row| u64::from(row.gained)).sum(),
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! `model = "NAME"`: a build that only confirms.
+
+use super::{DatasetFacts, Surroundings};
+use crate::build::Build;
+use crate::confirm::model::{CHOICE_IMAGES_MAX, DEAD_ZONE, FACTORS, ModelSetup};
+use crate::spec::{SpaceSpec, Spec, default_net};
+use imgcalc_shared::dataset::{SIDE_MAX, Subset, Truth, UNLABELLED};
+use imgcalc_shared::field::{FieldError, ensure};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::{Kind, Model, ModelFacts, outputs_of, short_name};
+use imgcalc_shared::space::Keeps;
+
+/// With fewer images to choose on, an embedder has no neighbours to choose from.
+const CHOICE_IMAGES_MIN: u32 = 4;
+const BLOCK: u16 = 16;
+
+impl Spec {
+    pub(super) fn resolve_model(&self, name: &str, surroundings: &Surroundings) -> Result<Build, FieldError> {
+        let refused = |allowed: String| FieldError::new("model", format!("{name:?}"), allowed);
+        if let Some(field) = self.field_for_training() {
+            return Err(refused(format!("a model is only tested, so leave `{field}` out")));
+        }
+        let facts = surroundings.model.as_ref().ok_or_else(|| {
+            refused(format!(
+                "the base {} has no model of that name",
+                surroundings.base
+            ))
+        })?;
+        let dataset = &surroundings.dataset;
+        let named = format!("{:?}", self.dataset);
+        ensure(
+            dataset.source.has_originals,
+            "dataset",
+            &named,
+            "a model needs the original files; import it with --originals --split 20/80",
+        )?;
+        let allowed = format!(
+            "a model needs at least {} images, a fifth of them to choose on; to prove 1 % takes 400",
+            5 * CHOICE_IMAGES_MIN
+        );
+        ensure(
+            dataset.splits.train >= CHOICE_IMAGES_MIN,
+            "dataset",
+            &named,
+            allowed,
+        )?;
+        let setup = setup(facts, dataset);
+
+        // The rest of a build is that of the default spec on pictures of the stored size.
+        let mut spec = Spec {
+            confirm: None,
+            space: space(&setup),
+            ..self.clone()
+        };
+        spec.baselines.files = Some(Vec::new());
+        let dataset = DatasetFacts {
+            size: setup.model.stored_size(),
+            channels: setup.model.channels,
+            truth: Truth::Classes,
+            ..dataset.clone()
+        };
+        let mut build = spec.build(
+            &Surroundings {
+                dataset: dataset.clone(),
+                ..surroundings.clone()
+            },
+            None,
+        )?;
+        build.images = Subset::first(dataset.splits.train.min(CHOICE_IMAGES_MAX), 0, 0);
+        build.batch = 1;
+        build.model = Some(setup);
+        build.confirm = Some(
+            self.confirm
+                .clone()
+                .unwrap_or_default()
+                .resolve(&build, &dataset)
+                .map_err(|error| error.of("confirm"))?,
+        );
+        Ok(build)
+    }
+
+    fn field_for_training(&self) -> Option<&'static str> {
+        let fields = [
+            ("method", self.method != Default::default()),
+            ("net", self.net != default_net()),
+            ("space", self.space != Default::default()),
+            ("training", self.training != Default::default()),
+            ("buckets", self.buckets != Default::default()),
+            ("chain", self.chain != Default::default()),
+            ("search", self.search != Default::default()),
+            ("baselines", self.baselines != Default::default()),
+            ("answer", self.answer != Default::default()),
+            ("profile.batch", self.profile.batch.is_some()),
+        ];
+        fields
+            .into_iter()
+            .find_map(|(field, is_set)| is_set.then_some(field))
+    }
+}
+
+/// The flat formats, of the whole and of half the size.
+fn space(setup: &ModelSetup) -> SpaceSpec {
+    let family = setup.family();
+    SpaceSpec {
+        samplings: Some(vec![family.sampling]),
+        blocks: Some(vec![family.block]),
+        shapes: Some(vec![family.shape]),
+        keeps: Some(Keeps::List(vec![family.block, family.block / 2])),
+        quants: Some(FACTORS.into()),
+        dead_zones: Some(vec![DEAD_ZONE]),
+        ..SpaceSpec::default()
+    }
+}
+
+/// The output for each class, or why these labels say nothing about the model.
+pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, String> {
+    match facts.names.first() {
+        _ if facts.model.kind != Kind::Classifier => Err("only a classifier is scored against labels".into()),
+        None => Err("the model does not name its classes; --model-classes does".into()),
+        Some(first) => outputs_of(&facts.names, classes).map_err(|class| {
+            format!(
+                "{class:?} is not one of the model's classes, such as {:?}; --model-classes renames those",
+                short_name(first)
+            )
+        }),
+    }
+}
+
+fn setup(facts: &ModelFacts, dataset: &DatasetFacts) -> ModelSetup {
+    let classes = &dataset.source.class_names;
+    let outputs = if *classes == [UNLABELLED] {
+        Ok(Vec::new())
+    } else {
+        match_labels(facts, classes)
+    };
+    let (model, block) = on_images(facts.model.clone(), dataset.source.size);
+    ModelSetup {
+        model,
+        names: facts.names.iter().map(|name| short_name(name).into()).collect(),
+        width: facts.width,
+        assumed: facts.assumed.clone(),
+        unused_labels: outputs.clone().err(),
+        outputs: outputs.unwrap_or_default(),
+        block,
+        first_tested: dataset.splits.train,
+    }
+}
+
+/// Decides what is stored of images of about this size, and in which blocks. That is the model's input, unless it has no fixed
+/// size, no block tiles it, or it is larger than the images.
+fn on_images(mut model: Model, source: Option<Size>) -> (Model, u16) {
+    let source = source.unwrap_or(model.size);
+    let frame = model.resize.frame;
+    let tiling = |size: Size| {
+        (8..=BLOCK).rev().find(|&block| {
+            [size.height, size.width]
+                .iter()
+                .all(|side| side.is_multiple_of(block.into()))
+        })
+    };
+    let is_small = source.height < model.size.height && source.width < model.size.width;
+    if let Some(block) = tiling(model.size).filter(|_| frame.is_fixed() && !is_small) {
+        return (model, block);
+    }
+    let each = |size: Size, side: fn(u32) -> u32| Size {
+        height: side(size.height).min(SIDE_MAX),
+        width: side(size.width).min(SIDE_MAX),
+    };
+    let steps = frame.steps(source, model.size);
+    let whole = each(
+        if steps.scaled.height < source.height {
+            steps.scaled
+        } else {
+            source
+        },
+        |side| side,
+    );
+    let block = tiling(whole);
+    model.size = each(steps.result, |side| side);
+    model.whole = Some(block.map_or(
+        each(whole, |side| {
+            (side - side.min(8) + 1).next_multiple_of(BLOCK.into())
+        }),
+        |_| whole,
+    ));
+    (model, block.unwrap_or(BLOCK))
+}

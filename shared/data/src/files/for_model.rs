@@ -1,0 +1,169 @@
+//! The ways of an original file to a model.
+//!
+//! ```text
+//! original ─┬────────────────────────────────────────────────────────────▶ input
+//!           └▶ what is stored ─▶ smaller ─▶ file ─▶ 8-bit picture ─▶ input
+//! ```
+
+use super::pillow;
+use anyhow::bail;
+use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::{Layout, Picture, Transform};
+use imgcalc_shared::fit::{Filter, Fit, Resize};
+use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::model::Model;
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+
+/// A decoded original.
+#[derive(Debug)]
+pub struct Original {
+    /// What the model gets of it.
+    pub input: Picture,
+    /// What ordinary files and formats store of it, unless that is the input.
+    whole: Option<[Picture; 2]>,
+    /// The size of its file.
+    pub bytes: u64,
+}
+
+/// Writes and reads the files of one storage.
+#[derive(Debug)]
+pub enum Coder {
+    Files(Encoding),
+    Format(Box<Codebook>),
+    /// The originals are only read.
+    Source,
+}
+
+impl Original {
+    pub fn decode(file: &[u8], model: &Model) -> anyhow::Result<Original> {
+        let picture = pillow::decode(file, model.channels)?;
+        let scaled = model.resize.frame.steps(picture.size, model.size).scaled;
+        let shrinks = scaled.height < picture.size.height || scaled.width < picture.size.width;
+        let whole = model.whole.map(|size| {
+            [
+                picture.resized(
+                    Resize::stretch(model.resize.filter),
+                    if shrinks { scaled } else { picture.size },
+                ),
+                picture.resized(model.storing(), size),
+            ]
+        });
+        Ok(Original {
+            input: picture.resized(model.resize, model.size),
+            whole,
+            bytes: file.len() as u64,
+        })
+    }
+
+    /// What a format stores of it.
+    pub fn in_format(&self) -> &Picture {
+        self.whole.as_ref().map_or(&self.input, |[_, picture]| picture)
+    }
+
+    /// The bytes that it takes in memory.
+    pub fn memory(&self) -> usize {
+        self.whole
+            .iter()
+            .flatten()
+            .chain([&self.input])
+            .map(|picture| picture.samples.len())
+            .sum()
+    }
+}
+
+impl Coder {
+    /// A format's codebook is fitted to the sample.
+    pub fn new<'a>(
+        storage: Storage,
+        model: &Model,
+        sample: impl IntoIterator<Item = &'a Original>,
+    ) -> anyhow::Result<Coder> {
+        Ok(match storage {
+            Storage::Format(format) => Coder::Format(codebook(format, model, sample)?.into()),
+            Storage::Files(Files::Encoded(encoding)) => Coder::Files(encoding),
+            Storage::Files(Files::Source | Files::SourceScaled) => Coder::Source,
+        })
+    }
+
+    pub fn write(&self, original: &Original) -> anyhow::Result<Vec<u8>> {
+        match self {
+            Coder::Format(codebook) => Ok(codebook.encode_fitted(original.in_format().clone())?),
+            Coder::Files(encoding) => {
+                let picture = original
+                    .whole
+                    .as_ref()
+                    .map_or(&original.input, |[picture, _]| picture);
+                pillow::encode(
+                    &picture.resized(
+                        Resize::stretch(Filter::Lanczos),
+                        encoding.rounded_up(picture.size),
+                    ),
+                    encoding.codec,
+                )
+            }
+            Coder::Source => bail!("the originals cannot be written"),
+        }
+    }
+
+    /// What the model gets of a file.
+    pub fn read(&self, file: &[u8], model: &Model) -> anyhow::Result<Picture> {
+        self.read_with(pillow::decode, file, model)
+    }
+
+    /// The same for a measurement of time. A few levels may differ.
+    pub fn read_quickly(&self, file: &[u8], model: &Model) -> anyhow::Result<Picture> {
+        self.read_with(pillow::decode_quickly, file, model)
+    }
+
+    fn read_with(
+        &self,
+        decode: fn(&[u8], u16) -> anyhow::Result<Picture>,
+        file: &[u8],
+        model: &Model,
+    ) -> anyhow::Result<Picture> {
+        let picture = match self {
+            Coder::Source => return Ok(decode(file, model.channels)?.resized(model.resize, model.size)),
+            Coder::Files(_) => decode(file, model.channels)?,
+            Coder::Format(codebook) => {
+                let format = codebook.format();
+                Transform::new(format.family(), model.stored_size(), model.channels)?.picture(
+                    &codebook.read(file)?,
+                    format.keep(),
+                    format.quant(),
+                )?
+            }
+        };
+        Ok(picture.resized(model.reading(), model.size))
+    }
+}
+
+/// How many of a gallery's first images a codebook is fitted to: 128 at 224 pixels.
+pub fn codebook_images(model: &Model, gallery: u32) -> u32 {
+    let Size { height, width } = model.size;
+    (128 * 224 * 224 / (height * width)).max(4).min(gallery)
+}
+
+pub fn codebook<'a>(
+    format: Format,
+    model: &Model,
+    sample: impl IntoIterator<Item = &'a Original>,
+) -> anyhow::Result<Codebook> {
+    let layout = Layout::new(format.family(), model.stored_size(), model.channels)?;
+    let pictures = Vec::from_iter(sample.into_iter().map(|original| original.in_format().clone()));
+    Ok(Codebook::of_pictures(layout, format, &pictures)?.with_image_fit(Fit::Model(model.storing())))
+}
+
+/// JPEG of the quality that takes about as many bytes as this file; PNG if none takes as many.
+pub fn codec_like(file: &[u8], channels: u16) -> anyhow::Result<Codec> {
+    let picture = pillow::decode(file, channels)?;
+    let codecs = Vec::from_iter((25..=100).map(Codec::Jpeg));
+    let is_smaller =
+        |codec: &Codec| pillow::encode(&picture, *codec).is_ok_and(|own| own.len() <= file.len());
+    let smaller = codecs.partition_point(is_smaller);
+    let is_lossless = file.starts_with(b"\x89PNG") || smaller == codecs.len() && !pillow::is_jpeg(file);
+    Ok(if is_lossless {
+        Codec::Png
+    } else {
+        codecs[smaller.saturating_sub(1)]
+    })
+}

@@ -1,0 +1,250 @@
+//! The ways in which timm, transformers, torchvision and YOLO bring an image to a model's input. Sizes are rounded as they round
+//! them, because a shift of one pixel changes more answers than a good JPEG file does.
+
+use super::{Placement, Window, centred};
+use crate::format::Size;
+use std::fmt;
+use std::str::FromStr;
+
+/// How pixels are interpolated. Those without a library in their name are Pillow's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Filter {
+    /// The pixel under the centre.
+    Nearest,
+    /// A triangle that covers all source pixels.
+    Bilinear,
+    /// Catmull-Rom.
+    Bicubic,
+    /// Three lobes.
+    Lanczos,
+    /// PyTorch's for 8-bit tensors, whose weights have fewer digits than Pillow's.
+    TorchBilinear,
+    /// The same for bicubic.
+    TorchBicubic,
+    /// OpenCV's `INTER_LINEAR`, which skips pixels when it shrinks.
+    OpenCv,
+}
+
+/// What part of an image a model sees, and how large.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Frame {
+    /// The whole image fills the input.
+    Stretch,
+    /// The shorter side gets this length, and the input is cut from the middle. Half a pixel is rounded to even, as in torchvision.
+    Crop(u16),
+    /// The same, but half a pixel is rounded down, as in transformers.
+    CropFloor(u16),
+    /// Like [`Frame::Crop`], but both sides get this length.
+    Squash(u16),
+    /// The whole image keeps its proportions, and is centred on [`Frame::GREY`].
+    Letterbox,
+    /// The shorter side gets the first length, unless the longer would exceed the second. The input has no fixed size.
+    Shorter(u16, u16),
+    /// The model takes the image as it is.
+    Unchanged,
+}
+
+/// A frame and a filter, written `crop-256:bicubic`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Resize {
+    /// The sizes.
+    pub frame: Frame,
+    /// The interpolation.
+    pub filter: Filter,
+}
+
+/// What happens to one image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Steps {
+    /// It is scaled to this size.
+    pub scaled: Size,
+    /// A part of that is copied to the result.
+    pub copied: Placement,
+    /// The size of the result.
+    pub result: Size,
+}
+
+const FILTERS: [(Filter, &str); 7] = [
+    (Filter::Nearest, "nearest"),
+    (Filter::Bilinear, "bilinear"),
+    (Filter::Bicubic, "bicubic"),
+    (Filter::Lanczos, "lanczos"),
+    (Filter::TorchBilinear, "torch-bilinear"),
+    (Filter::TorchBicubic, "torch-bicubic"),
+    (Filter::OpenCv, "opencv"),
+];
+
+impl Frame {
+    /// The level of a letterbox's border, as in YOLO.
+    pub const GREY: u8 = 114;
+    /// Maximum length in a frame's name, in pixels.
+    const LENGTH_MAX: u16 = 4096;
+
+    /// Whether every image ends at the input's size.
+    pub fn is_fixed(self) -> bool {
+        !matches!(self, Frame::Shorter(..) | Frame::Unchanged)
+    }
+
+    /// For an image of the size `from`.
+    pub fn steps(self, from: Size, input: Size) -> Steps {
+        let scaled = self.scaled(from, input);
+        let result = if self.is_fixed() { input } else { scaled };
+        let size = Size {
+            height: scaled.height.min(result.height),
+            width: scaled.width.min(result.width),
+        };
+        let half = |spare: u32| spare / 2 + u32::from(spare % 4 == 3 && !matches!(self, Frame::CropFloor(_)));
+        let source = Window {
+            top: half(scaled.height - size.height),
+            left: half(scaled.width - size.width),
+            size,
+        };
+        Steps {
+            scaled,
+            copied: Placement {
+                source,
+                target: centred(size, result),
+            },
+            result,
+        }
+    }
+
+    fn scaled(self, from: Size, input: Size) -> Size {
+        let sides = [from.height, from.width].map(f64::from);
+        let short = sides[0].min(sides[1]);
+        let long = sides[0].max(sides[1]);
+        let with_shorter = |length: f64| {
+            sides.map(|side| {
+                if side == short {
+                    length.round_ties_even()
+                } else {
+                    length * side / short
+                }
+            })
+        };
+        let scaled = match self {
+            Frame::Stretch => return input,
+            Frame::Unchanged => sides,
+            Frame::Squash(length) => [length.into(); 2],
+            Frame::Crop(length) | Frame::CropFloor(length) => with_shorter(length.into()),
+            Frame::Letterbox => {
+                let factor = (f64::from(input.height) / sides[0]).min(f64::from(input.width) / sides[1]);
+                sides.map(|side| (side * factor).round_ties_even())
+            }
+            Frame::Shorter(length, most) => {
+                let length = f64::from(length).min(f64::from(most) * short / long);
+                if length.round_ties_even() == short {
+                    sides
+                } else {
+                    with_shorter(length)
+                }
+            }
+        };
+        let [height, width] = scaled.map(|side| (side as u32).max(1));
+        Size { height, width }
+    }
+}
+
+impl Resize {
+    /// Stretching with this filter.
+    pub fn stretch(filter: Filter) -> Resize {
+        Resize {
+            frame: Frame::Stretch,
+            filter,
+        }
+    }
+
+    /// See [`super::Fit::placement`]. The part of the image is rounded to whole pixels.
+    pub(super) fn placement(self, from: Size, to: Size) -> Placement {
+        let Steps { scaled, copied, .. } = self.frame.steps(from, to);
+        let used = |own: u32, part: u32, whole: u32| {
+            (u64::from(own) * u64::from(part)).div_ceil(whole.into()) as u32
+        };
+        let size = Size {
+            height: used(from.height, copied.source.size.height, scaled.height),
+            width: used(from.width, copied.source.size.width, scaled.width),
+        };
+        Placement {
+            source: centred(size, from),
+            ..copied
+        }
+    }
+}
+
+impl fmt::Display for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(FILTERS[*self as usize].1)
+    }
+}
+
+impl FromStr for Filter {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Filter, String> {
+        let found = FILTERS.iter().find(|(_, name)| *name == text);
+        found
+            .map(|(filter, _)| *filter)
+            .ok_or_else(|| format!("write one of {}", FILTERS.map(|(_, name)| name).join(", ")))
+    }
+}
+
+impl fmt::Display for Frame {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Frame::Stretch => f.write_str("stretch"),
+            Frame::Crop(length) => write!(f, "crop-{length}"),
+            Frame::CropFloor(length) => write!(f, "crop-{length}-floor"),
+            Frame::Squash(length) => write!(f, "squash-{length}"),
+            Frame::Letterbox => f.write_str("letterbox"),
+            Frame::Shorter(length, most) => write!(f, "shorter-{length}-{most}"),
+            Frame::Unchanged => f.write_str("none"),
+        }
+    }
+}
+
+impl FromStr for Frame {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Frame, String> {
+        let pixels = |text: &str| {
+            text.parse()
+                .ok()
+                .filter(|length| (1..=Frame::LENGTH_MAX).contains(length))
+        };
+        let frame = match Vec::from_iter(text.splitn(3, '-'))[..] {
+            ["stretch"] => Some(Frame::Stretch),
+            ["letterbox"] => Some(Frame::Letterbox),
+            ["none"] => Some(Frame::Unchanged),
+            ["crop", length] => pixels(length).map(Frame::Crop),
+            ["crop", length, "floor"] => pixels(length).map(Frame::CropFloor),
+            ["squash", length] => pixels(length).map(Frame::Squash),
+            ["shorter", length, most] => pixels(length)
+                .zip(pixels(most))
+                .map(|(length, most)| Frame::Shorter(length, most)),
+            _ => None,
+        };
+        frame.ok_or_else(|| format!("write stretch, crop-256, crop-256-floor, squash-256, letterbox, shorter-800-1333 or none, with lengths from 1 to {}", Frame::LENGTH_MAX))
+    }
+}
+
+impl fmt::Display for Resize {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.frame, self.filter)
+    }
+}
+
+impl FromStr for Resize {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Resize, String> {
+        let (frame, filter) = text
+            .split_once(':')
+            .ok_or("write a frame and a filter, such as crop-256:bicubic")?;
+        Ok(Resize {
+            frame: frame.parse()?,
+            filter: filter.parse()?,
+        })
+    }
+}
+
+crate::format::serialize_as_text!(Filter, Frame, Resize);

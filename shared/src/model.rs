@@ -1,0 +1,238 @@
+//! A model: a net that the user brings as an ONNX file, and that is never trained here.
+//!
+//! ```text
+//!     models/<digest>.onnx    the file
+//!     models/names/<name>     the sealed facts, including the digest
+//! ```
+
+mod classes;
+mod settings;
+
+pub use classes::{outputs_of, short_name};
+pub use settings::{Settings, Source};
+
+use crate::dataset::{CLASSES_MAX, SIDE_MAX};
+use crate::digest::Digest;
+use crate::envelope::{self, BadEnvelope};
+use crate::fit::{Filter, Frame, Resize};
+use crate::format::Size;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// Maximum size of a model in bytes. No ONNX file can be larger.
+pub const MODEL_BYTES_MAX: u64 = (2 << 30) - 1;
+/// Prefix of the keys that map names to models.
+pub const MODEL_NAMES: &str = "models/names";
+const WHAT: &str = "imgcalc-model";
+const VERSION: u32 = 1;
+
+/// What a model's outputs mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// A logit or a probability for each class.
+    Classifier,
+    /// A vector. Of several tokens, the first counts.
+    Embedder,
+    /// Logits, the last for "no object", and boxes as centre and sides from 0 to 1.
+    Detr,
+    /// The same with an independent logit for each class, as in RT-DETR and Deformable DETR.
+    DetrSigmoid,
+    /// Corners in pixels, labels and scores.
+    Torchvision,
+    /// (4 + classes) × anchors, before non-maximum suppression.
+    Yolo,
+    /// Anchors × (5 + classes), before non-maximum suppression.
+    Yolov5,
+    /// Objects × 6: corners in pixels, score and class.
+    YoloNms,
+}
+
+/// Everything that determines a model's answer to an image.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Model {
+    /// Digest of the ONNX file.
+    pub digest: Digest,
+    /// What its outputs mean.
+    pub kind: Kind,
+    /// The outputs that are read, in the order in which [`Kind`] names them.
+    pub outputs: Vec<String>,
+    /// The size of its input; a typical one if the frame is not fixed.
+    pub size: Size,
+    /// 1 or 3.
+    pub channels: u16,
+    /// How an image gets that size.
+    pub resize: Resize,
+    /// Whether it takes blue first.
+    pub bgr: bool,
+    /// An input is (level − mean) ÷ std, for levels from 0 to 255. Both are in the order of the model's channels.
+    pub mean: [f64; 3],
+    /// See `mean`.
+    pub std: [f64; 3],
+    /// The score from which a detector's object counts.
+    pub threshold: f64,
+    /// Usually, what is stored of an image is the model's input. If this is set, it is the whole image instead, which is never
+    /// enlarged in ordinary files, and has this size in formats.
+    pub whole: Option<Size>,
+}
+
+/// A model in a base.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ModelFacts {
+    /// How it is run.
+    pub model: Model,
+    /// The name of each class, with any synonyms after commas. Empty if they are not known.
+    pub names: Vec<String>,
+    /// The number of classes, or the length of a vector; 0 if the outputs do not show it.
+    pub width: u32,
+    /// The settings that neither its files nor the user have stated, as options with the values that they got.
+    pub assumed: Vec<String>,
+    /// Identifies the files that it was converted from.
+    pub origin: Digest,
+    /// What one image took on one core when it was added.
+    pub seconds: f64,
+}
+
+impl Kind {
+    /// All kinds with their names.
+    pub const ALL: [(Kind, &str); 8] = [
+        (Kind::Classifier, "classifier"),
+        (Kind::Embedder, "embedder"),
+        (Kind::Detr, "detr"),
+        (Kind::DetrSigmoid, "detr-sigmoid"),
+        (Kind::Torchvision, "torchvision"),
+        (Kind::Yolo, "yolo"),
+        (Kind::Yolov5, "yolov5"),
+        (Kind::YoloNms, "yolo-nms"),
+    ];
+
+    /// As `--kind` takes it.
+    pub fn name(self) -> &'static str {
+        Kind::ALL[self as usize].1
+    }
+
+    /// Whether it is a detector.
+    pub fn detects(self) -> bool {
+        !matches!(self, Kind::Classifier | Kind::Embedder)
+    }
+}
+
+impl Model {
+    /// The size of the pictures in a format.
+    pub fn stored_size(&self) -> Size {
+        self.whole.unwrap_or(self.size)
+    }
+
+    /// How an image gets that size.
+    pub fn storing(&self) -> Resize {
+        self.whole
+            .map_or(self.resize, |_| Resize::stretch(Filter::Lanczos))
+    }
+
+    /// How a stored picture becomes the input.
+    pub fn reading(&self) -> Resize {
+        self.whole
+            .map_or(Resize::stretch(Filter::Bicubic), |_| self.resize)
+    }
+
+    /// Returns the reason if a setting is out of range.
+    pub fn check(&self) -> Result<(), String> {
+        let mut sides = [self.size, self.stored_size()]
+            .into_iter()
+            .flat_map(|size| [size.height, size.width]);
+        if !sides.all(|side| (1..=SIDE_MAX).contains(&side)) || ![1, 3].contains(&self.channels) {
+            return Err(format!(
+                "its input must have 1 or 3 channels, and sides from 1 to {SIDE_MAX} pixels"
+            ));
+        }
+        if let Frame::Crop(length) | Frame::CropFloor(length) | Frame::Squash(length) = self.resize.frame
+            && u32::from(length) < self.size.height.max(self.size.width)
+        {
+            return Err(format!(
+                "--resize {} leaves less than its input of {}×{} pixels",
+                self.resize.frame, self.size.height, self.size.width
+            ));
+        }
+        if !self.mean.iter().chain(&self.std).all(|number| number.is_finite())
+            || self.std.iter().any(|std| *std <= 0.0)
+        {
+            return Err("--mean must be finite, and --std above 0".into());
+        }
+        if !(self.threshold > 0.0 && self.threshold < 1.0) {
+            return Err("--threshold must be above 0 and below 1".into());
+        }
+        Ok(())
+    }
+}
+
+/// The preprocessing in words.
+impl fmt::Display for Model {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let size = format!("{}×{}", self.size.height, self.size.width);
+        let filter = self.resize.filter;
+        match self.resize.frame {
+            Frame::Stretch => write!(f, "stretched to {size} ({filter})"),
+            Frame::Crop(length) | Frame::CropFloor(length) => {
+                write!(f, "shorter side to {length} ({filter}), centre crop of {size}")
+            }
+            Frame::Squash(length) => write!(
+                f,
+                "stretched to {length}×{length} ({filter}), centre crop of {size}"
+            ),
+            Frame::Letterbox => write!(f, "letterbox of {size} ({filter})"),
+            Frame::Shorter(length, most) => {
+                write!(f, "shorter side to {length}, longer at most {most} ({filter})")
+            }
+            Frame::Unchanged => f.write_str("not resized"),
+        }?;
+        let colours = if self.channels == 1 {
+            "grey"
+        } else if self.bgr {
+            "BGR"
+        } else {
+            "RGB"
+        };
+        let range = if self.std.iter().all(|std| *std == 1.0) {
+            255.0
+        } else {
+            1.0
+        };
+        let [mean, std] = [self.mean, self.std].map(|levels| {
+            levels.map(|level| ((level * range / 255.0 * 1e4).round() / 1e4).to_string())
+                [..self.channels.into()]
+                .join(",")
+        });
+        write!(f, "; {colours} from 0 to {range}, mean {mean}, std {std}")
+    }
+}
+
+impl ModelFacts {
+    /// The object under [`model_name_key`].
+    pub fn to_bytes(&self) -> Vec<u8> {
+        envelope::seal_densely(WHAT, VERSION, self)
+    }
+
+    /// Reads and checks that object.
+    pub fn from_bytes(bytes: &[u8]) -> Result<ModelFacts, BadEnvelope> {
+        let facts: ModelFacts = envelope::open(WHAT, VERSION, bytes)?;
+        facts.model.check().map_err(BadEnvelope::Content)?;
+        if facts.names.len().max(facts.width as usize) > CLASSES_MAX {
+            return Err(BadEnvelope::Content(format!(
+                "it has more than {CLASSES_MAX} outputs"
+            )));
+        }
+        Ok(facts)
+    }
+}
+
+/// Key of a model's file, relative to the base.
+pub fn model_key(digest: &Digest) -> String {
+    format!("models/{digest}.onnx")
+}
+
+/// Key of the facts about the model with this name.
+pub fn model_name_key(name: &str) -> String {
+    format!("{MODEL_NAMES}/{name}")
+}

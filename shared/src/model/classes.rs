@@ -1,0 +1,51 @@
+//! Matches a dataset's classes with a net's outputs by name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A name without its synonyms.
+pub fn short_name(name: &str) -> &str {
+    name.split(',').next().unwrap_or(name)
+}
+
+/// The output for each class, or else the first class that has none of its own. `T_Shirt` matches `jersey, T-shirt`, unless
+/// another output has that synonym too.
+pub fn outputs_of<'a>(names: &[String], classes: &'a [String]) -> Result<Vec<u16>, &'a str> {
+    let plain = |name: &str| name.trim().to_lowercase().replace(['_', '-'], " ");
+    // By how loosely they match.
+    let mut outputs: BTreeMap<(u8, String), BTreeSet<u16>> = BTreeMap::new();
+    for (name, output) in names.iter().zip(0..=u16::MAX) {
+        let synonyms = name.split(',').map(|synonym| (2, plain(synonym)));
+        for key in [(0, name.clone()), (1, plain(name))].into_iter().chain(synonyms) {
+            outputs.entry(key).or_default().insert(output);
+        }
+    }
+    let mut taken = BTreeSet::new();
+    let output = |class: &'a String| {
+        let found = [(0, class.clone()), (1, plain(class)), (2, plain(class))]
+            .into_iter()
+            .find_map(|key| outputs.get(&key));
+        let only = found.filter(|found| found.len() == 1).and_then(BTreeSet::first);
+        only.copied()
+            .filter(|&output| taken.insert(output))
+            .ok_or(class.as_str())
+    };
+    classes.iter().map(output).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn classes_match_by_name_and_never_by_position_or_by_guess() {
+        let list = |text: &str| Vec::from_iter(text.split('|').map(String::from));
+        let names = list("jersey, T-shirt|crane, n01|crane, n02|A|a|Öl");
+        assert_eq!(
+            outputs_of(&names, &list("a|A|n02|t_shirt|öl")),
+            Ok(vec![4, 3, 2, 0, 5])
+        );
+        for (classes, lacking) in [("a|crane", "crane"), ("0|1", "0"), ("jersey|t-shirt", "t-shirt")] {
+            assert_eq!(outputs_of(&names, &list(classes)), Err(lacking));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! What a user or a model's files say about a model. None of it is stored in this form.
+
+use super::Kind;
+use crate::fit::{Filter, Frame};
+use crate::format::Size;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// Each field has the meaning of the option with its name.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[expect(missing_docs, reason = "the options' help explains them")]
+pub struct Settings {
+    pub kind: Option<Kind>,
+    pub output: Option<String>,
+    pub size: Option<Size>,
+    pub resize: Option<Frame>,
+    pub filter: Option<Filter>,
+    pub bgr: Option<bool>,
+    pub range: Option<f64>,
+    pub mean: Option<[f64; 3]>,
+    pub std: Option<[f64; 3]>,
+    pub threshold: Option<f64>,
+    pub names: Option<Vec<String>>,
+}
+
+/// A model to add to a base.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Source {
+    /// A file, a folder or a name on the Hub.
+    pub place: PathBuf,
+    /// The URL of the base.
+    pub base: String,
+    /// Its name there.
+    pub name: String,
+    /// What the user says.
+    pub settings: Settings,
+}
+
+impl Settings {
+    /// These settings, completed by others. A range replaces the mean and the deviation too, which refer to it.
+    pub fn or(self, other: Settings) -> Settings {
+        let is_same_range = self.range.is_none_or(|range| range == other.range.unwrap_or(1.0));
+        Settings {
+            kind: self.kind.or(other.kind),
+            output: self.output.or(other.output),
+            size: self.size.or(other.size),
+            resize: self.resize.or(other.resize),
+            filter: self.filter.or(other.filter),
+            bgr: self.bgr.or(other.bgr),
+            range: self.range.or(other.range),
+            mean: self.mean.or(other.mean.filter(|_| is_same_range)),
+            std: self.std.or(other.std.filter(|_| is_same_range)),
+            threshold: self.threshold.or(other.threshold),
+            names: self.names.or(other.names),
+        }
+    }
+}

@@ -1,0 +1,208 @@
+"""`imgcalc find --model` with tiny models of each kind, against their own libraries. `models.rs` runs this."""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+import urllib.request
+from pathlib import Path
+
+import onnx
+import oracle
+import pytest
+import tiny
+import torch
+
+COMMAND = [os.environ["IMGCALC"], "--data-dir", "data"]
+FORMAT = "1x1-b16-square-k16-q40-z20"
+torch.set_num_threads(1)
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("made")
+    tiny.photos(folder / "photos", 75)
+    module = tiny.classifier(folder / "classifier", folder / "photos")
+    torch.onnx.export(module, (torch.zeros(2, 3, 32, 32),), folder / "plain.onnx", dynamo=False)
+    return folder
+
+
+@pytest.fixture(autouse=True)
+def _in_a_copy(made, tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(made, tmp_path / "copy"))
+
+
+def run(line, fails=False):
+    ended = subprocess.run(COMMAND + line.split(), capture_output=True, text=True, timeout=600, check=False)
+    assert (ended.returncode != 0) == fails and "panicked" not in ended.stderr, ended.stderr
+    return ended
+
+
+def ask(line):
+    return json.loads(run(f"{line} --json").stdout)
+
+
+def one_format(options, name):
+    """Builds the spec that `find` writes, without its searches."""
+    spec = Path(run(f"find photos {options} --name {name} --lose 50% --spec-only").stdout.strip())
+    spec.write_text(spec.read_text().replace("[confirm]", f'[confirm]\ntrainings = 0\nformats = ["{FORMAT}"]'))
+    answer = ask(f"build {spec}")
+    return answer | answer["confirmation"]
+
+
+def listing(answer):
+    return json.loads(Path(f"data/reports/{answer['build']}.answers.json").read_bytes())
+
+
+def assert_reproduced(library, answer):
+    run(f"deploy {answer['build']}")
+    pairs = oracle.check(library, "photos", answer, listing(answer))
+    assert "changed" in pairs and all(reported == found for reported, found in pairs.values()), pairs
+    assert answer["model"]["commonest"] < 0.9
+    return pairs["changed"][0]
+
+
+@contextlib.contextmanager
+def host(answer):
+    """Gives a function that stores a photo with the printed lines, and posts the file."""
+    name = answer["model"]["package"]
+    lines = {}
+    exec(answer["lead"]["code"], lines)  # noqa: S102
+
+    def post(photo):
+        lines["write"](Path("photos", photo), "sent.ic")
+        with urllib.request.urlopen(f"http://{address}/v2/models/{name}/classify", Path("sent.ic").read_bytes(), 60) as response:
+            return json.load(response)
+
+    command = [COMMAND[0], "host", f"{name}.onnx", "--listen", "127.0.0.1:0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            address = next(found[0] for line in process.stdout if (found := re.search(r"127\.0\.0\.1:\d+", line)))
+            yield post
+        finally:
+            process.kill()
+
+
+def test_a_classifier_is_scored_by_name_converted_once_and_served():
+    answer = ask("find photos --model classifier --lose 20%")
+    model = answer["model"]
+    assert model["labelled"] and answer["reference"]["accuracy"] > 0.9 and not model["assumed"]
+    assert (model["choice_images"], answer["images"], answer["use"], answer["decision"]) == (15, 60, "format", "holds")
+    assert re.fullmatch(r"jpeg-9\d", model["only_shrunk"]) and model["other_margins"]
+    assert all(any(part in one["name"] for one in model["screened"]) for part in ["avif444", "webp", "jpeg", "/2", "z20-t"])
+    assert_reproduced(oracle.Library("classifier", model), answer)
+    with host(answer) as post:
+        assert all([post(image["name"])["class"]] == image["after"] for image in listing(answer)["images"])
+    again = run("find photos --model classifier --lose 20%")
+    assert "converting" not in again.stderr and "shorter side to 36 (bicubic), centre crop of 32×32" in again.stdout
+    assert ask("plan data/specs/photos-model.toml")["hours"] > 0
+    assert len(ask("explore")) == len(model["searched"])
+    assert "trains nothing" in run("refine photos-model --bucket 0", fails=True).stderr
+
+
+def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged():
+    Path("flat").mkdir()
+    for file in Path("photos").glob("*/*"):
+        file.rename(f"flat/<b>{file.name}")
+    line = "find flat --model plain.onnx --lose 20% --for time"
+    with subprocess.Popen(COMMAND + line.split(), stderr=subprocess.PIPE, text=True) as process:
+        next(line for line in process.stderr if "started build" in line)
+        for _ in range(600):
+            if ask("status")["tasks_done"] >= 3:
+                break
+            time.sleep(0.05)
+        process.kill()
+    answer = ask(line)
+    assert "% of the answers, and at most 20.0 %" in answer["lead"]["headline"]
+    assert "--mean 0.485,0.456,0.406" in answer["lead"]["warnings"][0]
+    shutil.rmtree("data")
+    assert ask(line)["model"]["tested"] == answer["model"]["tested"]
+
+    coarse = ask("confirm flat-model --formats 1x1-b16-square-k1-q4000 --trainings 0 --report report.html")
+    assert (coarse["decision"], coarse["use"], coarse["looks"]) == ("fails", "reference", 2)
+    report = Path("report.html").read_text()
+    assert report.count("<img") == 48 and report.count("&lt;b&gt;") == 24
+    assert "does not recommend" in run("deploy flat-model").stderr
+    package = Path("flat-model.onnx").read_bytes()
+    assert package.startswith(Path("plain.onnx").read_bytes())
+    onnx.checker.check_model("flat-model.onnx")
+    Path("damaged.onnx").write_bytes(package[:1] + bytes([package[1] - 1]) + package[2:])
+    assert "checksum" in run("host damaged.onnx --listen 127.0.0.1:0", fails=True).stderr
+
+
+def test_an_embedder_keeps_its_nearest_neighbours():
+    tiny.embedder("embedder")
+    answer = one_format("--model embedder", "vectors")
+    assert assert_reproduced(oracle.Library("embedder", answer["model"]), answer) > 0
+    with host(answer) as post:
+        assert len(post("red/2.jpg")["embedding"]) == 16
+
+
+def test_detr_gets_each_image_at_its_own_size():
+    tiny.detr("detr")
+    answer = one_format("--model detr --threshold 0.4", "objects")
+    assert answer["model"]["resize"] == "shorter-32-43:torch-bilinear"
+    assert_reproduced(oracle.Library("detr", answer["model"]), answer)
+
+
+@pytest.mark.parametrize("kind", ["yolo", "yolov5", "yolo-nms", "torchvision"])
+def test_exported_detectors_are_recognised_and_lose_and_gain_objects(kind):
+    detector = tiny.Detector(kind)
+    detector.save("detector.onnx")
+    answer = one_format("--model detector.onnx --filter bilinear --threshold 0.25", kind)
+    assert answer["model"]["kind"] == kind
+    assert assert_reproduced(detector, answer) > 0
+    with host(answer) as post:
+        assert all([one["class"] for one in post(image["name"])["objects"]] == image["after"] for image in listing(answer)["images"])
+
+
+def test_what_cannot_be_used_is_refused_with_its_cause():
+    torch.onnx.export(torch.nn.Conv2d(3, 5, 1), (torch.zeros(1, 3, 8, 8),), "masks.onnx", dynamo=False)
+    torch.onnx.export(torch.nn.Linear(3, 5), (torch.zeros(1, 3),), "table.onnx", dynamo=False)
+    onnx.save(onnx.load("plain.onnx"), "split.onnx", save_as_external_data=True, location="split.data")
+    assert ask("nets add split.onnx")["model"]["kind"] == "classifier"
+    for options, cause in [
+        ("--model masks.onnx", "[1, 5, 8, 8]; say what they mean with --kind"),
+        ("--model table.onnx", "its inputs are"),
+        ("--model classifier/model.safetensors", "not an ONNX file"),
+        ("--model plain.onnx --size 64", "takes 32×32"),
+        ("--model plain.onnx --resize crop-20", "leaves less"),
+        ("--model plain.onnx --mean 123,116,103", "--range 255"),
+        ("--model plain.onnx --model-classes a,b", "3 outputs, but 2 names"),
+        ("--model plain.onnx --model-classes a,b,c --class-level 1", '"blue" is not one of the model\'s classes'),
+        ("--model plain.onnx --limit 10", "at least 20 images"),
+        ("--net plain.onnx", "--model"),
+        ("--weights plain.onnx", "--model"),
+        ("--mean 0.5", "--model"),
+    ]:
+        assert cause in run(f"find photos {options}", fails=True).stderr
+
+
+SPEC = """name = "trained"\nbase = "data/base"\ndataset = "{}"\n{}
+[space]\nsamplings = ["1x1"]\nblocks = [8]\nkeeps = {{ list = [8] }}\nquants = [10, 20]\n[buckets]\ncount = 1\nsampled = 1\n"""
+
+
+def test_a_net_that_is_trained_further_keeps_its_head_only_for_its_own_classes():
+    run("nets add classifier --side-max 32")
+    shutil.copytree("photos", "others")
+    Path("others/red").rename("others/rust")
+    frozen = "net = { name = 'torchscript', script = 'classifier' }\nbaselines.files = ['png']\n[training]\nepochs = 1\nepochs_transfer = 1\nlearning_rate = 1e-9"
+    for name in ["photos", "others"]:
+        run(f"data import {name} --name {name} --base data/base --size 32 --split 50/50")
+        Path("spec.toml").write_text(SPEC.format(name, frozen))
+        ended = run("build spec.toml --json")
+        accuracy = json.loads(ended.stdout)["baselines"][0]["accuracy"]
+        assert (accuracy > 0.85, "gets a new head" in ended.stderr) == (name == "photos", name == "others")
+
+
+def test_images_without_labels_serve_the_embedding_but_no_training():
+    line = "data import photos/red --name flat --base data/base --size 32"
+    assert "--no-labels" in run(line, fails=True).stderr
+    run(f"{line} --no-labels")
+    Path("spec.toml").write_text(SPEC.format("flat", ""))
+    assert "it has no labels" in run("build spec.toml", fails=True).stderr
+    Path("spec.toml").write_text(SPEC.format("flat", 'method = "embedding"\nembedding.steps = 2'))
+    assert ask("build spec.toml")["recommended"]

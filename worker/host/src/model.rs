@@ -1,0 +1,221 @@
+//! A user's model in ONNX Runtime: from pictures to predictions. Builds and hosts both run it through this code.
+
+mod objects;
+mod outputs;
+
+pub use outputs::Array;
+
+use crate::net::Prediction;
+use anyhow::{Context, bail, ensure};
+use imgcalc_codec::Picture;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::Model;
+use ort::session::Session;
+use ort::value::{DynValue, Tensor, TensorElementType};
+
+/// The input with which DETR is told that no pixel is padding.
+const MASK: &str = "pixel_mask";
+/// Maximum number of images in a batch whose size the model fixes.
+const FIXED_BATCH_MAX: i64 = 1024;
+
+#[derive(Debug)]
+pub struct ModelSession {
+    session: Session,
+    pub input: ImageInput,
+    /// A batch of any size gets about this many values, but at least one image.
+    batch_values: usize,
+}
+
+/// What a model's file says about its input.
+#[derive(Clone, Debug)]
+pub struct ImageInput {
+    name: String,
+    /// `None` if there is no axis for the images, and −1 if any number will do.
+    batch: Option<i64>,
+    pub channels: u16,
+    /// `None` if any size will do.
+    pub size: Option<Size>,
+    is_interleaved: bool,
+    /// Whether it takes levels as they are, instead of floats.
+    pub takes_bytes: bool,
+    /// The shape of [`MASK`], if the model has that input.
+    mask: Option<Vec<i64>>,
+}
+
+impl ImageInput {
+    fn of(session: &Session) -> Option<ImageInput> {
+        let (masks, others): (Vec<_>, Vec<_>) =
+            session.inputs().iter().partition(|input| input.name() == MASK);
+        let [input] = others[..] else { return None };
+        let (batch, sides) = match input.dtype().tensor_shape()?[..] {
+            [a, b, c] => (None, [a, b, c]),
+            [batch @ (-1 | 1..=FIXED_BATCH_MAX), a, b, c] => (Some(batch), [a, b, c]),
+            _ => return None,
+        };
+        let (channels, sides, is_interleaved) = match sides {
+            [channels @ (1 | 3), height, width] => (channels, [height, width], false),
+            [height, width, channels @ (1 | 3)] => (channels, [height, width], true),
+            [-1, height, width] => (3, [height, width], false),
+            _ => return None,
+        };
+        let [height, width] = sides.map(|side| u32::try_from(side).ok());
+        Some(ImageInput {
+            name: input.name().into(),
+            batch,
+            channels: channels as u16,
+            size: height.zip(width).map(|(height, width)| Size { height, width }),
+            is_interleaved,
+            takes_bytes: match input.dtype().tensor_type()? {
+                TensorElementType::Float32 => false,
+                TensorElementType::Uint8 => true,
+                _ => return None,
+            },
+            mask: masks
+                .first()
+                .and_then(|mask| Some(mask.dtype().tensor_shape()?.to_vec())),
+        })
+    }
+}
+
+/// Appends the numbers that a model gets for a picture: channel after channel, unless they are interleaved.
+pub fn normalise(picture: &Picture, model: &Model, is_interleaved: bool, values: &mut Vec<f32>) {
+    let channels = usize::from(picture.channels);
+    let start = values.len();
+    values.resize(start + picture.samples.len(), 0.0);
+    for channel in 0..channels {
+        let by_level: [f32; 256] =
+            std::array::from_fn(|level| ((level as f64 - model.mean[channel]) / model.std[channel]) as f32);
+        let source = if model.bgr {
+            channels - 1 - channel
+        } else {
+            channel
+        };
+        let (first, step) = if is_interleaved {
+            (channel, channels)
+        } else {
+            (channel * picture.samples.len() / channels, 1)
+        };
+        for (value, pixel) in values[start + first..]
+            .chunks_mut(step)
+            .zip(picture.samples.chunks_exact(channels))
+        {
+            value[0] = by_level[usize::from(pixel[source])];
+        }
+    }
+}
+
+impl ModelSession {
+    pub(crate) fn new(session: Session, batch_values: usize) -> anyhow::Result<ModelSession> {
+        let Some(input) = ImageInput::of(&session) else {
+            let inputs = Vec::from_iter(
+                session
+                    .inputs()
+                    .iter()
+                    .map(|input| format!("{:?} {}", input.name(), input.dtype())),
+            );
+            bail!(
+                "its inputs are {}; export it with one input of float32 or uint8, such as images × 3 × height × width",
+                inputs.join(", ")
+            );
+        };
+        Ok(ModelSession {
+            session,
+            input,
+            batch_values,
+        })
+    }
+
+    /// An entry of the file's metadata.
+    pub fn metadata(&self, key: &str) -> Option<String> {
+        self.session.metadata().ok()?.custom(key)
+    }
+
+    /// One prediction for each picture, which has been resized already. Objects are listed down to half of the threshold.
+    pub fn predict(&mut self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<Prediction>> {
+        let mut predictions = Vec::with_capacity(pictures.len());
+        for alike in pictures.chunk_by(|a, b| a.size == b.size) {
+            // Detectors are often traced for one image, whatever their input says.
+            let any = if model.kind.detects() {
+                1
+            } else {
+                (self.batch_values / alike[0].samples.len()).max(1)
+            };
+            for batch in alike.chunks(self.fixed_batch().unwrap_or(any)) {
+                let arrays = self.outputs(model, batch)?;
+                let images = self.fixed_batch().unwrap_or(batch.len());
+                predictions.extend(
+                    outputs::read(model, &arrays, images, batch[0].size)?
+                        .into_iter()
+                        .take(batch.len()),
+                );
+            }
+        }
+        Ok(predictions)
+    }
+
+    fn fixed_batch(&self) -> Option<usize> {
+        self.input.batch.unwrap_or(1).try_into().ok()
+    }
+
+    /// The outputs that `model` names, or all if it names none, for one batch. A fixed batch is filled with repeats.
+    pub fn outputs(&mut self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<Array>> {
+        let inputs = self.inputs(model, pictures)?;
+        let outputs = self.session.run(inputs)?;
+        if model.outputs.is_empty() {
+            return Ok(outputs
+                .iter()
+                .filter_map(|(name, value)| Array::of(name, &value))
+                .collect());
+        }
+        let named = |name: &String| {
+            let array = outputs
+                .get(name)
+                .and_then(|value| Array::of(name, value))
+                .with_context(|| format!("the model has no output {name:?}"))?;
+            ensure!(
+                !array.values.iter().any(|value| value.is_nan()),
+                "the model's output {name:?} is not a number; check --mean, --std and --range"
+            );
+            Ok(array)
+        };
+        model.outputs.iter().map(named).collect()
+    }
+
+    fn inputs(&self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<(String, DynValue)>> {
+        let input = &self.input;
+        let images = self.fixed_batch().unwrap_or(pictures.len());
+        let [height, width] = [pictures[0].size.height, pictures[0].size.width].map(|side| side as usize);
+        let channels = usize::from(model.channels);
+        let sides = if input.is_interleaved {
+            [height, width, channels]
+        } else {
+            [channels, height, width]
+        };
+        let shape = Vec::from_iter(input.batch.map(|_| images).into_iter().chain(sides));
+        let mut values = Vec::with_capacity(shape.iter().product());
+        for picture in pictures.iter().cycle().take(images) {
+            normalise(picture, model, input.is_interleaved, &mut values);
+        }
+        let tensor = if input.takes_bytes {
+            Tensor::from_array((
+                shape,
+                Vec::from_iter(values.into_iter().map(|value| value.round() as u8)),
+            ))?
+            .into_dyn()
+        } else {
+            Tensor::from_array((shape, values))?.into_dyn()
+        };
+        let mut inputs = vec![(input.name.clone(), tensor)];
+        if let Some(stated) = &input.mask {
+            let shape = Vec::from_iter(
+                stated
+                    .iter()
+                    .zip([images, height, width])
+                    .map(|(&stated, own)| usize::try_from(stated).unwrap_or(own)),
+            );
+            let ones = vec![1_i64; shape.iter().product()];
+            inputs.push((MASK.into(), Tensor::from_array((shape, ones))?.into_dyn()));
+        }
+        Ok(inputs)
+    }
+}

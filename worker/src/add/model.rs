@@ -1,0 +1,200 @@
+//! Finds out how a model is run, tries that, and adds the model to a base under a name.
+
+mod file;
+mod kind;
+mod pattern;
+
+use crate::onnx_runtime;
+use anyhow::{Context, anyhow, ensure};
+use bytes::Bytes;
+use imgcalc_data::{Base, nets};
+use imgcalc_host::model::{ImageInput, ModelSession};
+use imgcalc_program::{printable, printable_path};
+use imgcalc_shared::dataset::CLASSES_MAX;
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::fit::{Filter, Frame, Resize};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::{Kind, Model, ModelFacts, Settings, Source};
+use imgcalc_shared::training::Normalisation;
+use std::path::PathBuf;
+use std::time::Instant;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The [`Source`], as JSON.
+    file: PathBuf,
+}
+
+pub fn add(args: &Args) -> anyhow::Result<ModelFacts> {
+    let source: Source = serde_json::from_slice(&std::fs::read(&args.file)?)?;
+    let base = Base::open(&source.base)?;
+    base.check_conditions()?;
+    let (facts, bytes) = examine(&base, &source).map_err(|why| {
+        anyhow!(
+            "cannot use the model {}: {}",
+            printable_path(&source.place),
+            printable(format!("{why:#}").trim())
+        )
+    })?;
+    nets::publish_model(&base, &source.name, &facts, bytes)?;
+    Ok(facts)
+}
+
+fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> {
+    let runtime = onnx_runtime::load(false, 1)?;
+    let (bytes, origin) = file::load(base, source)?;
+    let mut session = runtime.open_model(&bytes)?;
+    let stated = file::stated(&session)?;
+    let given = &source.settings;
+    let settings = given.clone().or(stated.settings.clone());
+    if let Some((own, wanted)) = session.input.size.zip(settings.size) {
+        ensure!(
+            own == wanted,
+            "it takes {}×{} pixels, not {}×{}; set --size to that",
+            own.height,
+            own.width,
+            wanted.height,
+            wanted.width
+        );
+    }
+    let digest = Digest::of(&bytes);
+    // Its outputs show its kind, on which the usual preprocessing depends.
+    let (trial, _) = completed(&settings, &session.input, digest, Kind::Classifier)?;
+    let picture = pattern::picture(&trial)?;
+    let arrays = session
+        .outputs(&trial, &[&picture])
+        .context("it fails on a test picture; if it needs another size, set --size")?;
+    let reading = kind::of(&arrays, &settings, picture.size)?;
+    let (mut model, mut assumed) = completed(&settings, &session.input, digest, reading.kind)?;
+    model.outputs = reading.outputs;
+    assumed.extend(reading.is_guess.then(|| format!("--kind {}", model.kind.name())));
+    if given.resize.is_none()
+        && given.size.is_none()
+        && let Some(expected) = &stated.expected
+    {
+        let (own, _) = completed(&stated.settings, &session.input, digest, model.kind)?;
+        pattern::check(&own, expected)?;
+    }
+    let names = settings
+        .names
+        .filter(|_| model.kind != Kind::Embedder)
+        .unwrap_or_default();
+    let (width, seconds) = tried(&mut session, &model)?;
+    ensure!(
+        names.len() <= CLASSES_MAX && (names.is_empty() || [0, names.len()].contains(&width)),
+        "it has {width} outputs, but {} names for them; --model-classes takes one for each",
+        names.len()
+    );
+    Ok((
+        ModelFacts {
+            model,
+            names,
+            width: width as u32,
+            assumed,
+            origin,
+            seconds,
+        },
+        bytes,
+    ))
+}
+
+/// See [`ModelFacts::width`] and [`ModelFacts::seconds`].
+fn tried(session: &mut ModelSession, model: &Model) -> anyhow::Result<(usize, f64)> {
+    let picture = pattern::picture(model)?;
+    let start = Instant::now();
+    let prediction = session.predict(model, &[&picture])?.remove(0);
+    Ok((
+        prediction.probabilities().len().max(prediction.vector().len()),
+        start.elapsed().as_secs_f64(),
+    ))
+}
+
+/// The model with what is usual for its kind in place of the missing settings, and those as options.
+fn completed(
+    settings: &Settings,
+    input: &ImageInput,
+    digest: Digest,
+    kind: Kind,
+) -> anyhow::Result<(Model, Vec<String>)> {
+    let is_yolo = matches!(kind, Kind::Yolo | Kind::Yolov5 | Kind::YoloNms);
+    let size = input.size.or(settings.size);
+    let side = if kind.detects() { 640 } else { 224 };
+    let frame = settings.resize.unwrap_or(match kind {
+        _ if is_yolo => Frame::Letterbox,
+        Kind::Torchvision if size.is_none() => Frame::Unchanged,
+        Kind::Detr | Kind::DetrSigmoid if size.is_none() => Frame::Shorter(800, 1333),
+        _ => Frame::Stretch,
+    });
+    ensure!(
+        frame.is_fixed() || input.size.is_none(),
+        "it takes pictures of only one size, which --resize {frame} does not give; use stretch, crop-N or letterbox"
+    );
+    let filter = settings
+        .filter
+        .unwrap_or(if is_yolo { Filter::OpenCv } else { Filter::Bilinear });
+    let range = settings
+        .range
+        .unwrap_or(if input.takes_bytes { 255.0 } else { 1.0 });
+    let is_plain = is_yolo || kind == Kind::Torchvision || range > 1.0 || input.channels == 1;
+    let usual = if is_plain {
+        Normalisation {
+            mean: [0.0; 3],
+            std: [1.0; 3],
+        }
+    } else {
+        Normalisation::default()
+    };
+    let mean = settings.mean.unwrap_or(usual.mean);
+    let std = settings.std.unwrap_or(usual.std);
+    ensure!(
+        !mean.iter().any(|mean| *mean > range),
+        "--mean is above the range of 0 to {range}; for levels up to 255, add --range 255"
+    );
+    let list = |numbers: [f64; 3]| numbers.map(|number| number.to_string()).join(",");
+    let assumed = [
+        (size.is_none() && frame.is_fixed(), format!("--size {side}")),
+        (settings.resize.is_none(), format!("--resize {frame}")),
+        (
+            settings.filter.is_none() && frame != Frame::Unchanged,
+            format!("--filter {filter}"),
+        ),
+        (
+            settings.bgr.is_none() && settings.mean.is_none() && input.channels == 3,
+            "--channel-order rgb".into(),
+        ),
+        (
+            settings.range.is_none() && settings.mean.is_none(),
+            format!("--range {range}"),
+        ),
+        (settings.mean.is_none(), format!("--mean {}", list(mean))),
+        (settings.std.is_none(), format!("--std {}", list(std))),
+    ];
+    let model = Model {
+        digest,
+        kind,
+        outputs: Vec::new(),
+        size: size.unwrap_or(Size {
+            height: side,
+            width: side,
+        }),
+        channels: input.channels,
+        resize: Resize { frame, filter },
+        bgr: settings.bgr.unwrap_or(false),
+        mean: mean.map(|mean| mean * 255.0 / range),
+        std: std.map(|std| std * 255.0 / range),
+        threshold: settings.threshold.unwrap_or(if is_yolo { 0.25 } else { 0.5 }),
+        whole: None,
+    };
+    model.check().map_err(anyhow::Error::msg)?;
+    ensure!(
+        !input.takes_bytes || (model.mean, model.std) == ([0.0; 3], [1.0; 3]),
+        "it takes levels as bytes, so it needs --range 255, --mean 0 and --std 1"
+    );
+    Ok((
+        model,
+        assumed
+            .into_iter()
+            .filter_map(|(is_assumed, option)| is_assumed.then_some(option))
+            .collect(),
+    ))
+}

@@ -1,0 +1,154 @@
+//! Runs a model on original files and on stored ones. Its tasks are short, so they write no checkpoints.
+
+mod answers;
+mod loaded;
+mod probe;
+
+pub(super) use loaded::Loaded;
+
+use super::{Context, Observer, stop_if_asked};
+use imgcalc_data::dataset::load_originals;
+use imgcalc_data::files::for_model::Coder;
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::profile::InferenceTime;
+use imgcalc_shared::task::{
+    AlternatingTask, Changes, Compared, Failure, ModelStep, ModelTask, Outcome, Storage,
+};
+use rayon::prelude::*;
+use std::time::Instant;
+
+pub(super) fn run(
+    task: &ModelTask,
+    context: &mut Context,
+    observer: &dyn Observer,
+) -> Result<Outcome, Failure> {
+    let mut work = || {
+        let known = context.model.take().filter(|loaded| loaded.serves(task));
+        let loaded = context
+            .model
+            .insert(known.map_or_else(|| Loaded::open(&context.base, task, context.threads), Ok)?);
+        match &task.step {
+            ModelStep::Probe(family) => probe::run(loaded, task, *family, observer).map(Outcome::Probed),
+            ModelStep::Compare { storages, groups } => {
+                compare(loaded, task, storages, groups.as_ref(), observer).map(Outcome::Compared)
+            }
+            ModelStep::Time { storages, .. } => time(loaded, task, storages, observer),
+        }
+    };
+    work().map_err(|error| {
+        error
+            .downcast()
+            .unwrap_or_else(|error: anyhow::Error| Failure::application(format!("{error:#}")))
+    })
+}
+
+fn compare(
+    loaded: &mut Loaded,
+    task: &ModelTask,
+    storages: &[Storage],
+    groups: Option<&ObjectRef>,
+    observer: &dyn Observer,
+) -> anyhow::Result<Compared> {
+    let model = &*task.model;
+    let originals = loaded.originals(task.images.clone())?;
+    let references = loaded.references(task.images.clone(), &originals)?;
+    let reader = answers::Reader::new(model, &loaded.gallery()?);
+    let before = Vec::from_iter(
+        task.images
+            .clone()
+            .zip(&references)
+            .map(|(image, own)| reader.answer(image, own)),
+    );
+    let mut rows = Vec::new();
+    for &storage in storages {
+        stop_if_asked(observer)?;
+        let coder = loaded.coder(storage)?;
+        let stored = originals.par_iter().map(|original| {
+            let file = coder.write(original)?;
+            let alone = if let Coder::Format(codebook) = &*coder {
+                codebook.expand(file.clone())?.len()
+            } else {
+                file.len()
+            };
+            anyhow::Ok((coder.read(&file, model)?, [file.len() as u64, alone as u64]))
+        });
+        let (pictures, bytes): (Vec<_>, Vec<_>) = stored.collect::<Result<_, _>>()?;
+        let mut row = Changes::default();
+        for (at, (image, own)) in task.images.clone().zip(loaded.predict(&pictures)?).enumerate() {
+            let answer = reader.answer(image, &own);
+            let [lost, gained] = reader.lost_and_gained(&references[at], &own);
+            if lost + gained > 0 || !model.kind.detects() && answer != before[at] {
+                row.changed.push((image, answer));
+            }
+            row.lost += lost;
+            row.gained += gained;
+            row.distance += answers::distance(&references[at], &own, model);
+            row.bytes += bytes[at][0];
+            row.file_bytes += bytes[at][1];
+        }
+        rows.push(row);
+    }
+    let groups = groups
+        .map(|groups| loaded.base.get_verified(groups))
+        .transpose()?
+        .unwrap_or_default();
+    let places = task.images.start as usize..task.images.end as usize;
+    Ok(Compared {
+        answers: before,
+        labels: loaded.labels[places.clone()].into(),
+        groups: groups
+            .as_chunks()
+            .0
+            .get(places)
+            .unwrap_or_default()
+            .iter()
+            .copied()
+            .map(u32::from_le_bytes)
+            .collect(),
+        bytes: originals.iter().map(|original| original.bytes).sum(),
+        objects: references
+            .iter()
+            .map(|own| reader.counted(own).len() as u32)
+            .sum(),
+        rows,
+    })
+}
+
+/// On one thread, from files in memory to pictures of the input's size.
+fn time(
+    loaded: &mut Loaded,
+    task: &ModelTask,
+    storages: &[Storage],
+    observer: &dyn Observer,
+) -> anyhow::Result<Outcome> {
+    let originals = loaded.originals(task.images.clone())?;
+    let mut stored = Vec::new();
+    for &storage in storages {
+        let coder = loaded.coder(storage)?;
+        let files = match *coder {
+            Coder::Source => load_originals(&loaded.base, &loaded.manifest, task.images.clone())?,
+            _ => originals
+                .par_iter()
+                .map(|original| coder.write(original).map(Into::into))
+                .collect::<Result<_, _>>()?,
+        };
+        stored.push((coder, files));
+    }
+    let mut rows = vec![Vec::new(); stored.len()];
+    for _ in 0..AlternatingTask::ROUNDS {
+        stop_if_asked(observer)?;
+        for (row, (coder, files)) in rows.iter_mut().zip(&stored) {
+            let start = Instant::now();
+            for file in files {
+                std::hint::black_box(coder.read_quickly(file, &task.model)?);
+            }
+            row.push(InferenceTime {
+                read_us: 0.0,
+                decode_us: start.elapsed().as_secs_f64() * 1e6 / files.len() as f64,
+                transfer_us: 0.0,
+                execute_us: 0.0,
+            });
+        }
+    }
+    Ok(Outcome::ProfileAlternating { rows })
+}

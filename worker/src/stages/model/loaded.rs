@@ -1,0 +1,128 @@
+//! What a worker keeps between the tasks of one model. A search returns to the same images many times.
+
+use crate::onnx_runtime;
+use imgcalc_codec::Picture;
+use imgcalc_data::files::for_model::{Coder, Original, codebook_images};
+use imgcalc_data::{Base, dataset, nets};
+use imgcalc_host::model::ModelSession;
+use imgcalc_host::net::Prediction;
+use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::model::{Kind, Model};
+use imgcalc_shared::task::{Failure, FailureClass, ModelTask, Storage};
+use rayon::prelude::*;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// No further pictures are kept beyond this many bytes.
+const KEPT_BYTES_MAX: usize = 1 << 30;
+
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    pub(super) base: Base,
+    pub(super) manifest: Manifest,
+    pub(super) labels: Vec<u16>,
+    model: Model,
+    gallery: u32,
+    session: ModelSession,
+    /// By image. Tested images are needed only once, and are not kept.
+    originals: BTreeMap<u32, Arc<Original>>,
+    references: BTreeMap<u32, Prediction>,
+    coders: BTreeMap<Storage, Arc<Coder>>,
+}
+
+impl Loaded {
+    pub(super) fn open(base: &Base, task: &ModelTask, threads: u16) -> anyhow::Result<Loaded> {
+        task.model.check().map_err(Failure::application)?;
+        let runtime = onnx_runtime::load(imgcalc_engine::device_memory().is_some(), threads.into());
+        let runtime = runtime.map_err(|why| Failure::new(FailureClass::Machine, why.to_string()))?;
+        let manifest = dataset::load_manifest(base, &task.dataset)?;
+        Ok(Loaded {
+            base: base.clone(),
+            labels: dataset::load_labels(base, &manifest)?,
+            manifest,
+            model: (*task.model).clone(),
+            gallery: task.gallery,
+            session: runtime.open_model(&nets::load_model(base, &task.model.digest)?)?,
+            originals: BTreeMap::new(),
+            references: BTreeMap::new(),
+            coders: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn serves(&self, task: &ModelTask) -> bool {
+        (self.manifest.digest, &self.model, self.gallery) == (task.dataset, &task.model, task.gallery)
+    }
+
+    pub(super) fn predict<'a>(
+        &mut self,
+        pictures: impl IntoIterator<Item = &'a Picture>,
+    ) -> anyhow::Result<Vec<Prediction>> {
+        self.session.predict(&self.model, &Vec::from_iter(pictures))
+    }
+
+    pub(super) fn originals(&mut self, images: Range<u32>) -> anyhow::Result<Vec<Arc<Original>>> {
+        if let Some(known) = all_of(&self.originals, images.clone()) {
+            return Ok(known);
+        }
+        let files = dataset::load_originals(&self.base, &self.manifest, images.clone())?;
+        let decoded: Vec<_> = files
+            .par_iter()
+            .map(|file| Original::decode(file, &self.model).map(Arc::new))
+            .collect::<Result<_, _>>()?;
+        let kept: usize = self.originals.values().map(|original| original.memory()).sum();
+        if images.end <= self.manifest.splits.train && kept < KEPT_BYTES_MAX {
+            self.originals.extend(images.zip(decoded.clone()));
+        }
+        Ok(decoded)
+    }
+
+    /// The predictions for these originals.
+    pub(super) fn references(
+        &mut self,
+        images: Range<u32>,
+        originals: &[Arc<Original>],
+    ) -> anyhow::Result<Vec<Prediction>> {
+        if let Some(known) = all_of(&self.references, images.clone()) {
+            return Ok(known);
+        }
+        let predictions = self.predict(originals.iter().map(|original| &original.input))?;
+        if images.end <= self.manifest.splits.train {
+            self.references.extend(images.zip(predictions.clone()));
+        }
+        Ok(predictions)
+    }
+
+    /// Empty unless the model is an embedder.
+    pub(super) fn gallery(&mut self) -> anyhow::Result<Vec<Prediction>> {
+        let images = 0..if self.model.kind == Kind::Embedder {
+            self.gallery
+        } else {
+            0
+        };
+        if let Some(known) = all_of(&self.references, images.clone()) {
+            return Ok(known);
+        }
+        let originals = self.originals(images.clone())?;
+        self.references(images, &originals)
+    }
+
+    pub(super) fn coder(&mut self, storage: Storage) -> anyhow::Result<Arc<Coder>> {
+        if !self.coders.contains_key(&storage) {
+            let sample = self.originals(
+                0..storage
+                    .format()
+                    .map_or(0, |_| codebook_images(&self.model, self.gallery)),
+            )?;
+            self.coders.insert(
+                storage,
+                Coder::new(storage, &self.model, sample.iter().map(Arc::as_ref))?.into(),
+            );
+        }
+        Ok(self.coders[&storage].clone())
+    }
+}
+
+fn all_of<T: Clone>(known: &BTreeMap<u32, T>, images: Range<u32>) -> Option<Vec<T>> {
+    images.map(|image| known.get(&image).cloned()).collect()
+}
