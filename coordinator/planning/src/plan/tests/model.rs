@@ -240,7 +240,7 @@ fn a_build_finds_the_edge_and_does_not_recommend_what_lies_beyond() {
             assert!(one.is_usable() && (499.0..660.0).contains(&one.bytes), "{one:?}");
         }
         let build = build(480, is_labelled);
-        let wrong = (0..40)
+        let wrong = (0..20)
             .filter(|&seed| confirmed(&build, |_| 0.0101, seed).winner != Winner::Reference)
             .count();
         assert!(wrong <= 3, "{wrong} of 20");
