@@ -345,7 +345,7 @@ mod tests {
         // The version, more fields of the seal, the description, the one that the checksum is of, and whether it is newer.
         for (version, fields, described, summed, newer) in [
             (1, "", &known, &known, None),
-            (3, "", &known, &known, Some(true)),
+            (4, "", &known, &known, Some(true)),
             (1, "", &more, &more, Some(true)),
             (1, r#","signed":true"#, &known, &known, Some(true)),
             (1, "", &more, &known, Some(false)),
