@@ -254,11 +254,16 @@ impl Args {
     /// The number of workers, and the threads of each. There are two threads for each core: a lone task then uses them
     /// all, and a second one fills the gaps in which the first uses only one.
     fn workers(&self) -> anyhow::Result<(u16, u16)> {
-        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16);
+        let cores = cores();
         let has_gpu = !hardware_class(1, 1)?.starts_with("cpu-");
         let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });
         Ok((workers, (2 * cores / workers).clamp(1, cores)))
     }
+}
+
+/// The cores of this machine, up to the most threads that a spec allows.
+fn cores() -> u16 {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16)
 }
 
 /// Writes a spec to the data directory, and returns its path.

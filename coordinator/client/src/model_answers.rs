@@ -2,7 +2,7 @@
 
 use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
-use imgcalc_planning::confirm::model::{GALLERY_MAX, ImageAnswers};
+use imgcalc_planning::confirm::model::ImageAnswers;
 use imgcalc_planning::explore::Findings;
 use imgcalc_shared::model::Kind;
 use imgcalc_shared::task::{ModelAnswer, Storage};
@@ -60,10 +60,7 @@ impl ModelAnswers {
         };
         Ok(Some(ModelAnswers {
             stored_as: found.featured().name,
-            gallery: (0..build.images.train.min(GALLERY_MAX))
-                .filter(|_| embeds)
-                .map(name)
-                .collect(),
+            gallery: (0..build.gallery_images()).filter(|_| embeds).map(name).collect(),
             images: findings.model_answers.iter().map(named).collect(),
         }))
     }

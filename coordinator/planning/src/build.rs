@@ -8,7 +8,7 @@ use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
 use crate::confirm::Confirm;
 use crate::confirm::curve::spans;
-use crate::confirm::model::ModelSetup;
+use crate::confirm::model::{GALLERY_MAX, ModelSetup};
 use crate::design::Design;
 use crate::embedding::EmbeddingSearch;
 use crate::search::{Budget, HyperSearch, NetSearch, Slots};
@@ -160,6 +160,11 @@ impl Build {
     pub fn confirm_images(&self) -> u32 {
         let most = self.design.as_ref().and_then(|design| design.tuning_images);
         most.unwrap_or(u32::MAX).min(self.images.train)
+    }
+
+    /// See [`imgcalc_shared::task::ModelTask::gallery`].
+    pub fn gallery_images(&self) -> u32 {
+        self.images.train.min(GALLERY_MAX)
     }
 
     /// The epochs of each training in a confirmation. After a design, they start from the shared net.

@@ -8,7 +8,7 @@ use imgcalc_client::units::percent;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::files::for_model::{Original, codebook, codebook_images};
 use imgcalc_data::{Base, dataset, nets};
-use imgcalc_planning::confirm::model::{GALLERY_MAX, ModelSetup};
+use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::explore::Query;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::Truth;
@@ -57,7 +57,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     let sample = dataset::load_originals(
         &base,
         &manifest,
-        0..codebook_images(model, build.images.train.min(GALLERY_MAX)),
+        0..codebook_images(model, build.gallery_images()),
     )?;
     let sample: Vec<Original> = sample
         .iter()

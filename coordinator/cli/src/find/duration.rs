@@ -26,9 +26,7 @@ pub(super) fn seconds(recipe: &Recipe, dataset: &DatasetFacts) -> anyhow::Result
             work.add(1.0, Work::of(&build, &planned.task));
         }
     }
-    let cores = std::thread::available_parallelism()
-        .map_or(1, usize::from)
-        .min(256) as u32;
+    let cores = u32::from(super::cores());
     let options = [
         ("height", dataset.size.height),
         ("width", dataset.size.width),

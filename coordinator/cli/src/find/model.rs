@@ -33,7 +33,7 @@ impl Args {
 
         // The default must not be taken for the build that trains on this folder.
         let name = self.name.clone().unwrap_or(format!("{name}-model"));
-        let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16);
+        let cores = super::cores();
         let workers = self.workers.unwrap_or(cores.min(WORKERS_MAX));
         let text = format!(
             "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{}\n[workers]\ncount = {workers}\nthreads = {}\n",

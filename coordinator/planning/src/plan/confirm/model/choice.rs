@@ -40,12 +40,12 @@ impl Choice {
     pub(super) fn make(runner: &mut Runner) -> Result<Choice, Lacking> {
         let mut choice = Choice::default();
         let sides = [choice.among_formats(runner), choice.among_files(runner)];
-        let mut sides = all(sides.into_iter())?;
+        let sides = all(sides.into_iter())?;
         all(sides.iter().flatten().map(|&name| choice.run(runner, name)))?;
-        for (side, finalists) in sides.iter_mut().enumerate() {
+        for (side, mut finalists) in sides.into_iter().enumerate() {
             finalists.sort_by(|&a, &b| choice.safer(a, b));
             finalists.dedup();
-            choice.finalists[side].append(finalists);
+            choice.finalists[side] = finalists;
         }
         Ok(choice)
     }

@@ -1,6 +1,6 @@
 //! Divides a run of the model into tasks, and joins their outcomes.
 
-use crate::confirm::model::{Effect, GALLERY_MAX, ImageAnswers, ModelSetup, PROBED_IMAGES};
+use crate::confirm::model::{Effect, ImageAnswers, ModelSetup, PROBED_IMAGES};
 use crate::confirm::paired::Score;
 use crate::plan::confirm::{Confirming, Lacking, all};
 use crate::plan::{Stage, Work};
@@ -46,7 +46,7 @@ impl<'a> Runner<'_, '_, 'a> {
         let task = Task::Model(ModelTask {
             dataset: build.dataset,
             model: self.setup.model.clone().into(),
-            gallery: build.images.train.min(GALLERY_MAX),
+            gallery: build.gallery_images(),
             images,
             step,
         });
