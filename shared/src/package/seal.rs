@@ -43,13 +43,6 @@ struct Head {
     checksum: Digest,
 }
 
-impl Seal {
-    /// The bytes of the package that has this seal and this graph.
-    fn file(&self, graph: Vec<u8>) -> Vec<u8> {
-        onnx::Model::new(graph, [(KEY, json(self))]).encode_to_vec()
-    }
-}
-
 /// The bytes of the package that has this description and this graph.
 pub(super) fn file(package: &Package, graph: Vec<u8>) -> Vec<u8> {
     let seal = Seal {
@@ -58,7 +51,7 @@ pub(super) fn file(package: &Package, graph: Vec<u8>) -> Vec<u8> {
         checksum: checksum(&graph, &json(package)),
         package: package.clone(),
     };
-    seal.file(graph)
+    onnx::Model::new(graph, [(KEY, json(&seal))]).encode_to_vec()
 }
 
 /// The bytes of a model's package. The checksum covers the model's whole file.
@@ -106,11 +99,11 @@ pub(super) fn open(bytes: &[u8]) -> Result<Package, BadPackage> {
         BadEnvelope::Newer { sign } => BadPackage::Newer { sign },
         other => invalid(&other.to_string()),
     })?;
-    // The checksum covers the graph and the description, but not the rest of the file or how it is encoded.
+    // The checksum covers the graph and the description, but not the version, the rest of the file or how it is encoded.
     let written = if seal.package.model.is_some() {
         appended(&seal.package, before)
     } else {
-        seal.file(model.graph)
+        file(&seal.package, model.graph)
     };
     if written != bytes {
         return Err(invalid(
