@@ -15,8 +15,8 @@ pub(super) fn level_of(sample: u8) -> f64 {
 
 /// Reverses the level shift, rounds and clamps.
 pub(super) fn sample_of(level: f64) -> u8 {
-    // The float-to-integer cast saturates.
-    (level + MIDDLE).round() as u8
+    // The cast truncates and saturates. This equals `f64::round`, which is a function call on many processors.
+    (level + MIDDLE + 0.5_f64.next_down()) as u8
 }
 
 /// Level-shifted luma and both colour differences of an RGB pixel, all centred on 0.

@@ -83,17 +83,22 @@ impl Inverse {
     fn upsampled(&self, planes: ArrayView3<f64>) -> Picture {
         let (size, channels) = (self.layout.size(), self.layout.channels());
         let sampling = self.layout.family().sampling;
-        let mut samples =
-            Vec::with_capacity(size.height as usize * size.width as usize * usize::from(channels));
-        for row in 0..size.height {
-            for column in 0..size.width {
-                let row = (row / sampling.row_step()) as usize;
-                let column = (column / sampling.column_step()) as usize;
-                let level = |channel: usize| planes[[channel, row, column]];
+        let pixel_samples = usize::from(channels);
+        let row_samples = size.width as usize * pixel_samples;
+        let mut samples = vec![0; size.height as usize * row_samples];
+        let (_, height, width) = planes.dim();
+        let levels = planes.as_slice().expect("new planes are contiguous");
+        let shift = sampling.column_step().ilog2();
+        for (row, pixels) in samples.chunks_exact_mut(row_samples).enumerate() {
+            let row = row / sampling.row_step() as usize;
+            let [luma, blue, red] =
+                [0, 1, 2].map(|channel| &levels[(channel % pixel_samples * height + row) * width..][..width]);
+            for (column, pixel) in pixels.chunks_exact_mut(pixel_samples).enumerate() {
+                let at = column >> shift;
                 if channels == 3 {
-                    samples.extend(colour::rgb_of([level(0), level(1), level(2)]));
+                    pixel.copy_from_slice(&colour::rgb_of([luma[at], blue[at], red[at]]));
                 } else {
-                    samples.push(colour::sample_of(level(0)));
+                    pixel[0] = colour::sample_of(luma[at]);
                 }
             }
         }

@@ -35,7 +35,8 @@ struct Cell {
 }
 
 fn class(ends: &[u32], value: u32) -> usize {
-    ends.iter().take_while(|end| **end < value).count()
+    // Comparing all is faster than stopping early, which the processor cannot predict.
+    ends.iter().filter(|end| **end < value).count()
 }
 
 fn context(channel: usize, band: usize, level: usize) -> usize {
