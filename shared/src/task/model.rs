@@ -33,7 +33,7 @@ pub struct ModelTask {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ModelStep {
-    /// Adds noise in each band of frequencies of a table for this family, and measures how much the outputs move.
+    /// Rounds each band of frequencies of a table for this family, and measures how much the outputs move.
     Probe(Family),
     /// Finds the answers that change.
     Compare {
@@ -58,7 +58,7 @@ pub type ModelAnswer = Vec<u16>;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Probed {
-    /// For each channel and band, its share of an image's response, summed over the images.
+    /// For each channel and band, the response to an error of a given size. They add up to at most 1.
     pub responses: Vec<[f64; Table::KNOTS]>,
     /// Files that take about as many bytes as the originals, at their size.
     pub like_source: Encoding,
