@@ -20,6 +20,12 @@ pub(super) fn stage_words(plan: &Plan) -> String {
     }
     let (trained, _) = plan.progress(Stage::Chain);
     let (baseline, baselines) = plan.progress(Stage::Baseline);
+    // The build of a model has no other stage.
+    if let (done, known @ 1..) = plan.progress(Stage::Confirm)
+        && known == plan.tasks.len()
+    {
+        return format!("confirmation {done}/{known}");
+    }
     let compared = match plan.findings.compared.len() {
         0 => String::new(),
         // Counts only the trainings known so far. A training that two strategies share is done once.

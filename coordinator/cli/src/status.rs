@@ -72,7 +72,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         let used = format!("{} of worker time", units::duration(device_seconds(&view)));
         facts.push(("used", used));
         facts.extend(pools::budget_facts(&budgets, None));
-        facts.push(("read", units::bytes(bytes_read(&view) as f64)));
+        if view.build.model.is_none() {
+            facts.push(("read", units::bytes(bytes_read(&view) as f64)));
+        }
         facts.extend(progress::bytes_words(&bytes).map(|words| ("", words)));
         if let (Some(batch), true) = (plan.findings.batch, view.build.scratch.batch_auto) {
             facts.push(("batch", format!("{batch} images per step, as measured")));

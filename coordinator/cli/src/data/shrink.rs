@@ -89,8 +89,8 @@ impl DatasetArgs {
         );
         if freed.keys().any(|what| matches!(what, What::Dataset { .. })) {
             note!(
-                "this deletes the pixels of {name}, which only its source can bring back. Loaders and `imgcalc data export` work without \
-                 them; builds, `imgcalc deploy` and other formats do not"
+                "this deletes the pixels of {name} and its copies of source files, which only its source can bring back. Loaders and \
+                 `imgcalc data export` work without them; builds, `imgcalc deploy` and other formats do not"
             );
         } else if is_final && !freed.is_empty() {
             note!("this deletes columns of {name} that cannot be made again without its source");

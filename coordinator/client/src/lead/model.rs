@@ -178,8 +178,7 @@ fn savings(found: &Confirmation, model: &ModelFindings) -> String {
 fn against_files(found: &Confirmation, model: &ModelFindings) -> String {
     let equal = model.equal_distance.map_or(String::new(), |[formats, files]| {
         format!(
-            " With equally changed outputs, formats are about {} than ordinary files: {} against {} bytes.",
-            compared(formats, files, SIZE),
+            " With equally changed outputs, formats take about {} bytes and ordinary files {}.",
             bytes(formats),
             bytes(files)
         )
