@@ -96,7 +96,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
         "avif444-95",
     ];
     let mut cases = Vec::new();
-    for case in 0..140_usize {
+    for case in 0..168_usize {
         let [width, height] = [37, 61].map(|step| 20 + (case * step % 101) as u32);
         let file = sandbox.path(&format!("{case}.jpg"));
         RgbImage::from_fn(width, height, |x, y| {
@@ -114,9 +114,13 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             outputs: Vec::new(),
             size,
             channels: if case % 13 == 0 { 1 } else { 3 },
-            resize: format!("{}:{}", frames[case % 7], filters[case % 5])
-                .parse()
-                .unwrap(),
+            resize: format!(
+                "{}:{}",
+                frames[case % 7],
+                if case < 140 { filters[case % 5] } else { "nearest" }
+            )
+            .parse()
+            .unwrap(),
             bgr: case % 3 == 0,
             mean: [100.0, 120.0, 140.0],
             std: [50.0, 60.0, 70.0],

@@ -1,5 +1,5 @@
-//! Resizes pictures to the very levels that Pillow, PyTorch and OpenCV give. [`Picture::scaled`] is faster, but rounds in another
-//! order, and a model notices that. All three scale one axis after the other, with weights in fixed point.
+//! Resizes pictures to the very levels that Pillow and PyTorch give, and to within one level of OpenCV's. [`Picture::scaled`] is faster,
+//! but rounds in another order, and a model notices that. All three scale one axis after the other, with weights in fixed point.
 
 use crate::Picture;
 use imgcalc_shared::fit::{Filter, Frame, Resize, Steps};
@@ -153,7 +153,11 @@ impl Taps {
 fn weights(filter: Filter, pixel: u32, step: f64, from: u32) -> (usize, Vec<f64>) {
     let centre = (f64::from(pixel) + 0.5) * step;
     let (radius, kernel): (f64, fn(f64) -> f64) = match filter {
-        Filter::Nearest => return (centre as usize, vec![1.0]),
+        Filter::Nearest => {
+            // Pillow adds up the steps, and the errors of that sum decide between two equally near pixels.
+            let centre = (0..pixel).fold(step / 2.0, |sum, _| sum + step);
+            return (centre as usize, vec![1.0]);
+        }
         Filter::Bilinear | Filter::TorchBilinear | Filter::OpenCv => (1.0, |x| 1.0 - x),
         Filter::Bicubic | Filter::TorchBicubic => (2.0, |x| {
             if x < 1.0 {
