@@ -5,6 +5,7 @@
 
 mod features;
 mod parse;
+mod positions;
 mod quantisation;
 mod shape;
 mod table;
@@ -16,6 +17,7 @@ use std::collections::BTreeMap;
 pub use features::{FEATURES, spread};
 pub use parse::BadFormat;
 pub(crate) use parse::serialize_as_text;
+pub use positions::Positions;
 pub use quantisation::{DEAD_ZONE_MAX, GROWTH_MAX, QUANT_MAX, Quantisation, Step};
 pub use shape::BlockShape;
 pub use table::Table;
@@ -179,6 +181,11 @@ impl Format {
     /// Whether its factors are changed by a table.
     pub fn has_table(self) -> bool {
         self.quant.has_table()
+    }
+
+    /// Whether its table has factors for positions.
+    pub fn has_positions(self) -> bool {
+        self.quant.has_positions()
     }
 
     /// The format whose values are the first `keep` rings of this one's; `None` unless `keep` is from 1 to this

@@ -138,7 +138,7 @@ pub enum Outcome {
     Score(Scores),
     /// Outcome of [`Task::Table`].
     Table {
-        /// The table that was learned.
+        /// The table that was learned; see [`Table::variants`].
         table: Table,
     },
     /// Outcome of [`ModelStep::Probe`].
@@ -222,7 +222,10 @@ impl Task {
 
     /// Whether it has inputs that a worker of release e82cca72 cannot read, or would misread.
     pub fn has_revised_inputs(&self) -> bool {
-        let is_revised = |input: Input| input.codec().is_some_and(Codec::is_revised);
+        let is_revised = |input: Input| {
+            input.codec().is_some_and(Codec::is_revised)
+                || matches!(input, Input::Format(format) if format.has_positions())
+        };
         match self {
             Task::Train(task) => is_revised(task.input),
             Task::ProfileFiles(task) => is_revised(task.files.input()),
@@ -234,9 +237,10 @@ impl Task {
             | Task::ProfileAlternating(AlternatingTask { storages, .. }) => {
                 storages.iter().any(|storage| is_revised(storage.input()))
             }
-            Task::Columns(_)
-            | Task::ProfileAccess(_)
-            | Task::ProfileExecute(_)
+            Task::Columns(ColumnsTask { formats, .. }) | Task::ProfileAccess(AccessTask { formats, .. }) => {
+                formats.iter().any(|format| format.has_positions())
+            }
+            Task::ProfileExecute(_)
             | Task::ProfileTraining(_)
             | Task::Proxies(_)
             | Task::Supernet(_)

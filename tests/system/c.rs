@@ -26,8 +26,8 @@ fn a_c_program_gives_exactly_the_integers_in_the_columns() {
     };
 
     let mut dice = Dice::thrown();
-    for _ in 0..DATASETS {
-        let stored = Stored::random(&mut dice);
+    for dataset in 0..DATASETS {
+        let stored = Stored::random(&mut dice, dataset == 0);
         let fit = if stored.fit.is_stretch() {
             String::new()
         } else {

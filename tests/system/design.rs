@@ -133,7 +133,28 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
             .ok()
     };
     encode("--codebook=my-photos.codebook", "small.ic");
-    encode(&format!("--format={format}"), "whole.ic");
+    let by_name = |command: &[&str]| sandbox.ask("data", &[command, &["--format=my-photos"]].concat());
+    assert!(
+        by_name(&["encode", "my photos/red/1.png", "--out=whole.ic"])
+            .ok()
+            .stderr
+            .contains(&format!("stands for {format}"))
+    );
+    let export = ["data", "export", "my-photos", "--base=copy", "--out=exported"];
+    assert!(
+        by_name(&["data", "columns", "my-photos", "--copy-to=copy"])
+            .ok()
+            .stderr
+            .contains("format=\"my-photos\"")
+    );
+    sandbox.ask("data", &["gc", "--base=copy", "--yes"]).ok();
+    by_name(&export).ok();
+    assert!(
+        sandbox
+            .imgcalc(&[&export[..], &["--format=other"]].concat())
+            .refused()
+            .contains("first run `imgcalc data columns")
+    );
     let (_host, address) = host(&sandbox, &["my-photos.onnx"]);
     let url = format!("--host={address}");
     let answers = list(

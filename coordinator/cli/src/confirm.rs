@@ -108,7 +108,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             format!(
                 "To train on the format in your own code:\n  {} {}",
                 super::data::command_to_store(&after.build),
-                found.format.name
+                super::recommended::shortest(&after.id, found, target)
             )
         },
         target,

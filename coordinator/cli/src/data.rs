@@ -56,7 +56,10 @@ pub(super) async fn run(
     target: impl FnOnce() -> anyhow::Result<Target>,
 ) -> anyhow::Result<()> {
     match arguments.verb {
-        Verb::Import(arguments) => block_in_place(|| import::run(arguments)),
+        Verb::Import(arguments) => {
+            let columns = crate::recommended::formats(&arguments.columns, target).await?;
+            block_in_place(|| import::run(arguments, columns))
+        }
         Verb::Columns(arguments) => columns::run(arguments, &target()?).await,
         Verb::Append(arguments) => block_in_place(|| append::run(arguments)),
         Verb::Verify(arguments) => block_in_place(|| verify::run(&arguments)),

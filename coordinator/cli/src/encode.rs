@@ -3,22 +3,25 @@
 use super::output::{self, Output};
 use anyhow::bail;
 use comfy_table::Table;
+use imgcalc_client::target::Target;
 use imgcalc_client::units::parse_size;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::encode::{Encoded, Form, read_codebook};
 use imgcalc_data::local_files;
 use imgcalc_program::note;
 use imgcalc_shared::fit::Fit;
-use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::format::Size;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// An image file (JPEG, PNG, WebP, BMP, GIF or TIFF), or a folder of them.
     input: PathBuf,
-    /// Storage format, SAMPLING-bBLOCK-kKEEP-qQUANT, for example 1x1-b32-k3-q50.
+    /// Storage format, SAMPLING-bBLOCK-kKEEP-qQUANT, for example 1x1-b32-k3-q50; or a build, for the format that it has confirmed.
     #[arg(long, required_unless_present = "codebook")]
-    format: Option<Format>,
+    format: Option<NamedFormat>,
     /// Write small files, which can be read only with this codebook: a .codebook file or a package from `imgcalc deploy`.
     /// It sets the format, the size and the fit.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["format", "size"])]
@@ -37,10 +40,16 @@ pub(super) struct Args {
     output: Output,
 }
 
-pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
+pub(super) async fn run(
+    arguments: &Args,
+    target: impl FnOnce() -> anyhow::Result<Target>,
+) -> anyhow::Result<()> {
     let (input, out) = (&arguments.input, &arguments.out);
     let codebook = arguments.codebook.as_deref().map(read_codebook).transpose()?;
-    let form = match (&codebook, arguments.format) {
+    let format = crate::recommended::formats(arguments.format.as_slice(), target)
+        .await?
+        .pop();
+    let form = match (&codebook, format) {
         (Some(codebook), _) => Form::Small(codebook),
         (None, Some(format)) => match arguments.size.zip(arguments.fit) {
             Some((size, fit)) => Form::Fitted(format, size, fit),
@@ -48,7 +57,7 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
         },
         (None, None) => bail!("give --format or --codebook"),
     };
-    let results = imgcalc_data::encode(input, out, form)?;
+    let results = block_in_place(|| imgcalc_data::encode(input, out, form))?;
     print(results, out, arguments.output, |rows| {
         let row = |row: &Encoded| {
             [

@@ -122,7 +122,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         let what = if is_sample { "sample" } else { "dataset" };
         format!(
             "{heading}, store the {what} in it and package its net:\n  {store} {}\n  imgcalc deploy {}{} {}",
-            guess.map_or(found.format.name.to_string(), |guess| guess.to_string()),
+            guess.map_or(super::recommended::shortest(&view.id, found, target), |guess| {
+                guess.to_string()
+            }),
             view.id,
             guess.map_or(String::new(), |guess| format!(" --format {guess}")),
             target.flag()

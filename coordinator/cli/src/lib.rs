@@ -39,6 +39,7 @@ mod pools;
 mod profile;
 mod progress;
 mod recommendation;
+mod recommended;
 mod refine;
 mod repair;
 mod report;
@@ -244,7 +245,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Data(arguments) => data::run(arguments, target).await,
             Verb::Nets(arguments) => block_in_place(|| nets::run(arguments, target)),
             Verb::Weights(arguments) => block_in_place(|| weights::run(arguments)),
-            Verb::Encode(arguments) => block_in_place(|| encode::run(&arguments)),
+            Verb::Encode(arguments) => encode::run(&arguments, target).await,
             Verb::Decode(arguments) => block_in_place(|| decode::run(&arguments)),
             Verb::Inspect(arguments) => block_in_place(|| inspect::run(&arguments)),
             Verb::Migrate(arguments) => block_in_place(|| migrate::run(&arguments)),

@@ -87,10 +87,9 @@ impl AnswerArgs {
             output::sections([above, lead::of(&answer), text(view, &answer)])
         })?;
         hint(view, &plan, &answer, target);
-        let format = answer
-            .confirmation
-            .as_ref()
-            .map_or("FORMAT".into(), |found| found.format.name.to_string());
+        let format = answer.confirmation.as_ref().map_or("FORMAT".into(), |found| {
+            super::recommended::shortest(&view.id, found, target)
+        });
         note!(
             "to train on a format in your own code: {} {format}",
             super::data::command_to_store(&view.build)

@@ -179,7 +179,7 @@ impl Build {
             |design: &Design| design.family() == format.family() && design.keeps.contains(&format.keep());
         let fits = self.channels == 3 || !format.quant().is_by_channel();
         if let Some(setup) = &self.model {
-            return fits && format.family() == setup.family();
+            return fits && (format.family() == setup.family() || Some(format.family()) == setup.halved());
         }
         if format.has_table() {
             return fits && self.design.as_ref().is_some_and(is_like);

@@ -4,7 +4,7 @@
 //! ```text
 //! head      "imgcalc-batch\0" u16 version                        16 bytes
 //! layout    codec::Layout of every image                         16
-//! fields    quantisation, u16 from, u16 keep, u16 images          8, 24 or 48
+//! fields    quantisation, u16 from, u16 keep, u16 images          8, 24, 48 or 73
 //! values    one coded run (module coding): for each image, the    …
 //!           anti-diagonals d with from ≤ d < keep, in storage order
 //! checksum  u64 xxh3-64 of everything before it                   8
@@ -12,13 +12,14 @@
 
 use crate::coding::{self, RUN_VALUES_MAX, Shape};
 use crate::encoded::EncodedError;
+use crate::multipliers::Multipliers;
 use crate::sealed::{Magic, seal};
 use crate::{CodecError, Layout, quantiser};
 use imgcalc_shared::format::Format;
 
 const MAGIC: Magic = Magic {
     name: "imgcalc-batch\0",
-    version: 2,
+    version: 3,
 };
 
 /// A received batch. Its values are decoded only on demand.
@@ -45,10 +46,12 @@ pub fn encode(images: &[&[i16]], layout: Layout, format: Format, from: u16) -> R
         return Err(EncodedError::BatchTooLong(all));
     }
     let mut values = Vec::with_capacity(all);
-    for image in images {
+    let multipliers = Multipliers::new(layout, format.quant());
+    for (nth, image) in images.iter().enumerate() {
         let (expected, found) = (end, image.len());
         let part = image.get(start..end);
         values.extend_from_slice(part.ok_or(CodecError::Count { expected, found })?);
+        multipliers.remove(from, &mut values[nth * (end - start)..])?;
     }
     let mut bytes = MAGIC.holding(format.quant());
     bytes.extend_from_slice(&layout.to_bytes());
@@ -94,7 +97,12 @@ impl Batch<'_> {
     pub fn values(&self) -> Result<Vec<i16>, EncodedError> {
         let image_values = self.layout.values(self.format.keep()) - self.layout.values(self.from);
         let all = usize::from(self.images) * image_values;
-        Ok(coding::decode(self.coded, Shape::FLAT, all)?)
+        let mut values = coding::decode(self.coded, Shape::FLAT, all)?;
+        let multipliers = Multipliers::new(self.layout, self.format.quant());
+        values
+            .chunks_mut(image_values)
+            .for_each(|image| multipliers.restore(self.from, image));
+        Ok(values)
     }
 
     /// All values of each image. `known` holds the values of the anti-diagonals below `from`, one image after the other.

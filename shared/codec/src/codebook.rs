@@ -2,27 +2,29 @@
 //! A file then holds only its values and nine more bytes.
 //!
 //! ```text
-//! codebook     "imgcalc-codes\0" u16 version │ layout │ u16 keep │ quantisation │ 3 × i16 means │ probabilities │ [fit] │ checksum
+//! codebook     "imgcalc-codes\0" u16 version │ layout │ u16 keep │ quantisation │ [u8 coder] │ its model │ [fit] │ checksum
 //! small file   F1 C5 │ u8 version │ u16 tag of the codebook │ values │ u32 check
 //! ```
 
 mod binary;
+mod coder;
 mod model;
 
 use crate::encoded::{self, EncodedError};
+use crate::multipliers::Multipliers;
 use crate::sealed::{BadBytes, Magic, checksum, seal};
-use crate::{CodecError, Layout, Picture, Transform, quantiser};
-use binary::{Counter, Decoder, Encoder};
+use crate::{CodecError, Layout, Picture, PixelDecoder, Transform, quantiser};
+use coder::Coder;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::Package;
-use model::{CONTEXTS, Model};
+use std::sync::OnceLock;
 use twox_hash::XxHash3_64;
 
-/// Only a codebook whose images are not stretched needs version 2.
+/// A codebook whose images are not stretched needs version 2. Contexts and positions need version 3.
 const MAGIC: Magic = Magic {
     name: "imgcalc-codes\0",
-    version: 2,
+    version: 3,
 };
 /// The start of a small file. No text in UTF-8 and no common image file starts like this.
 const SMALL: [u8; 2] = [0xf1, 0xc5];
@@ -34,8 +36,11 @@ pub struct Codebook {
     layout: Layout,
     format: Format,
     fit: Fit,
-    model: Model,
-    probabilities: Vec<u8>,
+    coder: Coder,
+    multipliers: Multipliers,
+    pixels: OnceLock<Result<PixelDecoder, CodecError>>,
+    /// Its bytes without their checksum. A model could be coded differently a second time.
+    unsealed: Vec<u8>,
     /// The checksum of its bytes.
     id: u64,
 }
@@ -55,21 +60,13 @@ impl Codebook {
     /// It can code any other image too.
     pub fn fit(layout: Layout, format: Format, images: &[Vec<i16>]) -> Result<Codebook, EncodedError> {
         let format = of_layout(layout, format)?;
-        for image in images {
+        let multipliers = Multipliers::new(layout, format.quant());
+        let mut images = images.to_vec();
+        for image in &mut images {
             check_count(layout, format, image)?;
+            multipliers.remove(0, image)?;
         }
-        let mean = |channel: u16| {
-            let firsts = images
-                .iter()
-                .map(|image| image[layout.run_start(0, channel % layout.channels())]);
-            (firsts.map(i64::from).sum::<i64>() / images.len().max(1) as i64) as i16
-        };
-        let model = Model::new(layout, format.keep(), [0, 1, 2].map(mean));
-        let mut counter = Counter::new(CONTEXTS);
-        for image in images {
-            model.walk(&mut counter, &mut image.clone());
-        }
-        Ok(Codebook::new(layout, format, model, counter.probabilities()))
+        Ok(Codebook::new(layout, format, Coder::fit(layout, format, images)).with_image_fit(Fit::Stretch))
     }
 
     /// The codebook that suits pictures like these. They must have the size and channels of the layout.
@@ -88,17 +85,22 @@ impl Codebook {
         let mut fields = MAGIC.open(bytes)?;
         let layout = Layout::from_bytes(fields.array()?)?;
         let format = layout.format(fields.u16()?, fields.quantisation()?)?;
-        let means = [fields.u16()?, fields.u16()?, fields.u16()?].map(u16::cast_signed);
-        let probabilities = fields.bytes(CONTEXTS)?.to_vec();
+        let code = if bytes.starts_with(&MAGIC.to_bytes()) {
+            fields.u8()?
+        } else {
+            0
+        };
+        let coder = Coder::take(code, &mut fields, layout, format)?;
         let fit = match fields.0 {
             [] => Some(Fit::Stretch),
             name => str::from_utf8(name).ok().and_then(|name| name.parse().ok()),
         };
-        let model = Model::new(layout, format.keep(), means);
+        let unsealed = bytes[..bytes.len() - size_of::<u64>()].to_vec();
         Ok(Codebook {
-            id: checksum(&bytes[..bytes.len() - size_of::<u64>()]),
+            id: checksum(&unsealed),
+            unsealed,
             fit: fit.ok_or(BadBytes::Length)?,
-            ..Codebook::new(layout, format, model, probabilities)
+            ..Codebook::new(layout, format, coder)
         })
     }
 
@@ -106,34 +108,41 @@ impl Codebook {
     pub fn of_package(package: &Package) -> Result<Codebook, EncodedError> {
         let bytes = package.codebook.as_ref().ok_or(EncodedError::NoCodebook)?;
         let codebook = Codebook::from_bytes(&bytes.0)?;
-        let own = (
-            codebook.format,
-            codebook.layout.size(),
-            codebook.layout.channels(),
-            codebook.fit,
-        );
-        if own != (package.format, package.size, package.channels, package.fit) {
-            return Err(EncodedError::NoCodebook);
-        }
-        Ok(codebook)
+        codebook
+            .is_of(package)
+            .then_some(codebook)
+            .ok_or(EncodedError::NoCodebook)
     }
 
-    fn new(layout: Layout, format: Format, model: Model, probabilities: Vec<u8>) -> Codebook {
-        let codebook = Codebook {
+    /// Whether it is the codebook in this package, and fits the package's images.
+    pub(crate) fn is_of(&self, package: &Package) -> bool {
+        let unsealed = package
+            .codebook
+            .as_ref()
+            .and_then(|bytes| bytes.0.strip_suffix(&self.id.to_le_bytes()));
+        unsealed == Some(&self.unsealed)
+            && (self.format, self.layout.size(), self.layout.channels(), self.fit)
+                == (package.format, package.size, package.channels, package.fit)
+    }
+
+    fn new(layout: Layout, format: Format, coder: Coder) -> Codebook {
+        Codebook {
             layout,
             format,
             fit: Fit::Stretch,
-            model,
-            probabilities,
+            coder,
+            multipliers: Multipliers::new(layout, format.quant()),
+            pixels: OnceLock::new(),
+            unsealed: Vec::new(),
             id: 0,
-        };
-        codebook.with_image_fit(Fit::Stretch)
+        }
     }
 
     /// The same codebook for images that are brought to its size in this way.
     pub fn with_image_fit(mut self, fit: Fit) -> Codebook {
         self.fit = fit;
-        self.id = checksum(&self.unsealed());
+        self.unsealed = self.fields();
+        self.id = checksum(&self.unsealed);
         self
     }
 
@@ -144,19 +153,24 @@ impl Codebook {
 
     /// The contents of a `.codebook` file.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = self.unsealed();
+        let mut bytes = self.unsealed.clone();
         seal(&mut bytes);
         bytes
     }
 
-    fn unsealed(&self) -> Vec<u8> {
-        let version = if self.fit.is_stretch() { 1 } else { MAGIC.version };
+    fn fields(&self) -> Vec<u8> {
+        let names_coder = self.coder.code() > 0 || self.format.has_positions();
+        let version = if names_coder {
+            MAGIC.version
+        } else {
+            2 - u16::from(self.fit.is_stretch())
+        };
         let mut bytes = Magic { version, ..MAGIC }.to_bytes();
         bytes.extend(self.layout.to_bytes());
         bytes.extend(self.format.keep().to_le_bytes());
         bytes.extend(quantiser::to_bytes(self.format.quant()));
-        bytes.extend(self.model.means.into_iter().flat_map(i16::to_le_bytes));
-        bytes.extend(&self.probabilities);
+        bytes.extend(names_coder.then_some(self.coder.code()));
+        self.coder.put(&mut bytes);
         if !self.fit.is_stretch() {
             bytes.extend(self.fit.to_string().bytes());
         }
@@ -189,9 +203,8 @@ impl Codebook {
     pub fn write(&self, mut values: Vec<i16>) -> Result<Vec<u8>, EncodedError> {
         check_count(self.layout, self.format, &values)?;
         let head = [&SMALL[..], &[SMALL_VERSION], &self.tag()].concat();
-        let mut encoder = Encoder::new(&self.probabilities, head);
-        self.model.walk(&mut encoder, &mut values);
-        let mut file = encoder.finish();
+        self.multipliers.remove(0, &mut values)?;
+        let mut file = self.coder.write(&mut values, head);
         file.extend(self.check(&file));
         Ok(file)
     }
@@ -215,12 +228,19 @@ impl Codebook {
             _ => return Err(BadBytes::Checksum.into()),
         }
         let mut values = vec![0; self.layout.values(self.format.keep())];
-        let mut decoder = Decoder::new(&self.probabilities, coded);
-        self.model.walk(&mut decoder, &mut values);
-        if !decoder.is_at_end() {
-            return Err(BadBytes::Length.into());
-        }
+        self.coder.read(coded, &self.multipliers, &mut values)?;
         Ok(values)
+    }
+
+    /// The picture in a small file.
+    pub fn picture(&self, file: &[u8]) -> Result<Picture, EncodedError> {
+        let pixels = self
+            .pixels
+            .get_or_init(|| PixelDecoder::new(self.layout, self.format));
+        Ok(pixels
+            .as_ref()
+            .map_err(Clone::clone)?
+            .picture(&self.read(file)?)?)
     }
 
     /// The self-contained file with the same values as a small one. Other files are returned as they are.
@@ -228,7 +248,7 @@ impl Codebook {
         if !is_small(&file) {
             return Ok(file);
         }
-        encoded::write(self.layout, self.format, self.layout.size(), &self.read(&file)?)
+        encoded::write(self.layout, self.format, self.layout.size(), self.read(&file)?)
     }
 
     fn tag(&self) -> [u8; 2] {

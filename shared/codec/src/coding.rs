@@ -29,6 +29,7 @@ mod stream;
 mod words;
 
 pub(crate) use nonzero::{Lists, NonzeroBuffers};
+pub(crate) use number::{unzigzag, zigzag};
 
 use crate::sealed::{BadBytes, Fields};
 use classes::{ClassBuffers, ClassDecoder};
@@ -69,6 +70,8 @@ pub enum Coding {
     Words,
     /// Like words, but units of consecutive values are sorted into classes, each with its own alphabet.
     Classes,
+    /// Not a run: the chunk is part of a column object whose images are coded with contexts.
+    Contexts,
 }
 
 /// Why the input is not a coded run of the expected length.
@@ -120,6 +123,7 @@ impl std::fmt::Display for Coding {
             Coding::Frame => "zstd",
             Coding::Words => "words",
             Coding::Classes => "classes",
+            Coding::Contexts => "contexts",
         })
     }
 }
@@ -142,7 +146,7 @@ pub fn encode(values: &[i16], shape: Shape) -> Result<Vec<u8>, CodingError> {
     let mut bytes = vec![0];
     number::put(values.len() as u32, &mut bytes);
     let differences = predict::pays(values, shape).then(|| predict::differences(values, shape));
-    let coding = choose::encode(differences.as_deref().unwrap_or(values), &mut bytes);
+    let coding = choose::encode(differences.as_deref().unwrap_or(values), true, &mut bytes);
     bytes[0] = coding as u8 | if differences.is_some() { DIFFERENCES } else { 0 };
     Ok(bytes)
 }
@@ -159,6 +163,21 @@ pub fn decode(bytes: &[u8], shape: Shape, expected_values: usize) -> Result<Vec<
         decoder.finish()?;
         Ok(values)
     })
+}
+
+/// Appends a short run as a field of something else, after its length. It is never a frame, so browsers can read it too.
+pub(crate) fn put_field(values: &[i16], out: &mut Vec<u8>) {
+    let mut run = vec![0];
+    number::put(values.len() as u32, &mut run);
+    run[0] = choose::encode(values, false, &mut run) as u8;
+    number::put(run.len() as u32, out);
+    out.extend(run);
+}
+
+/// Reads what [`put_field`] has appended.
+pub(crate) fn take_field(fields: &mut Fields, values: usize) -> Result<Vec<i16>, CodingError> {
+    let length = number::take(fields)?;
+    decode(fields.bytes(length)?, Shape::FLAT, values)
 }
 
 /// Checks the number of values in a run that is not empty, and returns what follows it.
@@ -211,6 +230,7 @@ impl<'a, 'w> RunDecoder<'a, 'w> {
         }
         let mut bytes = contents(bytes, expected_values)?;
         let body = match coding {
+            Coding::Contexts => return Err(CodingError::Damaged),
             Coding::Zeros => Body::Zeros,
             Coding::Packed => Body::Packed(PackedDecoder::open(&mut bytes, expected_values)?),
             Coding::Frame => Body::Frame(FrameDecoder::open(&mut bytes, expected_values)?),

@@ -6,6 +6,7 @@
 
 mod check;
 mod choice;
+mod coded;
 mod decode;
 mod footer;
 mod key;
@@ -17,10 +18,11 @@ use crate::sealed::{BadBytes, Fields, Magic};
 use crate::{CodecError, Layout};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::envelope::newer;
-use imgcalc_shared::format::{Family, Format, Quantisation, Size, Table};
+use imgcalc_shared::format::{Family, Format, Positions, Quantisation, Size, Table};
 use std::ops::Range;
 
 pub use choice::Choice;
+pub use coded::CodedImages;
 pub use decode::{ChunkFacts, Decoding, SparseDecoding};
 pub use footer::Footer;
 pub use key::{folder, key, key_of, parse_key};
@@ -35,7 +37,8 @@ pub const OBJECT_BYTES_MAX: u64 =
     2 * OBJECT_VALUES_MAX + (CHUNKS_MAX * coding::run_bytes_max(1)) as u64 + Magic::BYTES as u64 + TAIL_BYTES;
 /// Number of bytes at the end of an object that always contain its footer. If the header is known,
 /// [`Header::tail_bytes`] are enough.
-pub const TAIL_BYTES: u64 = tail_bytes(CHUNKS_MAX) + (EXTENSION_BYTES + Table::BYTES) as u64;
+pub const TAIL_BYTES: u64 =
+    tail_bytes(CHUNKS_MAX) + (EXTENSION_BYTES + Table::BYTES + Positions::REGIONS) as u64;
 
 /// Number of chunks for three channels at block size 256.
 const CHUNKS_MAX: usize = 1533;
@@ -43,7 +46,7 @@ const CHUNKS_MAX: usize = 1533;
 /// Stored at both ends of the object.
 const MAGIC: Magic = Magic {
     name: "imgcalc-column",
-    version: 2,
+    version: 3,
 };
 /// Size of the footer before the chunk table, in bytes, if the quantisation is a single factor.
 const FOOTER_HEAD_BYTES: usize = 32;
@@ -154,6 +157,9 @@ pub enum ColumnError {
         /// The first fault found in the chunk.
         fault: CodingError,
     },
+    /// The checksums hold, but an image that is coded with contexts cannot be decoded.
+    #[error("its image {0} is damaged")]
+    Image(usize),
     /// The checksum of a chunk matches, and its values have a coding of a newer release.
     #[error("{}", newer(format_args!("it has the unknown coding {}", .0)))]
     NewerCoding(u8),
@@ -182,12 +188,23 @@ impl ColumnError {
     }
 }
 
+/// The name and the version at both ends of an object.
+fn magic(quant: Quantisation, has_contexts: bool) -> Vec<u8> {
+    if has_contexts {
+        Magic { version: 3, ..MAGIC }.to_bytes()
+    } else {
+        MAGIC.holding(quant)
+    }
+}
+
 /// Checks the start of an object whose trailer has a version that this program reads. Both state the same version, so a
 /// higher one is damage here.
-fn check_head(object: &[u8], quant: Quantisation) -> Result<(), BadBytes> {
+fn check_head(object: &[u8], footer: &Footer) -> Result<(), BadBytes> {
     match MAGIC.check(&mut Fields(object)) {
         Err(BadBytes::Newer { .. }) => Err(BadBytes::Version),
-        Ok(()) if !object.starts_with(&MAGIC.holding(quant)) => Err(BadBytes::Version),
+        Ok(()) if !object.starts_with(&magic(footer.header.quant, footer.has_contexts)) => {
+            Err(BadBytes::Version)
+        }
         checked => checked,
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! head      "imgcalc-image\0" u16 version                        16 bytes
 //! layout    codec::Layout of the stored image                    16
-//! fields    u16 keep, quantisation, u32 height, u32 width        12, 28 or 52 (of the image before padding)
+//! fields    u16 keep, quantisation, u32 height, u32 width        12, 28, 52 or 77 (of the image before padding)
 //! values    one coded run (module coding), storage order          …
 //! checksum  u64 xxh3-64 of everything before it                   8
 //! ```
@@ -15,6 +15,7 @@
 mod planes;
 
 use crate::coding::{self, CodingError, RUN_VALUES_MAX, Shape};
+use crate::multipliers::Multipliers;
 use crate::sealed::{BadBytes, Magic, seal};
 use crate::{CodecError, Layout, Picture, Transform, codebook, quantiser};
 use imgcalc_shared::envelope::newer;
@@ -24,7 +25,7 @@ pub use planes::{Planes, PlanesDecoder};
 
 const MAGIC: Magic = Magic {
     name: "imgcalc-image\0",
-    version: 2,
+    version: 3,
 };
 
 /// The values of one image with everything needed to interpret them.
@@ -118,7 +119,7 @@ pub fn encode(picture: &Picture, format: Format) -> Result<Vec<u8>, EncodedError
     } else {
         transform.values(&resized(picture, stored_size), format)?
     };
-    write(transform.layout(), format, picture.size, &values)
+    write(transform.layout(), format, picture.size, values)
 }
 
 /// The file with these values. `size` is that of the image before padding.
@@ -126,15 +127,16 @@ pub(crate) fn write(
     layout: Layout,
     format: Format,
     size: Size,
-    values: &[i16],
+    mut values: Vec<i16>,
 ) -> Result<Vec<u8>, EncodedError> {
+    Multipliers::new(layout, format.quant()).remove(0, &mut values)?;
     let mut bytes = MAGIC.holding(format.quant());
     bytes.extend_from_slice(&layout.to_bytes());
     bytes.extend_from_slice(&format.keep().to_le_bytes());
     bytes.extend(quantiser::to_bytes(format.quant()));
     bytes.extend_from_slice(&size.height.to_le_bytes());
     bytes.extend_from_slice(&size.width.to_le_bytes());
-    bytes.extend_from_slice(&coding::encode(values, Shape::FLAT)?);
+    bytes.extend_from_slice(&coding::encode(&values, Shape::FLAT)?);
     seal(&mut bytes);
     Ok(bytes)
 }
@@ -198,7 +200,9 @@ impl Head<'_> {
     /// Decodes the quantised values, in storage order.
     pub fn values(&self) -> Result<Vec<i16>, EncodedError> {
         let count = self.layout.values(self.format.keep());
-        Ok(coding::decode(self.coded, Shape::FLAT, count)?)
+        let mut values = coding::decode(self.coded, Shape::FLAT, count)?;
+        Multipliers::new(self.layout, self.format.quant()).restore(0, &mut values);
+        Ok(values)
     }
 }
 

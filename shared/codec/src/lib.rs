@@ -24,11 +24,14 @@ pub mod sealed;
 pub mod sparse;
 
 mod colour;
+mod contexts;
 mod dct;
 mod forward;
 mod inverse;
 mod layout;
+mod multipliers;
 mod picture;
+mod pixels;
 mod place;
 mod places;
 mod planes;
@@ -36,6 +39,7 @@ mod quantiser;
 mod resample;
 mod round;
 mod row;
+mod staged;
 mod transform;
 mod transforms;
 mod tuples;
@@ -48,6 +52,7 @@ use imgcalc_shared::space::Infeasible;
 pub use colour::{levels_of, rgb_of, ycbcr_of};
 pub use layout::{LAYOUT_BYTES, Layout};
 pub use picture::Picture;
+pub use pixels::PixelDecoder;
 pub use place::place;
 pub(crate) use places::Places;
 pub(crate) use quantiser::Quantiser;
@@ -104,6 +109,9 @@ pub enum CodecError {
         /// Family of the given format.
         found: Family,
     },
+    /// A format has factors for positions, and a value cannot have come from them.
+    #[error("a value is not a multiple of the factor for its position")]
+    Multiple,
     /// The length of a slice does not match the size, channels and keep.
     #[error("there are {found} values, but {expected} were expected")]
     Count {

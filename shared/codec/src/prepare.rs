@@ -5,6 +5,7 @@ use crate::codebook::{self, Codebook};
 use crate::encoded::{self, EncodedError, Head};
 use crate::{Layout, Transform, batch, image_file};
 use imgcalc_shared::package::Package;
+use std::cell::RefCell;
 use std::ops::Range;
 
 /// The stored integers of an image, in storage order. Accepts every image file that can be imported, and `.ic` files in the
@@ -12,8 +13,7 @@ use std::ops::Range;
 pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     let (format, size, channels) = (package.format, package.size, package.channels);
     if codebook::is_small(file) {
-        let values = Codebook::of_package(package).and_then(|codebook| codebook.read(file));
-        return values.map_err(|error| error.to_string());
+        return read_small(file, package).map_err(|error| error.to_string());
     }
     if encoded::is_encoded(file) {
         let file = Head::open(file).map_err(|error| error.to_string())?;
@@ -30,6 +30,17 @@ pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     let transform = Transform::new(format.family(), size, channels);
     let values = transform.and_then(|mut transform| transform.values(&picture, format));
     values.map_err(|error| error.to_string())
+}
+
+/// Opening a codebook takes longer than reading a file, so each thread keeps its latest one.
+fn read_small(file: &[u8], package: &Package) -> Result<Vec<i16>, EncodedError> {
+    thread_local! { static LATEST: RefCell<Option<Codebook>> = const { RefCell::new(None) }; }
+    LATEST.with_borrow_mut(|latest| {
+        let known = latest.take().filter(|codebook| codebook.is_of(package));
+        latest
+            .insert(known.map_or_else(|| Codebook::of_package(package), Ok)?)
+            .read(file)
+    })
 }
 
 /// A batch of images for the package's host, from their values. Contains the anti-diagonals in this range.

@@ -9,6 +9,17 @@ const SNAP_BITS: u32 = 20;
 /// Far outside the range of `i16`, and far below 2³².
 const MAGNITUDE_MAX: f64 = 65_536.0;
 
+/// The nearest integer to a number of magnitude below 2²². Unlike a cast, this is compiled to vector instructions.
+#[inline(always)]
+pub(crate) fn nearest(number: f32) -> i32 {
+    // Floats around 1.5 · 2²³ are 1 apart.
+    const WHOLE: f32 = 12_582_912.0;
+    (number + WHOLE)
+        .to_bits()
+        .wrapping_sub(WHOLE.to_bits())
+        .cast_signed()
+}
+
 /// Rounds a coefficient to an integer, ties away from zero, after snapping it to the nearest multiple of 2⁻²⁰.
 ///
 /// Exact ties k + ½ are common by construction: the DC coefficient of a block of integers is a multiple of

@@ -76,8 +76,21 @@ impl Packing {
         i32::MAX >> self.position_bits()
     }
 
+    /// Appends the entries of the values at these positions.
+    pub(crate) fn extend(self, entries: &mut Vec<u32>, positions: &[u32], values: &[i16]) {
+        let shift = self.position_bits();
+        let pairs = positions.iter().zip(values);
+        if entries::magnitudes(values) > self.value_max() {
+            pairs.for_each(|(&position, &value)| self.push(entries, position, value));
+        } else {
+            entries.extend(
+                pairs.map(|(position, &value)| (i32::from(value) << shift).cast_unsigned() | position),
+            );
+        }
+    }
+
     /// Appends the entries of one value.
-    fn push(self, entries: &mut Vec<u32>, position: u32, value: i16) {
+    pub(crate) fn push(self, entries: &mut Vec<u32>, position: u32, value: i16) {
         let (mut rest, most, shift) = (i32::from(value), self.value_max(), self.position_bits());
         while rest != 0 {
             let part = rest.clamp(-most, most);

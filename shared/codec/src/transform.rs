@@ -43,11 +43,7 @@ impl Transform {
         let layout = self.layout();
         layout.format(format.keep(), format.quant())?;
         let mut values = self.coefficients(picture, format.keep())?;
-        let quantiser = Quantiser::new(layout, format.quant());
-        for (diagonal, channel) in layout.runs(format.keep()) {
-            let run = &mut values[layout.run_start(diagonal, channel)..][..layout.run_values(diagonal)];
-            quantiser.apply(diagonal, channel, run);
-        }
+        Quantiser::new(layout, format.keep(), format.quant()).apply_to_image(&mut values);
         Ok(values)
     }
 

@@ -1,11 +1,11 @@
 //! Feeds a training outside this project: the core of `imgcalc.Loader`.
 //!
 //! ```text
-//! column objects ─▶ entries of each image ─▶ shuffled window ─▶ batch ─┬▶ pictures, on the CPU
+//! column objects ─▶ shuffled window ─▶ batch ─▶ entries of each image ─┬▶ pictures, on the CPU
 //!   a thread for each, several windows ahead                           └▶ entries and views, for a GPU
 //! ```
 //!
-//! Memory holds the entries of a few windows, and two bytes for each label.
+//! Memory holds a few windows as they are stored, or their entries if they are stored as runs, and two bytes for each label.
 
 mod batch;
 pub(crate) mod dice;
@@ -25,7 +25,7 @@ pub use order::{Share, Shuffle};
 use crate::dataset::{Snapshot, append, columns};
 use crate::{Base, dataset};
 use imgcalc_codec::Layout;
-use imgcalc_codec::sparse::{Canvas, Packing, Renderer};
+use imgcalc_codec::sparse::{Packing, Renderer};
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
@@ -81,7 +81,7 @@ pub struct Loader {
     format: Format,
     size: Size,
     renderer: Renderer,
-    canvases: Mutex<Vec<Canvas>>,
+    desks: Mutex<Vec<batch::Desk>>,
 }
 
 struct Part {
@@ -219,7 +219,7 @@ impl Loader {
             format,
             size,
             renderer,
-            canvases: Mutex::default(),
+            desks: Mutex::default(),
         })
     }
 

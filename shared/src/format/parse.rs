@@ -88,6 +88,14 @@ pub enum BadFormat {
         /// The rejected text, truncated to 80 characters.
         text: String,
     },
+    /// The text after `-p` does not give factors for positions.
+    #[error(
+        "{text:?} are not factors for positions: those are five groups of five digits or letters up to o; copy the whole name of the format"
+    )]
+    Positions {
+        /// The rejected text, truncated to 80 characters.
+        text: String,
+    },
     /// All three channels have a smaller keep than the format.
     #[error("no channel has keep {keep}; the keep of a format is the largest keep of its channels")]
     Limits {

@@ -1,6 +1,6 @@
 //! How rounded coefficients become stored values.
 
-use super::{BadFormat, Family, Table};
+use super::{BadFormat, Family, Positions, Table};
 use serde::{Deserialize, Serialize};
 
 /// Maximum quantisation factor.
@@ -79,6 +79,12 @@ impl Quantisation {
         self.table != Table::FLAT
     }
 
+    /// Whether the table has factors for positions. In a block with multiplier m, all but the first coefficient are then divided
+    /// by m times the factor of their [`Step`], and the quotient is multiplied by m. Readers need not know m.
+    pub fn has_positions(self) -> bool {
+        self.table.positions() != Positions::EVEN
+    }
+
     /// Whether all coefficients have the same factor.
     pub fn is_uniform(self) -> bool {
         self.factors == [self.factor(); 3] && self.growth == 0 && !self.has_table()
@@ -129,8 +135,9 @@ impl Quantisation {
         });
         let of = |quant: Quantisation, channel: usize| (quant.factors[channel], quant.table.0[channel]);
         let agrees = |channel: usize| wanted.limits[channel] == 0 || of(self, channel) == of(wanted, channel);
-        let is_done =
-            (0..3).all(agrees) && (self.growth, self.dead_zone) == (wanted.growth, wanted.dead_zone);
+        let is_done = (0..3).all(agrees)
+            && self.table.positions() == wanted.table.positions()
+            && (self.growth, self.dead_zone) == (wanted.growth, wanted.dead_zone);
         let division = match self.division() {
             _ if is_done => Quantisation::NONE,
             Quantisation::NONE => wanted,
@@ -163,7 +170,7 @@ impl Quantisation {
         let first = self.limits.iter().position(|&limit| limit > 0).unwrap_or(0);
         let like = [0, 1, 2].map(|channel: usize| if self.limits[channel] > 0 { channel } else { first });
         self.factors = like.map(|channel| self.factors[channel]);
-        self.table = Table(like.map(|channel| self.table.0[channel]));
+        self.table.0 = like.map(|channel| self.table.0[channel]);
         self.limits = self
             .limits
             .map(|limit| if limit < keep { limit } else { UNLIMITED });

@@ -4,34 +4,35 @@
 //! distances, so the whole table fits into the format's name: `kiihhfgj.jijhefjk.7bcbijjk`. Digit `g` leaves the factor as
 //! it is, and four digits further double it.
 
-use super::BadFormat;
 use super::parse::{clipped, serialize_as_text};
+use super::{BadFormat, Positions};
 use std::fmt;
 use std::str::FromStr;
 
 /// The distances at which the digits apply. 256 is the side of a block; the last digit also applies beyond it.
 const KNOTS: [u64; Table::KNOTS] = [0, 16, 32, 48, 80, 128, 192, 256];
-const RADIX: u32 = 36;
+pub(super) const RADIX: u32 = 36;
 /// The digit that changes nothing.
 const MIDDLE: u8 = 16;
 const DIGITS_PER_OCTAVE: u8 = 4;
+
 /// [`Table::ONE`] · 2^(n/16), rounded. Integers make every machine compute the same steps.
-const SIXTEENTHS: [u64; 16] = [
+pub(super) const SIXTEENTHS: [u64; 16] = [
     65536, 68438, 71468, 74632, 77936, 81386, 84990, 88752, 92682, 96785, 101_070, 105_545, 110_218, 115_098,
     120_194, 125_515,
 ];
 
-/// The digits of Y, Cb and Cr.
+/// The digits of Y, Cb and Cr, and the factors for positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Table(pub(super) [[u8; Table::KNOTS]; 3]);
+pub struct Table(pub(super) [[u8; Table::KNOTS]; 3], Positions);
 
 impl Table {
     /// Number of digits per channel.
     pub const KNOTS: usize = 8;
-    /// Length of the persisted form.
+    /// Length of the persisted form, without positions.
     pub const BYTES: usize = 3 * Table::KNOTS;
     /// Changes no factor. A format without a table has this one.
-    pub const FLAT: Table = Table([[MIDDLE; Table::KNOTS]; 3]);
+    pub const FLAT: Table = Table([[MIDDLE; Table::KNOTS]; 3], Positions::EVEN);
     /// The base 2 logarithms of the smallest and the largest multiplier.
     pub const OCTAVES: [f64; 2] = [-4.0, 4.75];
     /// The result of [`Table::multiplier`] that changes nothing.
@@ -46,7 +47,10 @@ impl Table {
             let octave = octave.clamp(Table::OCTAVES[0], Table::OCTAVES[1]);
             (octave * f64::from(DIGITS_PER_OCTAVE) + f64::from(MIDDLE)).round() as u8
         };
-        Table([0, 1, 2].map(|channel: usize| octaves[channel % octaves.len()].map(digit)))
+        Table(
+            [0, 1, 2].map(|channel: usize| octaves[channel % octaves.len()].map(digit)),
+            Positions::EVEN,
+        )
     }
 
     /// The share of each digit in the logarithm of a frequency's multiplier. The shares add up to 1.
@@ -63,12 +67,44 @@ impl Table {
         let digits =
             std::array::from_fn(|channel| std::array::from_fn(|at| bytes[channel * Table::KNOTS + at]));
         let is_valid = bytes.iter().all(|&digit| u32::from(digit) < RADIX);
-        is_valid.then_some(Table(digits))
+        is_valid.then_some(Table(digits, Positions::EVEN))
     }
 
     /// The digits, channel by channel.
     pub fn as_bytes(&self) -> &[u8] {
         self.0.as_flattened()
+    }
+
+    /// How much coarser each part of an image is stored.
+    pub fn positions(self) -> Positions {
+        self.1
+    }
+
+    /// The same digits with these factors for positions.
+    pub fn with_positions(self, positions: Positions) -> Table {
+        Table(self.0, positions)
+    }
+
+    /// The tables to try, given one whose digits and positions were found separately: the digits alone, and both together. In the
+    /// second, the median region keeps its steps as far as the digits allow.
+    pub fn variants(self) -> Vec<Table> {
+        let positions = self.1;
+        if positions == Positions::EVEN {
+            return vec![self];
+        }
+        let mut sorted = positions.as_bytes().to_vec();
+        sorted.sort_unstable();
+        let lower = self
+            .as_bytes()
+            .iter()
+            .copied()
+            .fold(sorted[Positions::REGIONS / 2], u8::min);
+        let mut digits = self.0.map(|channel| channel.map(|digit| digit - lower));
+        // Positions leave the mean of a block alone, so it gets the step of the finest region.
+        for channel in &mut digits {
+            channel[0] = (channel[0] + DIGITS_PER_OCTAVE).min(RADIX as u8 - 1);
+        }
+        vec![self.with_positions(Positions::EVEN), Table(digits, positions)]
     }
 
     /// Whether the channels differ.
@@ -104,7 +140,11 @@ impl fmt::Display for Table {
             )
         };
         let channels = if self.is_by_channel() { 3 } else { 1 };
-        f.pad(&Vec::from_iter(self.0[..channels].iter().map(word)).join("."))
+        let mut text = Vec::from_iter(self.0[..channels].iter().map(word)).join(".");
+        if self.1 != Positions::EVEN {
+            text += &format!("-p{}", self.1);
+        }
+        f.pad(&text)
     }
 }
 
@@ -112,14 +152,18 @@ impl FromStr for Table {
     type Err = BadFormat;
 
     fn from_str(text: &str) -> Result<Table, BadFormat> {
+        let (text, positions) = match text.split_once("-p") {
+            Some((text, positions)) => (text, positions.parse()?),
+            None => (text, Positions::EVEN),
+        };
         let digits = |word: &str| {
             let digits = word.chars().map(|digit| Some(digit.to_digit(RADIX)? as u8));
             <[u8; Table::KNOTS]>::try_from(digits.collect::<Option<Vec<u8>>>()?).ok()
         };
         let words: Option<Vec<_>> = text.splitn(4, '.').map(digits).collect();
         match words.as_deref() {
-            Some(&[all]) => Ok(Table([all; 3])),
-            Some(&[luma, blue, red]) => Ok(Table([luma, blue, red])),
+            Some(&[all]) => Ok(Table([all; 3], positions)),
+            Some(&[luma, blue, red]) => Ok(Table([luma, blue, red], positions)),
             _ => Err(BadFormat::Table { text: clipped(text) }),
         }
     }

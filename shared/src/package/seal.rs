@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &str = "imgcalc-package";
-/// Only a package whose format has a table needs version 2, and only that of a model version 3.
+/// Only a package whose format has a table needs version 2, and only that of a model, or with positions, version 3.
 const VERSION: u32 = 3;
 const KEY: &str = "imgcalc";
 
@@ -47,7 +47,7 @@ struct Head {
 pub(super) fn file(package: &Package, graph: Vec<u8>) -> Vec<u8> {
     let seal = Seal {
         magic: MAGIC.into(),
-        version: if package.format.has_table() { 2 } else { 1 },
+        version: 1 + u32::from(package.format.has_table()) + u32::from(package.format.has_positions()),
         checksum: checksum(&graph, &json(package)),
         package: package.clone(),
     };

@@ -7,7 +7,7 @@ use super::kind::{Facts, Kind};
 use super::{Codec, Encoding, Guess, Outcome, Start, Storage, alternating};
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
-use crate::format::{Family, Size, Table};
+use crate::format::{Family, Positions, Size, Table};
 use crate::model::Model;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -33,7 +33,7 @@ pub struct ModelTask {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ModelStep {
-    /// Rounds each band of frequencies of a table for this family, and measures how much the outputs move.
+    /// Rounds each band of frequencies of a table for this family, and each region, and measures how much the outputs move.
     Probe(Family),
     /// Finds the answers that change.
     Compare {
@@ -60,6 +60,9 @@ pub type ModelAnswer = Vec<u16>;
 pub struct Probed {
     /// For each channel and band, the response to an error of a given size. They add up to at most 1.
     pub responses: Vec<[f64; Table::KNOTS]>,
+    /// The same for each region; zeros if the images have too few blocks.
+    #[serde(default)]
+    pub regions: [f64; Positions::REGIONS],
     /// Files that take about as many bytes as the originals, at their size.
     pub like_source: Encoding,
 }
@@ -110,7 +113,9 @@ impl ModelTask {
     pub fn passes(&self) -> usize {
         self.images.len()
             * match &self.step {
-                ModelStep::Probe(_) => 1 + Table::KNOTS * usize::from(self.model.channels),
+                ModelStep::Probe(_) => {
+                    1 + Positions::REGIONS + Table::KNOTS * usize::from(self.model.channels)
+                }
                 ModelStep::Compare { storages, .. } => 1 + storages.len(),
                 ModelStep::Time { .. } => 0,
             }
@@ -140,9 +145,14 @@ impl Kind for ModelTask {
         let images = self.images.len();
         let is_sum = |sum: &f64| (0.0..=images as f64).contains(sum);
         match (&self.step, outcome) {
-            (ModelStep::Probe(_), Outcome::Probed(Probed { responses, .. })) => {
+            (
+                ModelStep::Probe(_),
+                Outcome::Probed(Probed {
+                    responses, regions, ..
+                }),
+            ) => {
                 responses.len() == usize::from(self.model.channels)
-                    && responses.as_flattened().iter().all(is_sum)
+                    && responses.as_flattened().iter().chain(regions).all(is_sum)
             }
             (ModelStep::Compare { storages, groups }, Outcome::Compared(found)) => {
                 let is_possible = |row: &Changes| {
@@ -174,6 +184,7 @@ impl Kind for ModelTask {
                     std::array::from_fn(|knot| 0.5_f64.powi(knot as i32));
                     self.model.channels.into()
                 ],
+                regions: [0.0; Positions::REGIONS],
                 like_source: Encoding::divided(Codec::Jpeg(90), 1),
             }),
             ModelStep::Compare { storages, groups } => Outcome::Compared(Compared {

@@ -139,7 +139,10 @@ async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
             all.extend_from_slice(sent);
             files.push(file);
         }
-        let (name, stored) = (format!("images-{dataset}"), Stored::random(&mut dice));
+        let (name, stored) = (
+            format!("images-{dataset}"),
+            Stored::random(&mut dice, dataset == 0),
+        );
         std::fs::write(site.join(&name), all)?;
         let target = json!({ "format": stored.format.to_string(), "size": stored.size, "channels": stored.channels, "fit": stored.fit });
         let found = browser

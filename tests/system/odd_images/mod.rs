@@ -29,7 +29,7 @@ pub struct Stored {
 }
 
 impl Stored {
-    pub fn random(dice: &mut Dice) -> Stored {
+    pub fn random(dice: &mut Dice, has_positions: bool) -> Stored {
         let sampling = Sampling::ALL[dice.below(4) as usize];
         let block = [8, 12, 16, 32, 64, 128][dice.below(6) as usize];
         let mut family = Family::new(sampling, block as u16);
@@ -47,6 +47,9 @@ impl Stored {
         if dice.below(2) == 0 {
             let curve = |_| std::array::from_fn(|_| 4.0 * dice.share() - 2.5);
             quant.table = Table::nearest(&Vec::from_iter((0..channels).map(curve)));
+        }
+        if has_positions {
+            return Stored::with_positions(dice, quant, channels);
         }
         let mut side = |step: u32| step * block as u32 * (1 + dice.below((64 / block).max(1)) as u32);
         let size = Size {
@@ -66,10 +69,35 @@ impl Stored {
         }
     }
 
-    /// A codebook that is fitted to no images.
+    /// With enough blocks for contexts.
+    fn with_positions(dice: &mut Dice, quant: Quantisation, channels: u16) -> Stored {
+        let table = quant
+            .table
+            .with_positions(imgcalc_shared::format::Positions::following(std::array::from_fn(
+                |_| dice.share(),
+            )));
+        let quant = Quantisation {
+            table,
+            factors: [3; 3],
+            ..quant
+        };
+        Stored {
+            format: Family::new(Sampling::Full, 4).format(5, quant).unwrap(),
+            size: Size {
+                height: 48,
+                width: 64,
+            },
+            channels,
+            fit: Fit::Stretch,
+        }
+    }
+
+    /// A codebook that is fitted to no images; with positions, to enough blank ones that it uses contexts.
     pub fn codebook(self) -> Codebook {
         let layout = imgcalc_codec::Layout::new(self.format.family(), self.size, self.channels).unwrap();
-        Codebook::fit(layout, self.format, &[])
+        let images =
+            vec![vec![0; layout.values(self.format.keep())]; 64 * usize::from(self.format.has_positions())];
+        Codebook::fit(layout, self.format, &images)
             .unwrap()
             .with_image_fit(self.fit)
     }

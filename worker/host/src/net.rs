@@ -2,7 +2,7 @@
 
 use crate::model::ModelSession;
 use anyhow::{Context, bail, ensure};
-use imgcalc_codec::Transform;
+use imgcalc_codec::{Layout, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
 use imgcalc_shared::model::Model;
@@ -144,14 +144,13 @@ fn by_model(
     values: &[i16],
 ) -> anyhow::Result<Vec<Prediction>> {
     let format = package.format;
-    let mut transform = Transform::new(format.family(), package.size, package.channels)?;
+    let pixels = PixelDecoder::new(
+        Layout::new(format.family(), package.size, package.channels)?,
+        format,
+    )?;
     let mut pictures = Vec::new();
     for values in values.chunks(package.shape().values()) {
-        pictures.push(
-            transform
-                .picture(values, format.keep(), format.quant())?
-                .resized(model.reading(), model.size),
-        );
+        pictures.push(pixels.picture(values)?.resized(model.reading(), model.size));
     }
     let mut predictions = session.predict(model, &Vec::from_iter(&pictures))?;
     for prediction in &mut predictions {

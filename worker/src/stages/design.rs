@@ -96,7 +96,7 @@ pub(super) fn learn(
         }
     }
     Ok(Outcome::Table {
-        table: learner.table(),
+        table: learner.table().with_positions(learner.positions()),
     })
 }
 

@@ -7,6 +7,7 @@ use crate::output::Output;
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::sizes::ColumnsSizes;
 use imgcalc_data::{Base, columns, dataset};
 use imgcalc_planning::build::Amendment;
@@ -21,9 +22,9 @@ use tokio::task::block_in_place;
 pub(super) struct Args {
     /// Name of the dataset.
     name: String,
-    /// The format, for example 1x1-b16-k8-q50; several are separated by commas.
+    /// The format, for example 1x1-b16-k8-q50, or a build, for the format that it has confirmed; several are separated by commas.
     #[arg(long, required = true, value_delimiter = ',')]
-    format: Vec<Format>,
+    format: Vec<NamedFormat>,
     /// Base that holds the dataset: a folder or an s3://, gs:// or az:// URL [default: that of the latest build on it].
     #[arg(long)]
     base: Option<String>,
@@ -39,6 +40,7 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let formats = crate::recommended::formats_in(&arguments.format, target).await?;
     let is_for_workers = arguments.build.is_some() || !target.is_local();
     let view = match (&arguments.build, &arguments.base) {
         (Some(build), _) => Some(target.view(Some(build)).await?),
@@ -53,7 +55,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let (base, manifest) = block_in_place(|| -> anyhow::Result<_> {
         let base = Base::open_existing(url)?;
         let dataset = dataset::load_by_name(&base, &arguments.name)?;
-        columns::check(&arguments.format, dataset.size, dataset.channels)?;
+        columns::check(&formats, dataset.size, dataset.channels)?;
         Ok((base, dataset))
     })?;
     if let Some(mut view) = view.filter(|_| is_for_workers) {
@@ -64,7 +66,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             manifest.name,
             base.url()
         );
-        for &format in &arguments.format {
+        for &format in &formats {
             let amendment = Amendment::Columns {
                 format,
                 images: manifest.splits,
@@ -82,7 +84,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             view = *after.context("stopped waiting before the build ended")?;
         }
     }
-    let stored = block_in_place(|| store(&base, &manifest, &arguments, is_for_workers));
+    let stored = block_in_place(|| store(&base, &manifest, &formats, &arguments, is_for_workers));
     let (stored, images, kept) =
         stored.map_err(|error| stopped(error, "interrupted; the same command continues where it stopped"))?;
     let value = json!({"name": manifest.name, "digest": manifest.digest, "base": base.url(), "copy": arguments.copy_to.is_some(), "columns": stored, "images": images, "version": kept.version});
@@ -93,7 +95,10 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         units::bytes(bytes as f64),
         arguments.copy_to.as_deref().unwrap_or(base.url()),
         kept.name,
-        arguments.format[0]
+        match &arguments.format[0] {
+            NamedFormat::Format(format) => format.to_string(),
+            NamedFormat::Build(build) => build.clone(),
+        }
     );
     Ok(())
 }
@@ -118,11 +123,12 @@ async fn latest_on(name: &str, target: &Target) -> anyhow::Result<imgcalc_coordi
 fn store(
     base: &Base,
     first: &Manifest,
+    formats: &[Format],
     arguments: &Args,
     were_workers_asked: bool,
 ) -> anyhow::Result<(Vec<ColumnsSizes>, u64, dataset::Snapshot)> {
     let display = Display::new().stops_on_ctrl_c()?;
-    let formats = &arguments.format;
+
     let copy = arguments.copy_to.as_deref().map(Base::open).transpose()?;
     let mut made = BTreeSet::new();
     if were_workers_asked {
@@ -146,6 +152,13 @@ fn store(
             );
         }
         kept = copied.dataset;
+    }
+    for (named, &format) in arguments.format.iter().zip(formats) {
+        if let NamedFormat::Build(build) = named {
+            copy.iter()
+                .chain([base])
+                .try_for_each(|base| dataset::name_format(base, first, build, format))?;
+        }
     }
     let place = copy.as_ref().unwrap_or(base);
     let parts = kept.manifests(place)?;

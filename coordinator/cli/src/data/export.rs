@@ -4,9 +4,9 @@ use super::progress::{Display, stopped};
 use crate::output::{self, Output};
 use imgcalc_client::units;
 use imgcalc_data::Base;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::export::{Exported, export};
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::format::Format;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
@@ -21,7 +21,7 @@ pub(super) struct Args {
     out: PathBuf,
     /// Decode the images from the columns of this format [default: the pixels; without them, the kept format with the most bytes].
     #[arg(long)]
-    format: Option<Format>,
+    format: Option<NamedFormat>,
     #[command(flatten)]
     output: Output,
 }
@@ -35,7 +35,11 @@ pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
     let done = export(
         &base,
         &arguments.name,
-        arguments.format,
+        arguments
+            .format
+            .as_ref()
+            .map(|named| named.stored(&base, &arguments.name))
+            .transpose()?,
         &arguments.out,
         &Display::new().stops_on_ctrl_c()?,
     );

@@ -6,6 +6,7 @@ use super::source::SourceArgs;
 use crate::output::{self, Output};
 use imgcalc_client::units::{self, parse_size};
 use imgcalc_data::Base;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::dataset::Replaced;
 use imgcalc_data::import::{Example, Imported, Options, Outcome, Preview, Split, preview};
 use imgcalc_shared::dataset::{Note, ObjectRef, Skipped, Splits};
@@ -53,7 +54,7 @@ pub(super) struct Args {
     /// serve every smaller keep, and q1 columns serve every quantisation factor but are 3 to 18 times as large as q50
     /// columns. A build creates missing columns automatically.
     #[arg(long, value_name = "FORMAT,…", value_delimiter = ',')]
-    columns: Vec<Format>,
+    pub(super) columns: Vec<NamedFormat>,
     /// Also keep the source's files, which a spec with a `model` needs. The source's own splits and boxes are ignored: use --split 20/80.
     #[arg(long)]
     originals: bool,
@@ -72,7 +73,7 @@ enum OnBad {
     Refuse,
 }
 
-pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
+pub(super) fn run(arguments: Args, columns: Vec<Format>) -> anyhow::Result<()> {
     let options = Options {
         size: arguments.size,
         grey: (arguments.grey || arguments.colour).then_some(arguments.grey),
@@ -80,7 +81,7 @@ pub(super) fn run(arguments: Args) -> anyhow::Result<()> {
         seed: arguments.seed,
         limit: arguments.limit,
         originals: arguments.originals,
-        columns: arguments.columns,
+        columns,
         refuse_bad: arguments.on_bad == OnBad::Refuse,
         ..arguments.source.options(arguments.name.unwrap_or_default())
     };

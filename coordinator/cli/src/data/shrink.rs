@@ -4,6 +4,7 @@ use super::progress::Display;
 use crate::space::{self, Delete};
 use anyhow::ensure;
 use imgcalc_client::target::Target;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::space::{Needs, Shrink, What};
 use imgcalc_data::{Base, columns};
 use imgcalc_program::note;
@@ -17,7 +18,7 @@ pub(super) struct PixelsArgs {
     dataset: DatasetArgs,
     /// The formats that stay, separated by commas [default: all that `imgcalc data columns` has stored].
     #[arg(long, value_name = "FORMAT", value_delimiter = ',')]
-    keep: Vec<Format>,
+    keep: Vec<NamedFormat>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -26,7 +27,7 @@ pub(crate) struct ColumnsArgs {
     dataset: DatasetArgs,
     /// The formats to remove, separated by commas.
     #[arg(long, required = true, value_delimiter = ',')]
-    format: Vec<Format>,
+    format: Vec<NamedFormat>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -50,7 +51,7 @@ pub(super) async fn drop_pixels(arguments: PixelsArgs, target: &Target) -> anyho
         let base = Base::open_existing(&dataset.base)?;
         dataset.run(
             &base,
-            &Shrink::without_pixels(&base, &dataset.name, &keep)?,
+            &Shrink::without_pixels(&base, &dataset.name, &dataset.formats(&base, &keep)?)?,
             needs.as_ref(),
         )
     })
@@ -63,13 +64,20 @@ pub(crate) async fn remove_columns(arguments: ColumnsArgs, target: &Target) -> a
         let base = Base::open_existing(&dataset.base)?;
         dataset.run(
             &base,
-            &Shrink::without_formats(&base, &dataset.name, &format)?,
+            &Shrink::without_formats(&base, &dataset.name, &dataset.formats(&base, &format)?)?,
             needs.as_ref(),
         )
     })
 }
 
 impl DatasetArgs {
+    fn formats(&self, base: &Base, named: &[NamedFormat]) -> anyhow::Result<Vec<Format>> {
+        named
+            .iter()
+            .map(|one| Ok(one.stored(base, &self.name)?))
+            .collect()
+    }
+
     fn run(&self, base: &Base, shrink: &Shrink, needs: Option<&Needs>) -> anyhow::Result<()> {
         let name = &self.name;
         let record = &shrink.after.record;

@@ -5,8 +5,9 @@ use super::sizes;
 use crate::output::{self, Output};
 use imgcalc_client::units;
 use imgcalc_data::Base;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::stats::{Diagonal, Selection, Stats};
-use imgcalc_shared::format::{Family, Format};
+use imgcalc_shared::format::Family;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -21,18 +22,19 @@ pub(super) struct Args {
     /// Show the size and coding of each anti-diagonal in the columns that are stored in this format, for
     /// example 1x1-b8-k8-q50; this decodes all of them.
     #[arg(long, conflicts_with = "family")]
-    columns: Option<Format>,
+    columns: Option<NamedFormat>,
     #[command(flatten)]
     output: Output,
 }
 
 pub(super) fn run(arguments: &Args) -> anyhow::Result<()> {
-    let selection = match (arguments.family, arguments.columns) {
-        (_, Some(columns)) => Selection::Diagonals(columns),
+    let base = Base::open_existing(&arguments.base)?;
+    let selection = match (arguments.family, &arguments.columns) {
+        (_, Some(columns)) => Selection::Diagonals(columns.stored(&base, &arguments.name)?),
         (Some(family), None) => Selection::Family(family),
         (None, None) => Selection::All,
     };
-    let base = Base::open_existing(&arguments.base)?;
+
     let stats = imgcalc_data::stats(&base, &arguments.name, selection, &Display::new())?;
     arguments.output.print(&stats, text)
 }

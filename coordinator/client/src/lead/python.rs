@@ -21,9 +21,7 @@ pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
             "\ncodebook = imgcalc.Codebook(\"{package}.codebook\")  # from `imgcalc deploy`; it also resizes\n"
         );
         write.push("Path(target).write_bytes(codebook.encode(np.asarray(image)))".into());
-        read.push(
-            "image = Image.fromarray(imgcalc.decode_image(codebook.expand(Path(file).read_bytes())))".into(),
-        );
+        read.push("image = Image.fromarray(codebook.decode_image(Path(file).read_bytes()))".into());
     }
     if model.whole.is_some() || storage.format().is_none() && storage.input().area_share(model.size) < 1.0 {
         read.extend(resized(model.reading(), model.size));

@@ -7,7 +7,7 @@
 //! ```
 
 use crate::design::Series;
-use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size, Table};
+use imgcalc_shared::format::{BlockShape, Family, Format, Positions, Quantisation, Sampling, Size, Table};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{ModelAnswer, Probed, Storage};
 use serde::{Deserialize, Serialize};
@@ -116,21 +116,23 @@ impl ModelSetup {
         }
     }
 
-    /// The formats to screen with this table.
-    pub fn formats(&self, keep: u16, table: Table) -> Vec<Format> {
-        let format = |factor: u16| {
-            self.family()
-                .format(
-                    keep,
-                    Quantisation {
-                        dead_zone: DEAD_ZONE,
-                        table,
-                        ..factor.into()
-                    },
-                )
-                .ok()
-        };
-        FACTORS.into_iter().filter_map(format).collect()
+    /// Photographs often do better in blocks of half the side.
+    pub fn halved(&self) -> Option<Family> {
+        (self.block == 16).then(|| Family {
+            block: 8,
+            ..self.family()
+        })
+    }
+
+    /// The formats to screen with each variant of this table.
+    pub fn with_table(&self, table: Table) -> Vec<Vec<Format>> {
+        let variants = table.variants();
+        let halved = self.halved().map(|family| formats(family, variants[0]));
+        variants
+            .into_iter()
+            .map(|table| formats(self.family(), table))
+            .chain(halved)
+            .collect()
     }
 
     /// The images in a task that runs the model this often on each. A task takes seconds, or minutes for a large model on a CPU.
@@ -149,7 +151,23 @@ impl ModelSetup {
     }
 }
 
-/// The table whose steps are inverse to the model's sensitivity, so that every frequency does the same harm.
+fn formats(family: Family, table: Table) -> Vec<Format> {
+    let format = |factor: u16| {
+        family
+            .format(
+                family.block,
+                Quantisation {
+                    dead_zone: DEAD_ZONE,
+                    table,
+                    ..factor.into()
+                },
+            )
+            .ok()
+    };
+    FACTORS.into_iter().filter_map(format).collect()
+}
+
+/// The table whose steps are inverse to the model's sensitivity, so that every frequency and region does the same harm.
 pub fn table_of(probes: &[&Probed]) -> Table {
     let channels = probes.first().map_or(0, |probed| probed.responses.len());
     let mut sums: Vec<[f64; Table::KNOTS]> = Vec::from_iter((0..channels).map(|channel| {
@@ -171,6 +189,9 @@ pub fn table_of(probes: &[&Probed]) -> Table {
         sums.iter()
             .map(|channel| channel.map(|sum| FINEST + libm::log2(largest / sum) / 2.0)),
     ))
+    .with_positions(Positions::following(std::array::from_fn(|region| {
+        probes.iter().map(|probed| probed.regions[region]).sum()
+    })))
 }
 
 impl ModelFindings {

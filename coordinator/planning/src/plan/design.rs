@@ -145,7 +145,13 @@ impl<'d, 'a> Designing<'d, 'a> {
             })) {
                 // A table may turn out flat, and two may be equal.
                 let is_new = |format: &Format| format.has_table() && !self.facts.tables.contains(format);
-                let new = Vec::from_iter(with_table(format, table, steps).into_iter().filter(is_new));
+                let new = Vec::from_iter(
+                    table
+                        .variants()
+                        .into_iter()
+                        .flat_map(|table| with_table(format, table, steps))
+                        .filter(is_new),
+                );
                 self.facts.tables.extend(new);
             }
         }

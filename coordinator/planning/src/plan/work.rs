@@ -64,8 +64,8 @@ impl Work {
         let mut work = Work::default();
         // The images of each step, the passes over them, and how many of those are AVIF of full size.
         for (images, passes, avif) in [
-            (PROBED_IMAGES.min(choice), 25.0, 0.0),
-            (SCREENED_IMAGES.min(choice), 90.0, 16.0),
+            (PROBED_IMAGES.min(choice), 50.0, 0.0),
+            (SCREENED_IMAGES.min(choice), 104.0, 16.0),
             (choice, 20.0, 6.0),
             (request.images.total(), 8.0, 2.5),
         ] {

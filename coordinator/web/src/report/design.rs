@@ -5,7 +5,7 @@ use super::scale::Scale;
 use super::text::{bytes, escape, number, percent, trimmed};
 use imgcalc_planning::design::{DesignFacts, Estimate, Series};
 use imgcalc_planning::explore::{Answer, Query};
-use imgcalc_shared::format::Format;
+use imgcalc_shared::format::{Format, Positions, Size};
 use imgcalc_shared::task::Storage;
 
 const HEIGHT: f64 = 400.0;
@@ -137,6 +137,25 @@ pub(super) fn by_bytes(
     chart(&legend, &plot.finish(), caption)
 }
 
+/// A sentence about the factors for positions, if there are any.
+fn positions(format: Format) -> String {
+    if !format.has_positions() {
+        return String::new();
+    }
+    let side = Positions::SIDE as u32;
+    let multipliers = format.quant().table.positions().multipliers(Size {
+        height: side,
+        width: side,
+    });
+    let rows = multipliers
+        .chunks(Positions::SIDE)
+        .map(|row| Vec::from_iter(row.iter().map(u8::to_string)).join(" "));
+    format!(
+        " All steps but the first are multiplied by a factor for the position in the image. Row by row from the top, these are {}.",
+        Vec::from_iter(rows).join(" / ")
+    )
+}
+
 /// The step of each channel by frequency; empty for a format without a table.
 pub(crate) fn table(format: Format) -> String {
     if !format.has_table() {
@@ -199,8 +218,9 @@ pub(crate) fn table(format: Format) -> String {
     }
     let caption = format!(
         "The table of <code>{}</code>. The lower a line is, the more precisely the net needs that colour at that level of detail. \
-         It is the same in every direction.",
-        escape(&format.to_string())
+         It is the same in every direction.{}",
+        escape(&format.to_string()),
+        positions(format)
     );
     chart(&legend, &plot.finish(), &caption)
 }

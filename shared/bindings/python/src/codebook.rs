@@ -2,11 +2,11 @@
 
 use crate::data_error;
 use crate::format::PyFormat;
-use crate::image::picture;
+use crate::image::{picture, pixels};
 use imgcalc_codec::Layout;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_shared::format::Size;
-use numpy::{PyReadonlyArray2, PyReadonlyArray3};
+use numpy::{PyArray3, PyReadonlyArray2, PyReadonlyArray3};
 use pyo3::prelude::*;
 
 /// What the writers and the readers of small files share.
@@ -37,6 +37,11 @@ impl PyCodebook {
     fn encode(&self, py: Python<'_>, image: PyReadonlyArray3<'_, u8>) -> PyResult<Vec<u8>> {
         let picture = picture(&image)?;
         py.detach(|| self.0.encode_fitted(picture)).map_err(data_error)
+    }
+
+    /// The pixels in a small file.
+    fn decode_image<'py>(&self, py: Python<'py>, file: &[u8]) -> PyResult<Bound<'py, PyArray3<u8>>> {
+        pixels(py, py.detach(|| self.0.picture(file)).map_err(data_error)?)
     }
 
     /// The self-contained file with the same values.

@@ -47,7 +47,7 @@ impl PyFormat {
         self.0.keeps().into()
     }
 
-    /// The factor of every coefficient in the square of a block: 3 × side × side.
+    /// The factor of every coefficient in the square of a block: 3 × side × side. The values of planes already include those for positions.
     fn factors(&self) -> Vec<Vec<Vec<u16>>> {
         let (family, quant, side) = (self.0.family(), self.0.quant(), self.0.side());
         let row = |channel: usize, i: u16| -> Vec<u16> {

@@ -139,7 +139,7 @@ pub fn encode_batch<'py>(
     Ok(PyBytes::new(py, &encoded.map_err(data_error)?))
 }
 
-fn pixels(py: Python<'_>, picture: Picture) -> PyResult<Bound<'_, PyArray3<u8>>> {
+pub(crate) fn pixels(py: Python<'_>, picture: Picture) -> PyResult<Bound<'_, PyArray3<u8>>> {
     let Size { height, width } = picture.size;
     let shape = [height as usize, width as usize, picture.channels.into()];
     PyArray1::from_vec(py, picture.samples).reshape(shape)

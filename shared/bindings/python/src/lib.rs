@@ -43,7 +43,7 @@ mod _imgcalc {
         decode, decode_image, encode, encode_batch, fit_image, is_encoded, read_image, values,
     };
     #[pymodule_export]
-    use super::loader::{PyBatch, PyEpoch, PySource, steps};
+    use super::loader::{PyBatch, PyEpoch, PySource, named_format, steps};
     #[pymodule_export]
     use super::location::{folder_url, location};
     #[pymodule_export]

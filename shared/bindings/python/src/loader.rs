@@ -1,6 +1,8 @@
 //! The native part of `imgcalc.Loader`. Nothing here holds the interpreter's lock while it reads, decodes or waits.
 
 use crate::data_error;
+use crate::format::PyFormat;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::loader::{Batch, Epoch, Loader, Objects, Pin, Settings, Share};
 use imgcalc_data::{Base, Cache, dataset};
 use imgcalc_shared::task::{Failure, FailureClass};
@@ -51,6 +53,19 @@ fn parsed<T: serde::de::DeserializeOwned>(json: &str) -> PyResult<T> {
 #[pyfunction]
 pub fn steps(share: &str) -> PyResult<u64> {
     Ok(parsed::<Share>(share)?.steps())
+}
+
+/// A format by its name, or by that of the build for which the dataset was stored in it.
+#[pyfunction]
+pub fn named_format(py: Python<'_>, base: &str, name: Option<&str>, text: &str) -> PyResult<PyFormat> {
+    let stored_for = |build: &str| {
+        let base = Base::open_existing(base)?;
+        dataset::format_for(&base, &dataset::find(&base, name)?, build)
+    };
+    match text.parse().map_err(data_error)? {
+        NamedFormat::Format(format) => Ok(PyFormat(format)),
+        NamedFormat::Build(build) => py.detach(|| stored_for(&build)).map(PyFormat).map_err(raised),
+    }
 }
 
 #[pymethods]
@@ -195,9 +210,15 @@ impl PyBatch {
         py.detach(|| self.0.render(out)).map_err(raised)
     }
 
+    /// Writes the pictures as 8-bit pixels.
+    fn render_bytes(&self, py: Python<'_>, mut out: PyReadwriteArray1<'_, u8>) -> PyResult<()> {
+        let out = out.as_slice_mut()?;
+        py.detach(|| self.0.render_bytes(out)).map_err(raised)
+    }
+
     /// Length of what `pack` writes.
-    fn packed_length(&self) -> PyResult<usize> {
-        self.0.packed_length().map_err(raised)
+    fn packed_length(&self, py: Python<'_>) -> PyResult<usize> {
+        py.detach(|| self.0.packed_length()).map_err(raised)
     }
 
     /// Writes the counts, the views and the entries of the images.

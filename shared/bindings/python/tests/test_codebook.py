@@ -21,3 +21,12 @@ def test_a_small_file_has_the_values_of_a_self_contained_one_and_needs_its_codeb
         imgcalc.decode(small)
     with pytest.raises(imgcalc.DataError, match="the codebook cannot be read"):
         imgcalc.Codebook(whole)
+
+
+def test_small_files_with_contexts_and_positions_give_their_pixels():
+    placed = FORMAT + "-p88888.84448.84048.84448.88888"
+    images = list(np.random.default_rng(0).integers(0, 256, (100, 96, 96, 3), np.uint8))
+    codebook = imgcalc.Codebook.fit(images[1:], placed, size=(96, 96))
+    small = codebook.encode(images[0])
+    assert codebook.expand(small) == imgcalc.encode(images[0], placed)
+    assert np.mean(codebook.decode_image(small) != imgcalc.decode_image(codebook.expand(small))) < 1e-3

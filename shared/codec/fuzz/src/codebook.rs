@@ -17,7 +17,7 @@ use twox_hash::XxHash3_64;
 /// More than the fields before the probabilities take.
 const HEAD_BYTES: usize = 80;
 /// Reading a codebook may take this much memory, whatever size its images have.
-const CODEBOOK_BYTES_MAX: usize = 4 << 20;
+const CODEBOOK_BYTES_MAX: usize = 16 << 20;
 /// Images with more values are not decoded.
 const VALUES_MAX: usize = 1 << 12;
 
@@ -81,7 +81,7 @@ fn values(codebook: &Codebook) -> usize {
     codebook.layout().values(codebook.format().keep())
 }
 
-fn small_file(codebook: &[u8], coded: &[u8]) -> Vec<u8> {
+pub fn small_file(codebook: &[u8], coded: &[u8]) -> Vec<u8> {
     let id: [u8; 8] = *codebook.last_chunk().expect("a checksum");
     let mut file = [&[0xf1, 0xc5, 1], &id[..2], coded].concat();
     file.extend((XxHash3_64::oneshot_with_seed(u64::from_le_bytes(id), &file) as u32).to_le_bytes());
@@ -108,11 +108,11 @@ fn inspect(codebook: &Codebook, file: &[u8]) {
     }
 }
 
-fn assert_round_trip(codebook: &Codebook, values: Vec<i16>) {
-    let file = codebook
-        .write(values.clone())
-        .expect("the number of values is right");
-    assert_eq!(codebook.read(&file), Ok(values));
+pub fn assert_round_trip(codebook: &Codebook, values: Vec<i16>) {
+    match codebook.write(values.clone()) {
+        Ok(file) => assert_eq!(codebook.read(&file), Ok(values)),
+        Err(error) => assert!(codebook.format().has_positions(), "{error}"),
+    }
 }
 
 /// Each valid codebook, with each fit.

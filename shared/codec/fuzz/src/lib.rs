@@ -16,6 +16,7 @@
 mod batch;
 mod codebook;
 mod column;
+mod contexts;
 mod image;
 mod input;
 mod manifest;
@@ -31,7 +32,12 @@ pub use target::{Target, named};
 use twox_hash::XxHash3_64;
 
 /// All targets.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 11] = [
+    Target {
+        name: "contexts",
+        check: contexts::check,
+        seeds: contexts::seeds,
+    },
     Target {
         name: "run",
         check: run::check,

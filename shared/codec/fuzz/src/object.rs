@@ -37,7 +37,7 @@ pub fn check(input: &[u8]) {
 }
 
 /// Corrects the checksums of an object, if its footer can be located.
-fn seal(object: &mut [u8], chunks: bool, footer: bool) {
+pub fn seal(object: &mut [u8], chunks: bool, footer: bool) {
     let number = |object: &[u8], at: usize| -> Option<u32> {
         object[at..].first_chunk().map(|&bytes| u32::from_le_bytes(bytes))
     };
@@ -48,7 +48,13 @@ fn seal(object: &mut [u8], chunks: bool, footer: bool) {
         return;
     };
     let mut at = 16;
-    for entry in (start + 32..)
+    let extension = match number(object, start + 16).map(|first| first as u16) {
+        Some(0) => 16,
+        Some(0xffff) => 40,
+        Some(0xfffe) => 65,
+        _ => 0,
+    };
+    for entry in (start + 32 + extension..)
         .step_by(12)
         .take_while(|entry| chunks && entry + 12 <= trailer)
     {
@@ -106,7 +112,8 @@ pub fn inspect(object: &[u8], write: bool) {
                 all.starts_with(&smaller),
                 "the values of a smaller keep must be a prefix"
             );
-            if write && all.len() <= VALUES_WRITTEN_MAX {
+            // A damaged value may overflow with its multiplier, and is then no multiple of it.
+            if write && !quant.has_positions() && all.len() <= VALUES_WRITTEN_MAX {
                 assert_round_trip(&Header { quant, ..header }, &footer, object);
             }
         }

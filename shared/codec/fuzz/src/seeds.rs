@@ -13,7 +13,7 @@ use imgcalc_shared::package::{First, InputMap, Package};
 use imgcalc_shared::task::TaskId;
 
 /// Reproducible pseudo-random numbers (Lehmer, 1951).
-fn numbers(count: usize) -> impl Iterator<Item = u32> {
+pub fn numbers(count: usize) -> impl Iterator<Item = u32> {
     let next = |state: &u64| Some(state * 48_271 % 0x7fff_ffff);
     std::iter::successors(Some(11), next)
         .map(|state| (state >> 8) as u32)
@@ -92,6 +92,7 @@ fn objects_of_pictures() -> Vec<(Header, Vec<u8>)> {
         ("4x4-b8-k15-q20", 3, 1),
         ("2x2-r-b16-k5-q1", 3, 3),
         ("1x1-b32-k2-q50", 1, 9),
+        ("1x1-b4-k3-q2-tgggggggg-pc8o88.84448.94048.8474a.08888", 1, 2),
         ("1x1-b6-square-k4.2.0-q9.20.9-g200-z30", 3, 2),
     ];
     let objects = formats.map(|(format, channels, images)| {

@@ -14,7 +14,7 @@ const CLASSES_FIRST: usize = 4;
 const FRAME_FACTOR: f64 = 1.1;
 
 /// Appends the values in the most suitable coding and returns the coding.
-pub(super) fn encode(values: &[i16], out: &mut Vec<u8>) -> Coding {
+pub(super) fn encode(values: &[i16], may_frame: bool, out: &mut Vec<u8>) -> Coding {
     if values.iter().all(|&value| value == 0) {
         return Coding::Zeros;
     }
@@ -33,7 +33,7 @@ pub(super) fn encode(values: &[i16], out: &mut Vec<u8>) -> Coding {
     };
     // Compressing all values takes time, so do it only if the sample looks promising.
     let scale = 8.0 * values.len() as f64 / sample.len() as f64;
-    if frame::trial_bytes(&sample) as f64 * scale * FRAME_FACTOR < least {
+    if may_frame && frame::trial_bytes(&sample) as f64 * scale * FRAME_FACTOR < least {
         let mut framed = Vec::new();
         frame::encode(values, &mut framed);
         if framed.len() as f64 * FRAME_FACTOR < coded.len() as f64 {

@@ -27,10 +27,10 @@ pub(super) fn put(mut number: u32, out: &mut Vec<u8>) {
 }
 
 /// Maps 0, −1, 1, −2 … to 0, 1, 2, 3 …
-pub(super) fn zigzag(value: i16) -> u16 {
+pub(crate) fn zigzag(value: i16) -> u16 {
     ((value << 1) ^ (value >> 15)) as u16
 }
 
-pub(super) fn unzigzag(number: u16) -> i16 {
+pub(crate) fn unzigzag(number: u16) -> i16 {
     (number >> 1) as i16 ^ -((number & 1) as i16)
 }

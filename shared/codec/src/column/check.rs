@@ -1,6 +1,6 @@
 //! Finds all faults in an object. A normal read, by contrast, stops at the first one.
 
-use super::{ColumnError, Footer, check_head};
+use super::{CodedImages, ColumnError, Footer, check_head};
 use crate::coding::{CodingError, PIECE_VALUES, RunDecoder, Workspace};
 use crate::sealed::{BadBytes, checksum};
 
@@ -12,7 +12,7 @@ impl Footer {
     /// in prefix order. The list is empty if the object is intact.
     pub fn faults(&self, object: &[u8]) -> Vec<ColumnError> {
         let mut faults = Vec::new();
-        faults.extend(check_head(object, self.header.quant).err().map(ColumnError::from));
+        faults.extend(check_head(object, self).err().map(ColumnError::from));
         let mut workspace = Workspace::default();
         let mut values = vec![0; AT_ONCE];
         let runs = self.layout.runs(self.header.keep);
@@ -26,6 +26,9 @@ impl Footer {
                 if checksum(bytes) != chunk.checksum {
                     return Err(BadBytes::Checksum.into());
                 }
+                if self.has_contexts {
+                    return Ok(());
+                }
                 let mut decoder = RunDecoder::open(bytes, self.layout.shape(), chunk.values, &mut workspace)?;
                 let mut left = chunk.values;
                 while left > 0 {
@@ -37,6 +40,13 @@ impl Footer {
             };
             let fault = decode().err();
             faults.extend(fault.map(|fault| ColumnError::of_chunk(diagonal, channel, fault)));
+        }
+        if self.has_contexts && faults.is_empty() {
+            faults.extend(
+                CodedImages::open(self, object, self.header.keep, self.header.quant)
+                    .and_then(|images| images.check(object))
+                    .err(),
+            );
         }
         faults
     }

@@ -9,10 +9,13 @@ pub use sparse::SparseDecoding;
 
 use super::{ColumnError, Footer, check_head};
 use crate::coding::{Coding, CodingError, RunDecoder, Shape, Workspace};
+use crate::contexts::Decoder;
+use crate::multipliers::Multipliers;
 use crate::sealed::{BadBytes, checksum};
 use crate::{CodecError, Places, Quantiser};
 use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
+use std::rc::Rc;
 
 /// Default limit on the number of values in the buffers (64 MiB).
 const VALUES_MAX: usize = 1 << 25;
@@ -27,6 +30,7 @@ pub struct Decoding {
     batch: Vec<i16>,
     /// Values of a few images, gathered in one place.
     gathered: Vec<i16>,
+    contexts: Decoder,
 }
 
 /// Facts about one chunk, as shown by `imgcalc data stats`.
@@ -55,6 +59,7 @@ impl Decoding {
             workspaces: Vec::new(),
             batch: Vec::new(),
             gathered: Vec::new(),
+            contexts: Decoder::default(),
         }
     }
 }
@@ -80,12 +85,24 @@ impl Footer {
         out: &mut [i16],
         buffers: &mut Decoding,
     ) -> Result<(), ColumnError> {
-        let quantiser = self.quantiser(keep, quant.into())?;
+        let quant = quant.into();
+        let quantiser = self.quantiser(keep, quant)?;
         let chunks = self.verified(prefix, keep)?;
         let expected = self.layout.values(keep) * self.header.images as usize;
         if out.len() != expected {
             let found = out.len();
             return Err(CodecError::Count { expected, found }.into());
+        }
+        if self.has_contexts {
+            let mut image = 0;
+            return self.each_image(prefix, keep, quant, 0..self.header.images, buffers, |runs| {
+                let mut start = 0;
+                for (run, chunk) in runs.iter().zip(&chunks) {
+                    out[start + image * run.len()..][..run.len()].copy_from_slice(run);
+                    start += chunk.values;
+                }
+                image += 1;
+            });
         }
         let mut rest = out;
         for chunk in chunks {
@@ -94,7 +111,7 @@ impl Footer {
             chunk.decode(
                 self.layout.shape(),
                 chunk_values,
-                quantiser,
+                &quantiser,
                 &mut buffers.workspaces,
             )?;
         }
@@ -110,12 +127,13 @@ impl Footer {
         keep: u16,
         quant: impl Into<Quantisation>,
     ) -> Result<Vec<i16>, ColumnError> {
-        let quantiser = self.quantiser(keep, quant.into())?;
+        let quant = quant.into();
+        self.quantiser(keep, quant)?;
         let image_values = self.layout.values(keep.min(self.header.keep));
         let mut values = vec![0; image_values * self.header.images as usize];
         let mut images = values.chunks_exact_mut(image_values.max(1));
         let all = 0..self.header.images;
-        self.each_image(prefix, keep, quantiser, all, &mut Decoding::default(), |runs| {
+        self.each_image(prefix, keep, quant, all, &mut Decoding::default(), |runs| {
             if let Some(image) = images.next() {
                 let mut at = 0;
                 for run in runs {
@@ -156,7 +174,8 @@ impl Footer {
         out: &mut [i16],
         buffers: &mut Decoding,
     ) -> Result<(), ColumnError> {
-        let quantiser = self.quantiser(keep, quant.into())?;
+        let quant = quant.into();
+        self.quantiser(keep, quant)?;
         let (end, stored) = (images.end, self.header.images);
         if end > stored {
             return Err(ColumnError::Range { end, images: stored });
@@ -168,7 +187,7 @@ impl Footer {
         }
         let places = Places::new(self.layout, keep);
         let mut planes = out.chunks_exact_mut(image_values);
-        self.each_image(prefix, keep, quantiser, images, buffers, |runs| {
+        self.each_image(prefix, keep, quant, images, buffers, |runs| {
             if let Some(planes) = planes.next() {
                 places.fill(runs, planes);
             }
@@ -179,7 +198,11 @@ impl Footer {
     pub fn chunk_facts(&self, object: &[u8]) -> Result<Vec<ChunkFacts>, ColumnError> {
         let chunks = self.verified(object, self.header.keep)?;
         let facts = chunks.iter().zip(&self.chunks).map(|(chunk, entry)| {
-            let (coding, differences) = Coding::of(chunk.bytes).map_err(|error| chunk.damaged(error))?;
+            let (coding, differences) = if self.has_contexts {
+                (Coding::Contexts, false)
+            } else {
+                Coding::of(chunk.bytes).map_err(|error| chunk.damaged(error))?
+            };
             Ok(ChunkFacts {
                 diagonal: chunk.diagonal,
                 channel: chunk.channel,
@@ -193,7 +216,11 @@ impl Footer {
     }
 
     /// Returns the chunks for a keep after verifying their checksums.
-    fn verified<'p>(&self, prefix: &'p [u8], keep: u16) -> Result<Vec<VerifiedChunk<'p>>, ColumnError> {
+    pub(super) fn verified<'p>(
+        &self,
+        prefix: &'p [u8],
+        keep: u16,
+    ) -> Result<Vec<VerifiedChunk<'p>>, ColumnError> {
         let expected = self.prefix(keep)?.end;
         if (prefix.len() as u64) < expected {
             return Err(ColumnError::Prefix {
@@ -201,7 +228,8 @@ impl Footer {
                 found: prefix.len() as u64,
             });
         }
-        check_head(prefix, self.header.quant)?;
+        check_head(prefix, self)?;
+        let multipliers = Rc::new(Multipliers::new(self.layout, self.header.quant));
         let chunks = self
             .layout
             .runs(keep)
@@ -214,6 +242,11 @@ impl Footer {
                     bytes: &prefix[chunk.bytes.start as usize..chunk.bytes.end as usize],
                     values: chunk.values,
                     run_values: self.layout.run_values(diagonal),
+                    multipliers: if diagonal > 0 {
+                        multipliers.clone()
+                    } else {
+                        Rc::default()
+                    },
                 };
                 match checksum(verified.bytes) == chunk.checksum {
                     true => Ok(verified),
@@ -224,7 +257,7 @@ impl Footer {
     }
 
     /// What still has to be done to the stored values. Fails if they do not contain those of this keep and factor.
-    fn quantiser(&self, keep: u16, quant: Quantisation) -> Result<Quantiser, ColumnError> {
+    pub(super) fn quantiser(&self, keep: u16, quant: Quantisation) -> Result<Quantiser, ColumnError> {
         let (wanted, stored) = (self.layout.format(keep, quant)?, self.header.quant);
         let requested = wanted.quant();
         let rest = stored
@@ -233,18 +266,19 @@ impl Footer {
         let mut keeps = wanted.keeps().into_iter().zip(stored.keeps(self.header.keep));
         match keeps.find(|(requested, stored)| requested > stored) {
             Some((requested, stored)) => Err(ColumnError::Keep { requested, stored }),
-            None => Ok(Quantiser::new(self.layout, rest)),
+            None => Ok(Quantiser::new(self.layout, keep, rest)),
         }
     }
 }
 
-struct VerifiedChunk<'p> {
+pub(super) struct VerifiedChunk<'p> {
     diagonal: u16,
     channel: u16,
     bytes: &'p [u8],
     values: usize,
     /// Number of values per image.
     run_values: usize,
+    multipliers: Rc<Multipliers>,
 }
 
 impl VerifiedChunk<'_> {
@@ -253,7 +287,7 @@ impl VerifiedChunk<'_> {
         &self,
         shape: Shape,
         out: &mut [i16],
-        quantiser: Quantiser,
+        quantiser: &Quantiser,
         workspaces: &mut Vec<Workspace>,
     ) -> Result<(), ColumnError> {
         if workspaces.is_empty() {
@@ -269,8 +303,14 @@ impl VerifiedChunk<'_> {
             }
         });
         decoded.map_err(|error| self.damaged(error))?;
-        quantiser.apply(self.diagonal, self.channel, out);
+        self.finish(quantiser, out);
         Ok(())
+    }
+
+    /// Turns what is stored for whole images into the values that are asked for.
+    fn finish(&self, quantiser: &Quantiser, values: &mut [i16]) {
+        self.multipliers.restore(self.diagonal, values);
+        quantiser.apply(self.diagonal, self.channel, values);
     }
 
     fn damaged(&self, fault: impl Into<CodingError>) -> ColumnError {

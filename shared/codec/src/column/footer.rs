@@ -11,6 +11,8 @@ use std::ops::Range;
 pub struct Footer {
     pub(super) header: Header,
     pub(super) layout: Layout,
+    /// Whether the images are coded with contexts, and not as runs.
+    pub(super) has_contexts: bool,
     /// In prefix order.
     pub(super) chunks: Vec<Chunk>,
 }
@@ -45,7 +47,7 @@ impl Footer {
             return Err(BadBytes::Checksum.into());
         }
         let footer = Footer::parse(Fields(footer), object_length)?;
-        check_head(magic, footer.header.quant)?;
+        check_head(magic, &footer)?;
         Ok(footer)
     }
 
@@ -85,7 +87,12 @@ impl Footer {
             images: fields.u32()?,
         };
         header.checked_layout()?;
-        let count = fields.u32()? as usize;
+        let count = usize::from(fields.u16()?);
+        let has_contexts = match fields.u16()? {
+            0 => false,
+            1 => true,
+            _ => return Err(ColumnError::Footer("its coder is unknown")),
+        };
         let expected = usize::from(header.keep) * usize::from(header.channels);
         if count != expected || fields.0.len() != count * ENTRY_BYTES {
             return Err(ColumnError::Footer(
@@ -98,7 +105,7 @@ impl Footer {
             let (bytes, checksum) = (fields.u32()?, fields.u64()?);
             // The header has been checked, so all chunks together have at most 2³⁰ values.
             let values = layout.run_values(diagonal) * header.images as usize;
-            if bytes as usize > coding::run_bytes_max(values) {
+            if !has_contexts && bytes as usize > coding::run_bytes_max(values) {
                 return Err(ColumnError::Footer(
                     "a chunk has more bytes than its values could possibly need",
                 ));
@@ -117,6 +124,7 @@ impl Footer {
         Ok(Footer {
             header,
             layout,
+            has_contexts,
             chunks,
         })
     }

@@ -9,9 +9,9 @@
 //!                   for each coefficient (i, j) of d, i ascending
 //!                     for each block, row-major
 //! footer    layout (codec::Layout)                  16
-//!           quantisation (module quantiser), u16 keep   4 or 20
+//!           quantisation (module quantiser), u16 keep   4 to 69
 //!           u32 first image, u32 images              8
-//!           u32 chunks                               4
+//!           u16 chunks, u16 coder                    4
 //!           for each chunk, in the order above      12
 //!             u32 bytes, u64 xxh3-64 of the bytes
 //! trailer   u32 footer length in bytes               4
@@ -20,26 +20,30 @@
 //! ```
 //!
 //! The prefix for a keep extends from offset 0 to the end of its last chunk; there are no gaps between chunks.
-//! Within a chunk, the values of an image are contiguous and in storage order.
+//! Within a chunk, the values of an image are contiguous and in storage order. With coder 1, the chunks hold what the module `coded` describes.
 
-use super::{ColumnError, Header, MAGIC};
+use super::{ColumnError, Header, coded, magic};
 use crate::coding;
+use crate::multipliers::Multipliers;
 use crate::sealed::checksum;
-use crate::{CodecError, Quantiser, quantiser};
+use crate::{CodecError, Layout, Quantiser, quantiser};
 use imgcalc_shared::format::Quantisation;
+
+/// Number of images on which the two coders are compared.
+const COMPARED: usize = 32;
 
 /// Creates the object for these images. Each image is given as its values in storage order, for the header's
 /// keep or a larger one, already divided by the header's factor.
 pub fn write(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_runs(header, images, Quantisation::NONE)
+    write_object(header, images, Quantisation::NONE)
 }
 
 /// Like [`write()`], but takes undivided coefficients and divides them by the header's factor.
 pub fn write_coefficients(header: &Header, images: &[Vec<i16>]) -> Result<Vec<u8>, ColumnError> {
-    write_runs(header, images, header.quant)
+    write_object(header, images, header.quant)
 }
 
-fn write_runs(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Result<Vec<u8>, ColumnError> {
+fn write_object(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Result<Vec<u8>, ColumnError> {
     let layout = header.checked_layout()?;
     if images.len() != header.images as usize {
         return Err(ColumnError::Given {
@@ -52,35 +56,70 @@ fn write_runs(header: &Header, images: &[Vec<i16>], quant: Quantisation) -> Resu
         let found = image.len();
         return Err(CodecError::Count { expected, found }.into());
     }
-    let mut object = MAGIC.holding(header.quant);
+    let quantiser = Quantiser::new(layout, header.keep, quant);
+    let multipliers = Multipliers::new(layout, header.quant);
+    let stored = |image: usize| {
+        let mut values = images[image][..expected].to_vec();
+        quantiser.apply_to_image(&mut values);
+        multipliers.remove(0, &mut values).map(|()| values)
+    };
+    let as_runs = |images: &[Vec<i16>]| runs(layout, header.keep, images, &quantiser, &multipliers);
+    let mut with_contexts = coded::write(header, layout, stored)?;
+    if let Some((chunks, bits)) = &with_contexts {
+        // Runs win on repeated patterns, as in drawings, and on images with hardly any values.
+        let compared = &images[..images.len().min(COMPARED)];
+        let run_bytes = as_runs(compared)?.concat().len();
+        let shared = chunks.iter().map(Vec::len).sum::<usize>() - bits.iter().sum::<usize>() / 8;
+        let own = bits[..compared.len()].iter().sum::<usize>() / 8 + shared * compared.len() / images.len();
+        with_contexts.take_if(|_| run_bytes <= own);
+    }
+    let has_contexts = with_contexts.is_some();
+    let mut object = magic(header.quant, has_contexts);
     let mut table = Vec::new();
-    for (diagonal, channel) in layout.runs(header.keep) {
-        let (start, length) = (layout.run_start(diagonal, channel), layout.run_values(diagonal));
-        let mut values: Vec<i16> = images
-            .iter()
-            .flat_map(|image| &image[start..start + length])
-            .copied()
-            .collect();
-        Quantiser::new(layout, quant).apply(diagonal, channel, &mut values);
-        let chunk = coding::encode(&values, layout.shape()).map_err(ColumnError::Run)?;
+    for chunk in with_contexts.map_or_else(|| as_runs(images), |(chunks, _)| Ok(chunks))? {
         // Cannot overflow: a run has at most 2²⁸ values, and the coding adds less than 1 % to incompressible data.
         table.extend((chunk.len() as u32).to_le_bytes());
         table.extend(checksum(&chunk).to_le_bytes());
         object.extend(chunk);
     }
 
-    let chunks = u32::from(header.keep) * u32::from(header.channels);
+    let chunks = header.keep * header.channels;
     let mut footer = layout.to_bytes().to_vec();
     footer.extend(quantiser::to_bytes(header.quant));
     footer.extend(header.keep.to_le_bytes());
     footer.extend(header.first_image.to_le_bytes());
     footer.extend(header.images.to_le_bytes());
     footer.extend(chunks.to_le_bytes());
+    footer.extend(u16::from(has_contexts).to_le_bytes());
     footer.extend(table);
 
     object.extend_from_slice(&footer);
     object.extend((footer.len() as u32).to_le_bytes());
     object.extend(checksum(&footer).to_le_bytes());
-    object.extend(MAGIC.holding(header.quant));
+    object.extend(magic(header.quant, has_contexts));
     Ok(object)
+}
+
+fn runs(
+    layout: Layout,
+    keep: u16,
+    images: &[Vec<i16>],
+    quantiser: &Quantiser,
+    multipliers: &Multipliers,
+) -> Result<Vec<Vec<u8>>, ColumnError> {
+    let run = |(ring, channel)| {
+        let start = layout.run_start(ring, channel);
+        let mut values = Vec::from_iter(
+            images
+                .iter()
+                .map(|image| &image[start..][..layout.run_values(ring)]),
+        )
+        .concat();
+        quantiser.apply(ring, channel, &mut values);
+        if ring > 0 {
+            multipliers.remove(ring, &mut values)?;
+        }
+        coding::encode(&values, layout.shape()).map_err(ColumnError::Run)
+    };
+    layout.runs(keep).map(run).collect()
 }

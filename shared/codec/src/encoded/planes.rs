@@ -2,6 +2,7 @@
 
 use super::{EncodedError, Head};
 use crate::coding::{RunDecoder, Shape, Workspace};
+use crate::multipliers::Multipliers;
 use crate::{Layout, Places};
 use imgcalc_shared::format::{Format, Size};
 
@@ -47,6 +48,7 @@ impl PlanesDecoder {
         self.values.resize(image_values, 0);
         decoder.read(&mut self.values)?;
         decoder.finish()?;
+        Multipliers::new(layout, format.quant()).restore(0, &mut self.values);
         if !matches!(&self.places, Some((last_layout, last_keep, _)) if (*last_layout, *last_keep) == (layout, keep))
         {
             self.places = Some((layout, keep, Places::new(layout, keep)));

@@ -2,16 +2,20 @@
 
 use crate::Layout;
 use crate::planes::Planes;
+use crate::row::{LANES, Row};
 use multiversion::multiversion;
 use std::f64::consts::PI;
+
+/// Number of cells that are computed at a time, in [`LANES`] blocks. Their sums fit in the vector registers.
+const CELLS: usize = 4;
 
 /// Transform for one family.
 pub(crate) struct Direct {
     pub(super) layout: Layout,
-    /// Weight of each row of pixels in each row of cells, indexed by pixel and then by cell.
-    vertical: Vec<f64>,
+    /// Weight of each row of pixels in each row of cells, indexed by group of cells and then by pixel.
+    vertical: Vec<[f64; CELLS]>,
     /// The same for columns.
-    horizontal: Vec<f64>,
+    horizontal: Vec<[f64; CELLS]>,
 }
 
 impl Direct {
@@ -24,11 +28,15 @@ impl Direct {
             let steps = (2 * pixel + 1) * usize::from(frequency) % (4 * side);
             scale * (PI * steps as f64 / (2 * side) as f64).cos()
         };
-        let (vertical, horizontal) = (0..side * side)
+        let (vertical, horizontal) = (0..side.div_ceil(CELLS) * side)
             .map(|at| {
-                let (pixel, cell) = (at / side, (at % side) as u16);
-                let (i, j) = family.frequencies((cell, cell));
-                (weight(pixel, i), weight(pixel, j))
+                let cells: [u16; CELLS] =
+                    std::array::from_fn(|nth| (at / side * CELLS + nth).min(side - 1) as u16);
+                let frequencies = cells.map(|cell| family.frequencies((cell, cell)));
+                (
+                    frequencies.map(|(i, _)| weight(at % side, i)),
+                    frequencies.map(|(_, j)| weight(at % side, j)),
+                )
             })
             .unzip();
         Direct {
@@ -39,34 +47,67 @@ impl Direct {
     }
 
     /// See [`super::Forward::coefficients`].
-    pub(super) fn fill<T>(&self, planes: &Planes, keep: u16, values: &mut [T], finish: impl Fn(f64) -> T) {
-        let (layout, family) = (self.layout, self.layout.family());
-        let (side, cells) = (usize::from(family.block), keep.min(family.block));
-        let (across, blocks) = (layout.grid().width as usize, layout.blocks());
-        let (mut row, mut coefficients) = (vec![0.0; side * across], vec![0.0; usize::from(cells)]);
+    pub(super) fn fill<T: Copy + Default>(
+        &self,
+        planes: &Planes,
+        keep: u16,
+        values: &mut [T],
+        finish: impl Fn(f64) -> T,
+    ) {
+        let layout = self.layout;
+        let family = layout.family();
+        let side = usize::from(family.block);
+        let across = layout.grid().width as usize;
+        let cells = keep.min(family.block);
+        let mut finished = vec![[T::default(); LANES]; side];
+        // Row × column of the pixels, and then column of pixels × row of cells.
+        let mut pixels = vec![[0.0; LANES]; side * side];
+        let mut half = vec![[0.0; LANES]; side * side];
         for (channel, plane) in (0u16..).zip(planes.channels()) {
-            for i in 0..cells {
-                // Rings grow with j, so the kept cells of a row come first.
-                let rings = (0..cells)
-                    .map(|j| family.ring_of((i, j)))
-                    .take_while(|&(ring, _)| ring < keep);
-                let starts: Vec<usize> = rings
-                    .map(|(ring, nth)| layout.run_start(ring, channel) + usize::from(nth) * blocks)
-                    .collect();
-                if starts.is_empty() {
-                    break;
+            // Rings grow with j, so the kept cells of a row come first.
+            let starts_of =
+                |i: u16| {
+                    let rings = (0..cells)
+                        .map(|j| family.ring_of((i, j)))
+                        .take_while(|&(ring, _)| ring < keep);
+                    Vec::from_iter(rings.map(|(ring, nth)| {
+                        layout.run_start(ring, channel) + usize::from(nth) * layout.blocks()
+                    }))
+                };
+            let starts = Vec::from_iter((0..cells).map(starts_of).take_while(|starts| !starts.is_empty()));
+            for first in (0..layout.blocks()).step_by(LANES) {
+                let count = LANES.min(layout.blocks() - first);
+                let corners: [usize; LANES] = std::array::from_fn(|lane| {
+                    let block = first + lane.min(count - 1);
+                    (block / across * across * side + block % across) * side
+                });
+                for (row, pixels) in pixels.chunks_exact_mut(side).enumerate() {
+                    let rows = corners.map(|corner| &plane[corner + row * side * across..][..side]);
+                    for (column, pixel) in pixels.iter_mut().enumerate() {
+                        *pixel = std::array::from_fn(|lane| rows[lane][column]);
+                    }
                 }
-                let weights: Vec<f64> = self.vertical[usize::from(i)..]
-                    .iter()
-                    .step_by(side)
-                    .copied()
-                    .collect();
-                for (u, strip) in plane.chunks_exact(side * side * across).enumerate() {
-                    weighted_sum(strip, &weights, &mut row);
-                    for (v, pixels) in row.chunks_exact(side).enumerate() {
-                        weighted_sum(&self.horizontal, pixels, &mut coefficients[..starts.len()]);
-                        for (start, &coefficient) in starts.iter().zip(&coefficients) {
-                            values[start + u * across + v] = finish(coefficient);
+                for (column, out) in half.chunks_exact_mut(side).enumerate() {
+                    products(
+                        &pixels[column..],
+                        &self.vertical,
+                        &mut out[..starts.len()],
+                        side,
+                        |sum| sum,
+                    );
+                }
+                for (i, starts) in starts.iter().enumerate() {
+                    products(
+                        &half[i..],
+                        &self.horizontal,
+                        &mut finished[..starts.len()],
+                        side,
+                        &finish,
+                    );
+                    for (start, finished) in starts.iter().zip(&finished) {
+                        match values[start + first..][..count].as_mut_array() {
+                            Some(whole) => *whole = *finished,
+                            None => values[start + first..][..count].copy_from_slice(&finished[..count]),
                         }
                     }
                 }
@@ -75,14 +116,30 @@ impl Direct {
     }
 }
 
-/// Sums the rows of a matrix, which has one row per weight, in as many columns as `sums` has. The order of the
-/// additions is the same at any vector width.
+/// Transforms every `side`th of the samples to as many cells as `out` has. The order of the additions is the same at any vector width.
 #[multiversion(targets("x86_64+avx2"))]
-fn weighted_sum(matrix: &[f64], weights: &[f64], sums: &mut [f64]) {
-    sums.fill(0.0);
-    for (row, weight) in matrix.chunks_exact(matrix.len() / weights.len()).zip(weights) {
-        for (sum, value) in sums.iter_mut().zip(row) {
-            *sum += weight * value;
+fn products<T, F: Fn(f64) -> T>(
+    samples: &[[f64; LANES]],
+    weights: &[[f64; CELLS]],
+    out: &mut [[T; LANES]],
+    side: usize,
+    finish: F,
+) {
+    for (out, weights) in out.chunks_mut(CELLS).zip(weights.chunks_exact(side)) {
+        let mut sums = [Row::default(); CELLS];
+        for (pixel, weights) in weights.iter().enumerate() {
+            let sample = Row(samples[pixel * side]);
+            sums = [
+                sums[0] + sample * weights[0],
+                sums[1] + sample * weights[1],
+                sums[2] + sample * weights[2],
+                sums[3] + sample * weights[3],
+            ];
+        }
+        for (out, sums) in out.iter_mut().zip(sums) {
+            out.iter_mut()
+                .zip(sums.0)
+                .for_each(|(out, sum)| *out = finish(sum));
         }
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct Piece {
 #[derive(Debug, Default)]
 pub(super) struct Axis<const N: usize> {
     /// What the map was last made for.
-    made_for: Option<(Span, usize, usize)>,
+    made_for: Option<(Span, [usize; 4], f32)>,
     pieces: Vec<Piece>,
     /// The pieces of each block or tile.
     ranges: Vec<Range<usize>>,
@@ -37,11 +37,13 @@ impl<const N: usize> Axis<N> {
         side: usize,
         by_block: bool,
     ) {
-        if self.made_for.replace((span, blocks, pixels)) == Some((span, blocks, pixels)) {
+        let wanted = (span, [blocks, pixels, side, waves.len()], waves[0]);
+        if self.made_for.replace(wanted) == Some(wanted) {
             return;
         }
         self.pieces.clear();
         self.weights.clear();
+        let block_pixels = (waves.len() / side) as u32;
         let scale = span.length as f32 / pixels as f32;
         let (reach, mut first_of_tile) = (scale.max(1.0), 0);
         for pixel in 0..pixels {
@@ -63,7 +65,7 @@ impl<const N: usize> Axis<N> {
             let sum: f32 = taps.clone().map(weight).sum();
             for tap in taps {
                 let (weight, source) = (weight(tap) / sum, (tap + span.start) as u32);
-                let (block, within) = ((source / side as u32) as usize, (source % side as u32) as usize);
+                let (block, within) = ((source / block_pixels) as usize, (source % block_pixels) as usize);
                 if weight == 0.0 || block >= blocks {
                     continue;
                 }

@@ -58,6 +58,22 @@ impl Entries {
         self.parts.resize(images * runs, 0..0);
     }
 
+    /// Replaces all entries with what `append` adds for each image.
+    pub(crate) fn refill<E>(
+        &mut self,
+        images: usize,
+        mut append: impl FnMut(usize, &mut Vec<u32>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.reset(images, 1);
+        self.entries.clear();
+        for image in 0..images {
+            append(image, &mut self.entries)?;
+            self.parts[image] = self.length..self.entries.len();
+            self.length = self.entries.len();
+        }
+        Ok(())
+    }
+
     /// Sorts the lists of a run into images, and uses the lists up. The values of each image have these positions.
     pub(crate) fn add(&mut self, run: usize, positions: Range<u32>, lists: &mut Lists, packing: Packing) {
         let most = packing.value_max();
@@ -90,7 +106,7 @@ impl Entries {
 
 /// All bits that are set in any magnitude.
 #[multiversion(targets("x86_64+avx2"))]
-fn magnitudes(values: &[i16]) -> i32 {
+pub(super) fn magnitudes(values: &[i16]) -> i32 {
     values
         .iter()
         .fold(0, |all, value| all | value.unsigned_abs())

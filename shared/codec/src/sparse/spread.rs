@@ -1,26 +1,31 @@
-//! The first half of making a picture: each entry adds one wave, already cropped, scaled and flipped, to the row of its vertical
-//! frequency. Nothing here branches on an entry, because the processor could not predict it.
+//! The first half of making a picture, for one row of blocks: each value adds one wave, already cropped, scaled and flipped, to the
+//! row of its vertical frequency. The zeros beyond a block's last values are skipped.
 
 use super::axis::Axis;
 use super::{Packing, View};
 use crate::Layout;
 use imgcalc_shared::format::Format;
-use std::ops::Range;
+use multiversion::multiversion;
+use wide::{CmpEq, i16x16};
 
-/// Number of columns of a tile.
+/// Number of columns of a tile, and of blocks that are converted to floats at a time.
 pub(super) const COLUMNS: usize = 16;
+/// Number of rows of a tile, and of vertical frequencies in a band. Their sums fit in the vector registers.
+pub(super) const ROWS: usize = 4;
 
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(64))]
 pub(super) struct Row(pub(super) [f32; COLUMNS]);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Spreader {
-    shift: u32,
-    /// Rows and columns of blocks.
-    grid: [usize; 2],
+    blocks: usize,
+    /// Number of blocks and of tiles in a row.
+    width: usize,
     tiles: usize,
     side: usize,
+    /// For each channel.
+    pub(super) bands: usize,
     channels: usize,
     /// The value of a constant that adds 1 to every pixel.
     unit: f32,
@@ -30,205 +35,245 @@ pub(super) struct Spreader {
 
 #[derive(Clone, Copy, Debug)]
 struct Coefficient {
-    /// What it adds to [`Wave::row`] and [`Wave::weights`].
-    row: u32,
-    j: u32,
+    /// Where its values start, and its places in [`Blocks::floats`] and [`Blocks::extents`].
+    start: u32,
+    place: u32,
+    band: u32,
     step: f32,
-    channel: u16,
-    /// i + 1.
-    height: u16,
+    /// i + 1 and j + 1.
+    extent: [i16; 2],
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Block {
-    /// What it adds to [`Wave::row`] and [`Wave::weights`].
-    row: u32,
-    weights: u32,
-    /// Number of tiles that it reaches; 0 outside the crop.
-    tiles: u16,
-    /// For each channel, the largest [`Coefficient::height`] in use.
-    heights: [u16; 3],
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Wave {
-    /// Its row among those of the cells, and its weights, both for the first tile that it reaches.
-    row: u32,
-    weights: u32,
-    value: f32,
+/// The values of an image, and [`COLUMNS`] consecutive blocks of it as floats.
+#[derive(Debug, Default)]
+pub(super) struct Blocks {
+    /// In storage order, with padding. All are zero between two images, and so are the floats.
+    pub(super) values: Vec<i16>,
+    /// The coefficients that are not zero in every block.
+    used: Vec<Coefficient>,
+    /// What is added to the first coefficient.
+    constant: f32,
+    first: Option<usize>,
+    /// Channel × band × j.
+    floats: Vec<[Row; ROWS]>,
+    /// Channel × band: for each block, the largest [`Coefficient::extent`] in use.
+    extents: Vec<[[i16; COLUMNS]; 2]>,
 }
 
 /// A cell is one channel of one tile's columns in one row of blocks. It has a row for each vertical frequency.
 #[derive(Debug, Default)]
 pub(super) struct Cells {
-    pub(super) rows: Vec<Row>,
-    /// Number of rows of each cell, up to the last one in use. The others are zero.
-    pub(super) heights: Vec<u16>,
-    blocks: Vec<Block>,
-    waves: Vec<Wave>,
-    /// Tile among those that a block reaches × column of blocks × j.
-    weights: Vec<Row>,
+    /// The row of blocks that they hold.
+    pub(super) of: Option<usize>,
+    pub(super) bands: Vec<[Row; ROWS]>,
+    /// Number of rows of each cell, up to the last one in use.
+    pub(super) heights: Vec<usize>,
 }
 
 impl Spreader {
     pub(super) fn new(layout: Layout, format: Format, width: usize) -> Spreader {
-        let (packing, side) = (Packing::new(layout, format.keep()), format.side());
+        let side = usize::from(format.side());
+        let bands = side.div_ceil(ROWS);
+        let cells = Packing::new(layout, format.keep()).coefficients();
         let coefficients = |is_transposed: bool| {
-            let coefficient = |[channel, i, j]: [u16; 3]| {
+            let coefficient = |(nth, &[channel, i, j]): (usize, &[u16; 3])| {
                 let step = format
                     .quant()
                     .step(format.family(), channel.into(), (i, j))
                     .factor
                     .into();
-                let (i, j) = if is_transposed { (j, i) } else { (i, j) };
+                let [i, j] = if is_transposed { [j, i] } else { [i, j] }.map(usize::from);
+                let band = usize::from(channel) * bands + i / ROWS;
                 Coefficient {
-                    row: u32::from(channel) * u32::from(side) + u32::from(i),
-                    j: j.into(),
+                    start: (nth * layout.blocks()) as u32,
+                    place: ((band * side + j) * ROWS + i % ROWS) as u32,
+                    band: band as u32,
                     step,
-                    channel,
-                    height: i + 1,
+                    extent: [i as i16 + 1, j as i16 + 1],
                 }
             };
-            packing.coefficients().into_iter().map(coefficient).collect()
+            cells.iter().enumerate().map(coefficient).collect()
         };
         Spreader {
-            shift: packing.position_bits(),
-            grid: [layout.grid().height as usize, layout.grid().width as usize],
+            blocks: layout.blocks(),
+            width: layout.grid().width as usize,
             tiles: width.div_ceil(COLUMNS),
-            side: side.into(),
+            side,
+            bands,
             channels: layout.channels().into(),
             unit: format.block().into(),
             coefficients: [false, true].map(coefficients),
         }
     }
 
-    /// Replaces the cells with the waves of the entries in these rows of blocks.
+    /// Call it once the values are there.
+    #[inline(always)]
+    pub(super) fn begin(&self, view: &View, blocks: &mut Blocks) {
+        let coefficients = &self.coefficients[usize::from(view.is_transposed)];
+        blocks.first = None;
+        blocks
+            .extents
+            .resize(self.channels * self.bands, Default::default());
+        blocks
+            .floats
+            .resize(blocks.extents.len() * self.side, Default::default());
+        for (coefficient, plane) in coefficients
+            .iter()
+            .zip(blocks.values.chunks_exact_mut(self.blocks))
+        {
+            if coefficient.start > 0 && plane.iter().fold(0, |all, value| all | value) == 0 {
+                continue;
+            }
+            blocks.used.push(*coefficient);
+            if view.is_transposed {
+                for row in 0..self.width {
+                    (0..row)
+                        .for_each(|column| plane.swap(row * self.width + column, column * self.width + row));
+                }
+            }
+        }
+        // The contrast multiplies everything later. A constant in every block gives back the mean, and adds the brightness.
+        let sum: i64 = blocks.values[..self.blocks].iter().copied().map(i64::from).sum();
+        let mean = sum as f32 * coefficients[0].step / self.blocks as f32;
+        blocks.constant = ((1.0 - view.contrast) * mean + view.brightness * self.unit) / view.contrast;
+    }
+
+    /// Leaves zeros for the next image.
+    #[inline(always)]
+    pub(super) fn end(&self, blocks: &mut Blocks) {
+        for coefficient in blocks.used.drain(..) {
+            blocks.values[coefficient.start as usize..][..self.blocks].fill(0);
+            blocks.floats.as_flattened_mut()[coefficient.place as usize] = Row::default();
+        }
+    }
+
+    /// Replaces the cells with those of this row of blocks.
     #[inline(always)]
     pub(super) fn spread<const FUSED: bool>(
         &self,
-        entries: &[u32],
-        view: &View,
-        rows: &Range<usize>,
+        row: usize,
         across: &Axis<COLUMNS>,
+        blocks: &mut Blocks,
         cells: &mut Cells,
     ) {
-        let reach = self.prepare(view, rows, across, cells);
-        let count = self.list(entries, view, cells);
-        let (tile_rows, tile_weights) = (self.channels * self.side, self.grid[1] * self.side);
-        // Waves that reach fewer tiles add zeros to the others.
-        for tile in 0..reach {
-            let (rows, weights) = (
-                &mut cells.rows[tile * tile_rows..],
-                &cells.weights[tile * tile_weights..],
-            );
-            for wave in &cells.waves[..count] {
-                let sums = &mut rows[wave.row as usize].0;
-                *sums = plus::<FUSED>(*sums, wave.value, &weights[wave.weights as usize].0);
-            }
-        }
-        for block in &cells.blocks {
-            let first = (block.row / self.side as u32) as usize;
-            for tile in 0..usize::from(block.tiles) {
-                let heights = &mut cells.heights[first + tile * self.channels..][..self.channels];
-                heights
-                    .iter_mut()
-                    .zip(block.heights)
-                    .for_each(|(height, own)| *height = own.max(*height));
-            }
-        }
-    }
-
-    /// Empties the cells, and places the blocks. Returns the largest number of tiles that a block reaches.
-    #[inline(always)]
-    fn prepare(&self, view: &View, rows: &Range<usize>, across: &Axis<COLUMNS>, cells: &mut Cells) -> usize {
-        let (side, [down, columns]) = (self.side, self.grid);
-        for (rows, height) in cells.rows.chunks_exact_mut(side).zip(&mut cells.heights) {
-            rows[..std::mem::take(height).into()].fill(Row::default());
-        }
-        cells.heights.resize((down + 1) * self.tiles * self.channels, 0);
-        cells.rows.resize(cells.heights.len() * side, Row::default());
-        cells.blocks.clear();
-        cells.blocks.resize(down * columns, Block::default());
-        cells.weights.clear();
-        for column in across.blocks.clone() {
-            let pieces = across.pieces(column);
-            let (Some(first), Some(last)) = (pieces.first(), pieces.last()) else {
-                continue;
-            };
-            let tiles = last.tile - first.tile + 1;
-            cells
-                .weights
-                .resize(cells.weights.len().max(tiles * columns * side), Row::default());
-            for piece in pieces {
-                let own = &mut cells.weights[((piece.tile - first.tile) * columns + column) * side..][..side];
-                own.iter_mut()
-                    .zip(&across.weights[piece.weights..])
-                    .for_each(|(own, weights)| own.0 = *weights);
-            }
-            for row in rows.clone() {
-                cells.blocks[if view.is_transposed {
-                    column * columns + row
-                } else {
-                    row * columns + column
-                }] = Block {
-                    row: ((row * self.tiles + first.tile) * self.channels * side) as u32,
-                    weights: (column * side) as u32,
-                    tiles: tiles as u16,
-                    heights: [0; 3],
-                };
-            }
-        }
-        cells.weights.len() / (columns * side)
-    }
-
-    /// Lists the waves inside the crop, and returns their number.
-    #[inline(always)]
-    fn list(&self, entries: &[u32], view: &View, cells: &mut Cells) -> usize {
-        let (blocks, coefficients) = (
-            &mut cells.blocks[..],
-            &self.coefficients[usize::from(view.is_transposed)][..],
-        );
-        let (shift, length) = (self.shift, blocks.len());
+        let Spreader {
+            side,
+            bands,
+            channels,
+            ..
+        } = *self;
+        cells.of = Some(row);
+        cells.heights.clear();
+        cells.heights.resize(self.tiles * channels, 0);
         cells
-            .waves
-            .resize(cells.waves.len().max(entries.len() + length), Wave::default());
-        let (waves, mut count) = (&mut cells.waves[..], 0);
-        let mut add = |coefficient: &Coefficient, block: usize, value: f32| {
-            let block = &mut blocks[block];
-            waves[count] = Wave {
-                row: block.row + coefficient.row,
-                weights: block.weights + coefficient.j,
-                value,
-            };
-            count += usize::from(block.tiles > 0);
-            let height = &mut block.heights[usize::from(coefficient.channel)];
-            *height = coefficient.height.max(*height);
-        };
-        // This divides all numbers of 26 bits exactly, and the product fits in 64 bits.
-        let bits = 26 + length.next_power_of_two().ilog2();
-        let (mask, inverse) = ((1 << shift) - 1, (1_u64 << bits).div_ceil(length as u64));
-        for &entry in entries {
-            let position = (entry & mask) as usize;
-            let number = ((position as u64 * inverse) >> bits) as usize;
-            let coefficient = &coefficients[number];
-            add(
-                coefficient,
-                position - number * length,
-                (entry.cast_signed() >> shift) as f32 * coefficient.step,
-            );
+            .bands
+            .resize(cells.heights.len() * bands, Default::default());
+        for column in across.blocks.clone() {
+            let lane = blocks.lane(row * self.width + column, bands) % COLUMNS;
+            for channel in 0..channels {
+                let extents = &blocks.extents[channel * bands..][..bands];
+                let floats = &blocks.floats[channel * bands * side..];
+                let height = extents[0][0][lane] as usize;
+                for piece in across.pieces(column) {
+                    let cell = piece.tile * channels + channel;
+                    let before = cells.heights[cell];
+                    cells.heights[cell] = before.max(height);
+                    let waves = &across.weights[piece.weights..][..side];
+                    for (band, (out, extents)) in cells.bands[cell * bands..][..height.div_ceil(ROWS)]
+                        .iter_mut()
+                        .zip(extents)
+                        .enumerate()
+                    {
+                        let mut sums = if band * ROWS < before {
+                            *out
+                        } else {
+                            Default::default()
+                        };
+                        for (values, wave) in floats[band * side..][..extents[1][lane] as usize]
+                            .iter()
+                            .zip(waves)
+                        {
+                            add::<FUSED>(
+                                &mut sums,
+                                [
+                                    values[0].0[lane],
+                                    values[1].0[lane],
+                                    values[2].0[lane],
+                                    values[3].0[lane],
+                                ],
+                                wave,
+                            );
+                        }
+                        *out = sums;
+                    }
+                }
+            }
         }
-        if view.contrast != 1.0 || view.brightness != 0.0 {
-            // The contrast multiplies everything later. A constant in every block gives back the mean, and adds the brightness.
-            let constants = entries.iter().filter(|&entry| ((entry & mask) as usize) < length);
-            let sum: i64 = constants
-                .map(|entry| i64::from(entry.cast_signed() >> shift))
-                .sum();
-            let mean = sum as f32 * coefficients[0].step / length as f32;
-            let constant = ((1.0 - view.contrast) * mean + view.brightness * self.unit) / view.contrast;
-            (0..length).for_each(|block| add(&coefficients[0], block, constant));
-        }
-        count
     }
+}
+
+impl Blocks {
+    /// The lane of a block among the floats, which are made first if they do not have it.
+    #[inline(always)]
+    fn lane(&mut self, block: usize, bands: usize) -> usize {
+        if let Some(lane @ 0..COLUMNS) = self.first.and_then(|first| block.checked_sub(first)) {
+            return lane;
+        }
+        self.first = Some(block);
+        self.extents.fill(Default::default());
+        self.extents[0] = [[1; COLUMNS]; 2];
+        convert(
+            &self.values[block..],
+            &self.used,
+            self.floats.as_flattened_mut(),
+            &mut self.extents,
+        );
+        self.floats[0][0]
+            .0
+            .iter_mut()
+            .for_each(|mean| *mean += self.constant);
+        // The first band of a channel gets the height of all.
+        for extents in self.extents.chunks_exact_mut(bands) {
+            extents[0][0] = extents
+                .iter()
+                .fold(i16x16::ZERO, |most, own| most.max(own[0].into()))
+                .to_array();
+        }
+        0
+    }
+}
+
+#[multiversion(targets("x86_64+avx2"))]
+fn convert(values: &[i16], used: &[Coefficient], floats: &mut [Row], extents: &mut [[[i16; COLUMNS]; 2]]) {
+    for &Coefficient {
+        start,
+        place,
+        band,
+        step,
+        extent,
+    } in used
+    {
+        let values = *values[start as usize..]
+            .first_chunk::<COLUMNS>()
+            .expect("the values are padded");
+        let are_zero = i16x16::from(values).cmp_eq(i16x16::ZERO);
+        for (most, own) in extents[band as usize].iter_mut().zip(extent) {
+            *most = i16x16::from(*most).max(are_zero | i16x16::splat(own)).to_array();
+        }
+        for (float, value) in floats[place as usize].0.iter_mut().zip(values) {
+            *float = f32::from(value) * step;
+        }
+    }
+}
+
+/// Adds a multiple of the values to each of the sums.
+#[inline(always)]
+pub(super) fn add<const FUSED: bool>(sums: &mut [Row; ROWS], factors: [f32; ROWS], values: &[f32; COLUMNS]) {
+    // In a loop, the sums would not stay in registers.
+    sums[0].0 = plus::<FUSED>(sums[0].0, factors[0], values);
+    sums[1].0 = plus::<FUSED>(sums[1].0, factors[1], values);
+    sums[2].0 = plus::<FUSED>(sums[2].0, factors[2], values);
+    sums[3].0 = plus::<FUSED>(sums[3].0, factors[3], values);
 }
 
 /// Without an instruction for it, a fused multiplication and addition would be a slow call.

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// Between them, these reach every function that has variants.
-const TESTS: [&str; 7] = [
+const TESTS: [&str; 8] = [
+    "contexts::stored",
     "golden::",
     "sparse::",
     "place::",

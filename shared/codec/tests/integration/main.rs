@@ -5,6 +5,7 @@ mod codebook;
 mod coding;
 mod column;
 mod common;
+mod contexts;
 mod corpus;
 mod encoded;
 mod extended;

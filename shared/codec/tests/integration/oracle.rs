@@ -122,6 +122,8 @@ fn planes_of_every_shape_and_quantisation_match_scipy() {
         "1x1-b16-square-k8.4.4-q50.80.80-g200-z30",
         "1x1-b16-square-k16-q20-z30-tkiihhfgj.0zgkfqic.7bcbijjk",
         "1x1-b12-wide-k7-q3-g150",
+        "1x1-b6-square-k6-q3-z20-tkiihhfgj-pc8o88.84448.94048.8474a.08888",
+        "1x1-b4-lower-left-k7-q2-z70-tgggggggg-pc8o88.84448.94048.8474a.08888",
         "1x1-b8-tall-k8.0.3-q2-z100",
         "1x1-b6-upper-right-k9-q3-g300-z50",
         "1x1-b8-lower-left-k4-q1",

@@ -8,7 +8,7 @@ use imgcalc_codec::{Picture, Transform};
 use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 use std::collections::BTreeSet;
 
-fn theirs(bytes: &[u8]) -> Vec<i16> {
+pub fn theirs(bytes: &[u8]) -> Vec<i16> {
     let answer = oracle("reader.py", &[], bytes);
     answer
         .as_chunks()
@@ -19,7 +19,7 @@ fn theirs(bytes: &[u8]) -> Vec<i16> {
 }
 
 /// Writes these values to an object, checks that both readers decode it correctly, and returns how its chunks are coded.
-fn compare(header: &Header, images: &[Vec<i16>]) -> BTreeSet<(Coding, bool)> {
+pub fn compare(header: &Header, images: &[Vec<i16>]) -> BTreeSet<(Coding, bool)> {
     let object = column::write(header, images).unwrap();
     let footer = Footer::read(object.len() as u64, &object).unwrap();
     let mut ours = vec![0; images.concat().len()];
@@ -92,6 +92,11 @@ fn columns_of_every_family_match_the_format_description() {
         ("1x1-b64-k40-q20", 1, 40),
         ("1x1-b16-square-k8.4.0-q20.40.20-g200-z30", 3, 6),
         ("4x4-b4-tall-k3-q5", 1, 6),
+        (
+            "1x1-b8-square-k4-q3-tgggggggg-pc8o88.84448.94048.8474a.08888",
+            3,
+            2,
+        ),
         ("1x1-b16-square-k12-q20-z30-tkiihhfgj.jijhefjk.7bcbijjk", 3, 6),
     ] {
         let format: Format = format.parse().unwrap();
@@ -155,6 +160,11 @@ fn single_images_match_the_format_description() {
         ("1x1-b14-wide-k7.3.3-q20-z30", 30, 42),
         ("1x1-b8-lower-right-k11-q2", 16, 16),
         ("1x1-b8-k9-q20-t0zgkfqic", 16, 24),
+        (
+            "1x1-b4-k5-q2-z20-tkiihhfgj-pc8o88.84448.94048.8474a.08888",
+            26,
+            40,
+        ),
     ] {
         let format: Format = text.parse().unwrap();
         let file = encoded::encode(&picture(height, width, 3, 5), format).unwrap();

@@ -11,6 +11,10 @@ import sys
 import xxhash
 import zstandard
 
+sys.dont_write_bytecode = True
+import contexts  # noqa: E402
+from positions import multipliers  # noqa: E402
+
 
 class Bytes:
     def __init__(self, data):
@@ -187,9 +191,34 @@ def layout(bytes_):
 
 def quantisation(bytes_):
     (factor,) = bytes_.fields("H")
-    if factor in (0, 65535):
-        bytes_.fields("8H24B" if factor else "8H")
-    return 2 if factor == 65535 else 1
+    fields = bytes_.fields({0: "8H", 65535: "8H24B", 65534: "8H49B"}.get(factor, ""))
+    return {65535: 2, 65534: 3}.get(factor, 1), fields[32:] or [0] * 25
+
+
+def restored(values, means, digits, rows, columns):
+    each = multipliers(digits, rows, columns).ravel().tolist()
+    return values[:means] + [value * each[at % len(each)] for at, value in enumerate(values[means:])]
+
+
+def field(bytes_, count):
+    return run(bytes_.take(bytes_.number()), count, 1, 1)
+
+
+def model(bytes_, family, keep, *grid):
+    block, shape = family
+    rings = [[(i, j) for i in range(block) for j in range(block) if ring_of(shape, i, j) == ring] for ring in range(keep)]
+    return contexts.Model(lambda count: field(bytes_, count), rings, shape not in (1, 2, 3), *grid)
+
+
+def with_contexts(chunks, images, family, keep, channels, *grid):
+    rings = [Bytes(b"".join(chunks[at : at + channels])) for at in range(0, len(chunks), channels)]
+    shared = model(rings[0], family, keep, channels, *grid)
+    bits = [""] * images
+    for ring in rings:
+        lengths = [low % 65536 + 65536 * high for low, high in zip(field(ring, images), field(ring, images))]
+        own = Bytes(contexts.bits_of(ring.data[ring.at :]))
+        bits = [before + own.take(length) for before, length in zip(bits, lengths)]
+    return [value for chunk in zip(*map(shared.image, bits)) for image in chunk for value in image]
 
 
 def ring_of(shape, i, j):
@@ -208,17 +237,21 @@ def column(data):
     length, checksum = struct.unpack("<IQ", data[-28:-16])
     footer = Bytes(checked(data[-28 - length : -28], checksum))
     family, channels, rows, columns = layout(footer)
-    magic = b"imgcalc-column" + struct.pack("<H", quantisation(footer))
+    version, digits = quantisation(footer)
+    keep, _, images, chunks, coder = footer.fields("H2I2H")
+    magic = b"imgcalc-column" + struct.pack("<H", 3 if coder else version)
     assert data[:16] == magic and data[-16:] == magic
-    keep, _, images, chunks = footer.fields("H3I")
     assert chunks == keep * channels
     body, values = Bytes(data[16 : -28 - length]), []
     for chunk in range(chunks):
         size, checksum = footer.fields("IQ")
         count = images * rows * columns * ring_length(family, chunk // channels)
-        values += run(checked(body.take(size), checksum), count, columns, rows * columns)
+        own = checked(body.take(size), checksum)
+        values += [own] if coder else run(own, count, columns, rows * columns)
     assert footer.is_empty() and body.is_empty()
-    return values
+    if coder:
+        values = with_contexts(values, images, family, keep, channels, rows, columns)
+    return restored(values, images * channels * rows * columns, digits, rows, columns)
 
 
 # Section 4
@@ -227,10 +260,12 @@ def image(data):
     head = bytes_.take(16)
     family, channels, rows, columns = layout(bytes_)
     (keep,) = bytes_.fields("H")
-    assert head == b"imgcalc-image\0" + struct.pack("<H", quantisation(bytes_))
+    version, digits = quantisation(bytes_)
+    assert head == b"imgcalc-image\0" + struct.pack("<H", version)
     bytes_.fields("2I")
     kept = sum(ring_length(family, ring) for ring in range(keep))
-    return run(bytes_.take(len(bytes_.data) - bytes_.at), channels * rows * columns * kept, 1, 1)
+    values = run(bytes_.take(len(bytes_.data) - bytes_.at), channels * rows * columns * kept, 1, 1)
+    return restored(values, channels * rows * columns, digits, rows, columns)
 
 
 # Section 10
@@ -259,16 +294,23 @@ class Bits:
 
 def small(data):
     bytes_ = Bytes(data)
-    assert bytes_.take(16) == b"imgcalc-codes\0" + struct.pack("<H", 1)
+    name, version = bytes_.fields("14sH")
+    assert name == b"imgcalc-codes\0" and version in (1, 3)
     (block, shape), channels, rows, columns = layout(bytes_)
     (keep,) = bytes_.fields("H")
-    quantisation(bytes_)
-    means, probabilities = bytes_.fields("3h"), bytes_.take(3237)
+    _, digits = quantisation(bytes_)
+    coder = version == 3 and bytes_.take(1)[0]
+    if coder:
+        shared = model(bytes_, (block, shape), keep, channels, rows, columns)
+    else:
+        means, probabilities = bytes_.fields("3h"), bytes_.take(3237)
     (checksum,) = bytes_.fields("Q")
     checked(data[: bytes_.at - 8], checksum)
     file = data[bytes_.at :]
     assert file[:5] == b"\xf1\xc5\x01" + struct.pack("<H", checksum % 2**16)
     assert file[-4:] == struct.pack("<I", xxhash.xxh3_64_intdigest(file[:-4], checksum) % 2**32)
+    if coder:
+        return restored(sum(shared.image(contexts.bits_of(file[5:-4])), []), channels * rows * columns, digits, rows, columns)
 
     def band(number):
         return sum(end < number for end in (0, 1, 2, 3, 4, 5, 7, 9, 12, 16, 23, 35))
@@ -296,7 +338,8 @@ def small(data):
                     around = sum(abs(found[c, other, (i, j)]) for other in near)
                     found[c, b, (i, j)] = bits.value(c, band(i + j), level((4 if len(inside) == 1 else 2) * sum(inside) + around))
     assert bits.at + 4 == len(bits.data)
-    return [found[c, b, cell] for ring in rings for c in range(channels) for cell in ring for b in blocks]
+    values = [found[c, b, cell] for ring in rings for c in range(channels) for cell in ring for b in blocks]
+    return restored(values, channels * rows * columns, digits, rows, columns)
 
 
 data = sys.stdin.buffer.read()

@@ -8,7 +8,7 @@
 use super::pillow;
 use anyhow::bail;
 use imgcalc_codec::codebook::Codebook;
-use imgcalc_codec::{Layout, Picture, Transform};
+use imgcalc_codec::{Layout, Picture};
 use imgcalc_shared::fit::{Filter, Fit, Resize};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::Model;
@@ -124,14 +124,7 @@ impl Coder {
         let picture = match self {
             Coder::Source => return Ok(decode(file, model.channels)?.resized(model.resize, model.size)),
             Coder::Files(_) => decode(file, model.channels)?,
-            Coder::Format(codebook) => {
-                let format = codebook.format();
-                Transform::new(format.family(), model.stored_size(), model.channels)?.picture(
-                    &codebook.read(file)?,
-                    format.keep(),
-                    format.quant(),
-                )?
-            }
+            Coder::Format(codebook) => codebook.picture(file)?,
         };
         Ok(picture.resized(model.reading(), model.size))
     }

@@ -2,9 +2,11 @@
 
 use super::reader::Slot;
 use super::{Loader, Objects, objects};
-use imgcalc_codec::sparse::View;
+use imgcalc_codec::column::SparseDecoding;
+use imgcalc_codec::sparse::{Canvas, Renderer, View};
 use imgcalc_shared::task::Failure;
-use std::sync::{Arc, PoisonError};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Numbers that describe the view of an image to a GPU: contrast, chroma, brightness and whether it is transposed; then for rows and
@@ -14,6 +16,18 @@ pub const VIEW_NUMBERS: usize = 14;
 pub struct Batch {
     pub(super) loader: Arc<Loader>,
     pub(super) items: Vec<Item>,
+    /// Keeps the entries from [`Batch::packed_length`] for [`Batch::pack`].
+    pub(super) desk: Mutex<Option<Desk>>,
+}
+
+/// The buffers of one thread, with the entries of a batch.
+#[derive(Default)]
+pub(super) struct Desk {
+    canvas: Canvas,
+    buffers: SparseDecoding,
+    entries: Vec<u32>,
+    /// Where those of each image are.
+    places: Vec<Range<usize>>,
 }
 
 pub(super) struct Item {
@@ -72,28 +86,67 @@ impl Batch {
 
     /// Writes the pictures, as images × channels × rows × columns.
     pub fn render(&self, out: &mut [f32]) -> Result<(), Failure> {
-        let Loader {
-            renderer, canvases, ..
-        } = &*self.loader;
+        self.paint(Renderer::render, out)
+    }
+
+    /// The same as 8-bit pixels, which are not normalised.
+    pub fn render_bytes(&self, out: &mut [u8]) -> Result<(), Failure> {
+        self.paint(Renderer::render_bytes, out)
+    }
+
+    fn paint<T>(
+        &self,
+        render: impl Fn(&Renderer, &[u32], &View, &mut Canvas, &mut [T]),
+        out: &mut [T],
+    ) -> Result<(), Failure> {
+        let renderer = &self.loader.renderer;
         check_length(out.len(), renderer.values() * self.items.len())?;
-        let free = || canvases.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut canvas, mut entries) = (free().pop().unwrap_or_default(), Vec::new());
-        for (item, out) in self.items.iter().zip(out.chunks_exact_mut(renderer.values())) {
-            let (all, row) = (item.slot.entries()?, item.row as usize);
-            entries.resize(all.length(row), 0);
-            all.copy(row, &mut entries);
-            renderer.render(&entries, &item.view, &mut canvas, out);
+        let mut desk = self.decoded()?;
+        for ((item, place), out) in self
+            .items
+            .iter()
+            .zip(&desk.places)
+            .zip(out.chunks_exact_mut(renderer.values()))
+        {
+            render(
+                renderer,
+                &desk.entries[place.clone()],
+                &item.view,
+                &mut desk.canvas,
+                out,
+            );
         }
-        free().push(canvas);
+        locked(&self.loader.desks).push(desk);
         Ok(())
+    }
+
+    /// Decodes the images of one object after those of the other, so that its tables stay in the processor's cache.
+    fn decoded(&self) -> Result<Desk, Failure> {
+        if let Some(desk) = locked(&self.desk).take() {
+            return Ok(desk);
+        }
+        let mut desk = locked(&self.loader.desks).pop().unwrap_or_default();
+        let mut items = Vec::from_iter(self.items.iter().enumerate());
+        items.sort_unstable_by_key(|(_, item)| (item.part, item.image));
+        desk.entries.clear();
+        desk.places.resize(items.len(), 0..0);
+        for (nth, item) in items {
+            let start = desk.entries.len();
+            item.slot.append(
+                self.loader.base(),
+                item.row as usize,
+                &mut desk.entries,
+                &mut desk.buffers,
+            )?;
+            desk.places[nth] = start..desk.entries.len();
+        }
+        Ok(desk)
     }
 
     /// Length of the result of [`Batch::pack`].
     pub fn packed_length(&self) -> Result<usize, Failure> {
-        self.items
-            .iter()
-            .map(|item| Ok(1 + VIEW_NUMBERS + item.slot.entries()?.length(item.row as usize)))
-            .sum()
+        let desk = self.decoded()?;
+        Ok(self.items.len() * (1 + VIEW_NUMBERS) + locked(&self.desk).insert(desk).entries.len())
     }
 
     /// Writes all that a GPU needs to make the pictures, so that one copy takes it there: the number of entries of each image, the
@@ -102,15 +155,17 @@ impl Batch {
         check_length(out.len(), self.packed_length()?)?;
         let (counts, rest) = out.split_at_mut(self.items.len());
         let (views, mut rest) = rest.split_at_mut(self.items.len() * VIEW_NUMBERS);
-        for ((item, count), numbers) in self
+        let desk = self.decoded()?;
+        for (((item, place), count), numbers) in self
             .items
             .iter()
+            .zip(&desk.places)
             .zip(counts)
             .zip(views.chunks_exact_mut(VIEW_NUMBERS))
         {
-            let (all, row, view) = (item.slot.entries()?, item.row as usize, &item.view);
-            let (own, after) = rest.split_at_mut(all.length(row));
-            all.copy(row, own);
+            let view = &item.view;
+            let (own, after) = rest.split_at_mut(place.len());
+            own.copy_from_slice(&desk.entries[place.clone()]);
             (*count, rest) = (own.len() as u32, after);
             let axes = view.spans.iter().zip(&view.cutout).flat_map(|(span, cutout)| {
                 [
@@ -134,8 +189,13 @@ impl Batch {
                 .zip(all)
                 .for_each(|(out, number)| *out = number.to_bits());
         }
+        locked(&self.loader.desks).push(desk);
         Ok(())
     }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn check_length(found: usize, needed: usize) -> Result<(), Failure> {

@@ -164,6 +164,7 @@ impl Iterator for Epoch {
         Some(Batch {
             loader: self.loader.clone(),
             items,
+            desk: Default::default(),
         })
     }
 }

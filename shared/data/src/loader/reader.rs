@@ -1,14 +1,17 @@
-//! Reads and decodes row groups in the background, each in a thread of its own.
+//! Reads row groups in the background, each in a thread of its own.
 
 use super::{Group, Part, Settings};
 use crate::Base;
 use crate::base::unreadable;
 use crate::dataset::columns::{self, Gates};
-use imgcalc_codec::column::{Footer, SparseDecoding};
+use bytes::Bytes;
+use imgcalc_codec::column::{CodedImages, Footer, SparseDecoding, key_of};
 use imgcalc_codec::sparse::Entries;
+use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass};
 use std::collections::HashMap;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -31,10 +34,17 @@ pub(super) struct Reader {
     pub(super) ahead: Mutex<HashMap<usize, Arc<Slot>>>,
 }
 
-/// The entries of the images in a column object, once they are there. Dropping it ends the retries.
+enum Images {
+    /// With the prefix, and the key of its object. Each is decoded when a batch needs it.
+    Coded(Box<CodedImages>, Bytes, String),
+    /// Runs can only be decoded together.
+    Decoded(Entries),
+}
+
+/// The images in a column object, once they are there. Dropping it ends the retries.
 pub(super) struct Slot {
     spare: Arc<Spare>,
-    images: OnceLock<Result<Entries, Failure>>,
+    images: OnceLock<Result<Images, Failure>>,
     lock: Mutex<()>,
     filled: Condvar,
 }
@@ -53,6 +63,31 @@ impl Reader {
         }
     }
 
+    fn read(&self, manifest: &Manifest, stored: Format, object: &Range<u32>) -> Result<Images, Failure> {
+        let keep = self.format.keep();
+        let quant = self.format.quant();
+        let mut images = Images::Decoded(Entries::default());
+        let open = |footer: &Footer, prefix: &Bytes| {
+            if let Some(coded) = footer.coded_images(prefix, keep, quant)? {
+                images = Images::Coded(coded.into(), prefix.clone(), key_of(manifest, stored, object));
+                return Ok(());
+            }
+            let free = || self.buffers.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut entries = self
+                .spare
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .pop()
+                .unwrap_or_default();
+            let mut buffers = free().pop().unwrap_or_default();
+            footer.sparse(prefix, keep, quant, &mut entries, &mut buffers)?;
+            free().push(buffers);
+            images = Images::Decoded(entries);
+            Ok(())
+        };
+        columns::read(&self.base, manifest, stored, object, keep, &self.gates, open).map(|()| images)
+    }
+
     pub(super) fn start(self: &Arc<Self>, part: &Part, group: &Group) -> Arc<Slot> {
         let slot = Arc::new(Slot {
             spare: self.spare.clone(),
@@ -65,33 +100,7 @@ impl Reader {
         let read = move || {
             let (started, mut pause) = (Instant::now(), PAUSES[0]);
             while wanted.strong_count() > 0 {
-                let read = || {
-                    let mut entries = reader
-                        .spare
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .pop()
-                        .unwrap_or_default();
-                    let (format, free) = (reader.format, || {
-                        reader.buffers.lock().unwrap_or_else(PoisonError::into_inner)
-                    });
-                    let decode = |footer: &Footer, prefix: &[u8]| {
-                        let mut buffers = free().pop().unwrap_or_default();
-                        footer.sparse(prefix, format.keep(), format.quant(), &mut entries, &mut buffers)?;
-                        free().push(buffers);
-                        Ok(())
-                    };
-                    columns::read(
-                        &reader.base,
-                        &manifest,
-                        stored,
-                        &object,
-                        format.keep(),
-                        &reader.gates,
-                        decode,
-                    )
-                    .map(|()| entries)
-                };
+                let read = || reader.read(&manifest, stored, &object);
                 match catch_unwind(AssertUnwindSafe(read))
                     .unwrap_or_else(|_| Err(Failure::application("the decoder crashed")))
                 {
@@ -125,7 +134,7 @@ fn is_outage(failure: &Failure) -> bool {
 }
 
 impl Slot {
-    fn fill(&self, result: Result<Entries, Failure>) {
+    fn fill(&self, result: Result<Images, Failure>) {
         let _guard = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
         self.images.get_or_init(|| result);
         self.filled.notify_all();
@@ -149,15 +158,31 @@ impl Slot {
         matches!(self.images.get(), Some(Err(_)))
     }
 
-    /// Waits for the images.
-    pub(super) fn entries(&self) -> Result<&Entries, Failure> {
-        self.images.wait().as_ref().map_err(Failure::clone)
+    /// Waits for the images, and appends the entries of one.
+    pub(super) fn append(
+        &self,
+        base: &Base,
+        row: usize,
+        entries: &mut Vec<u32>,
+        buffers: &mut SparseDecoding,
+    ) -> Result<(), Failure> {
+        match self.images.wait().as_ref().map_err(Failure::clone)? {
+            Images::Coded(coded, prefix, key) => coded
+                .entries(prefix, row, entries, buffers)
+                .map_err(|error| columns::unreadable(base, key, &error)),
+            Images::Decoded(all) => {
+                let start = entries.len();
+                entries.resize(start + all.length(row), 0);
+                all.copy(row, &mut entries[start..]);
+                Ok(())
+            }
+        }
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        if let Some(Ok(entries)) = self.images.take() {
+        if let Some(Ok(Images::Decoded(entries))) = self.images.take() {
             self.spare
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)

@@ -4,7 +4,7 @@
 use super::{Blocks, check_shape};
 use crate::transfer::{Window, upload_slice};
 use crate::{EngineError, device};
-use imgcalc_shared::format::{Quantisation, Step};
+use imgcalc_shared::format::{Quantisation, Size};
 use imgcalc_shared::training::InputShape;
 use tch::{Device, Kind, Tensor};
 
@@ -18,8 +18,8 @@ pub struct Planes {
     blocks: Blocks,
     /// See [`Blocks::mask`]; `None` if there is nothing to mask.
     mask: Option<Tensor>,
-    /// The offset and the factor of each value's [`Step`]; `None` if the values are divided already.
-    steps: Option<[Tensor; 2]>,
+    /// See [`steps`]; `None` if the values are divided already.
+    steps: Option<[Tensor; 3]>,
 }
 
 impl Planes {
@@ -129,8 +129,7 @@ impl Planes {
             width,
         };
         let device = self.held.device();
-        let table =
-            |part: fn(Step) -> u16| blocks.table(grid, Kind::Int, device, |step, _| f32::from(part(step)));
+
         Ok(Planes {
             held: self.held.shallow_clone(),
             held_blocks: held,
@@ -142,7 +141,7 @@ impl Planes {
             },
             steps: match rest.division() == Quantisation::NONE {
                 true => None,
-                false => Some([table(|step| step.offset)?, table(|step| step.factor)?]),
+                false => Some(steps(blocks, grid, device)?),
             },
         })
     }
@@ -201,12 +200,53 @@ pub(crate) fn upload(values: &[i16], shape: InputShape, device: Device) -> Resul
     Ok(upload_slice(values, device)?.f_view(batch_size(shape))?)
 }
 
+/// For each value: what is added to its magnitude, what that is divided by, and the multiplier for its position.
+fn steps(blocks: Blocks, grid: [i64; 2], device: Device) -> Result<[Tensor; 3], EngineError> {
+    let side = i64::from(blocks.side());
+    let of_blocks = blocks.quant.table.positions().multipliers(Size {
+        height: grid[0] as u32,
+        width: grid[1] as u32,
+    });
+    let each = |number: &dyn Fn(u8, (u16, u16)) -> i32| {
+        let numbers =
+            (0..grid[0] * side).flat_map(|row| (0..grid[1] * side).map(move |column| (row, column)));
+        let numbers = numbers.map(|(row, column)| {
+            number(
+                of_blocks[(row / side * grid[1] + column / side) as usize],
+                ((row % side) as u16, (column % side) as u16),
+            )
+        });
+        Tensor::f_from_slice(&Vec::from_iter(numbers))?
+            .f_view([grid[0] * side, -1])?
+            .f_to_device(device)
+    };
+    let multipliers = each(&|multiplier, cell| if cell == (0, 0) { 1 } else { multiplier.into() })?;
+    let outside_zone = each(&|_, cell| {
+        if blocks.family().frequencies(cell) == (0, 0) {
+            100
+        } else {
+            100 - i32::from(blocks.quant.dead_zone)
+        }
+    })?;
+    let factors = blocks
+        .table(grid, Kind::Int, device, |step, _| step.factor.into())?
+        .f_mul(&multipliers)?;
+    Ok([
+        factors.f_mul(&outside_zone)?.f_div_scalar_mode(200, "trunc")?,
+        factors,
+        multipliers,
+    ])
+}
+
 /// Divides undivided integers as the codec does.
-fn divide(values: &Tensor, [offsets, factors]: &[Tensor; 2]) -> Result<Tensor, EngineError> {
+fn divide(values: &Tensor, [offsets, factors, multipliers]: &[Tensor; 3]) -> Result<Tensor, EngineError> {
     // Widens before removing the sign: −32,768 has no positive counterpart in 16 bits.
     let mut magnitude = values.f_to_kind(Kind::Int)?.f_abs()?;
     let rounded = magnitude.f_add_(offsets)?.f_div_tensor_mode(factors, "trunc")?;
-    Ok(rounded.f_mul(&values.f_sign()?)?.f_to_kind(Kind::Int16)?)
+    Ok(rounded
+        .f_mul(multipliers)?
+        .f_mul(&values.f_sign()?)?
+        .f_to_kind(Kind::Int16)?)
 }
 
 #[cfg(test)]
@@ -284,6 +324,10 @@ mod tests {
         for formats in [
             ["square-k12-q1", "square-k8.4.0-q5.8.5-g200-z30"],
             ["square-k12-q1", "square-k9-q5-z30-tkiihhfgj.jijhefjk.7bcbijjk"],
+            [
+                "square-k12-q1",
+                "square-k9-q5-z30-tkiihhfgj-pc8o88.84448.94048.8474a.08888",
+            ],
             ["wide-k9.9.5-q5-g100", "wide-k9.3.3-q5-g100"],
             ["tall-k9-q5.8.8", "tall-k0.6.0-q8"],
             ["lower-right-k23-q1", "lower-right-k14-q3-z60"],

@@ -8,7 +8,7 @@ use super::{SharedNet, classes};
 use crate::data::{Blocks, Input, Planes};
 use crate::net::Pass;
 use crate::{EngineError, device};
-use imgcalc_shared::format::{Format, Quantisation, Table};
+use imgcalc_shared::format::{Format, Positions, Quantisation, Size, Table};
 use std::f64::consts::{LN_2, PI};
 use tch::{Device, Kind, Reduction, Tensor};
 
@@ -35,6 +35,8 @@ pub struct TableLearner {
     moments: Vec<[f64; 2]>,
     /// The sum of the images' squared gradients: channels × values of a plane.
     sensitivity: Option<Tensor>,
+    /// The same for each region, as a mean over its blocks.
+    regions: [f64; Positions::REGIONS],
     /// Side of the kept part of a block.
     side: i64,
     done: u32,
@@ -72,6 +74,7 @@ impl TableLearner {
             octaves: vec![0.0; knots],
             moments: vec![[0.0; 2]; knots],
             sensitivity: None,
+            regions: [0.0; Positions::REGIONS],
             side: side.into(),
             done: 0,
             steps,
@@ -181,6 +184,28 @@ impl TableLearner {
             self.side,
         ];
         let weighted = shares.f_mul(&weights.f_view([-1, 1, 1, 1])?)?.f_reshape(blocks)?;
+        let grid = Size {
+            height: blocks[2] as u32,
+            width: blocks[4] as u32,
+        };
+        let of_blocks = sum(&weighted, &[0, 1, 3, 5])?
+            .f_reshape([-1])?
+            .f_to_kind(Kind::Double)?;
+        let of_blocks = Vec::<f64>::try_from(of_blocks.f_to_device(Device::Cpu)?)?;
+        for (region, total) in self
+            .regions
+            .iter_mut()
+            .enumerate()
+            .filter(|_| Positions::suit(grid))
+        {
+            let shares = Positions::shares(region, grid);
+            *total += shares
+                .iter()
+                .zip(&of_blocks)
+                .map(|(share, own)| share * own)
+                .sum::<f64>()
+                / shares.iter().sum::<f64>();
+        }
         let mut total = sum(&weighted, &[0, 2, 4])?
             .f_get(0)?
             .f_expand(&blocks[1..], false)?
@@ -218,6 +243,11 @@ impl TableLearner {
     /// The table so far.
     pub fn table(&self) -> Table {
         Table::nearest(self.octaves.as_chunks().0)
+    }
+
+    /// The factors for positions that follow the sensitivity. A descent has none.
+    pub fn positions(&self) -> Positions {
+        Positions::following(self.regions)
     }
 
     /// The logarithms as a leaf, and the step of every value: channels × values of a plane.

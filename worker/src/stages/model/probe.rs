@@ -1,12 +1,12 @@
-//! A model's sensitivity without gradients: how far its outputs move when one band of frequencies is rounded.
+//! A model's sensitivity without gradients: how far its outputs move when one band of frequencies, or one region, is rounded.
 
 use super::Loaded;
 use super::answers::distance;
 use crate::stages::{Observer, stop_if_asked};
-use imgcalc_codec::{Picture, Transform};
+use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::codec_like;
-use imgcalc_shared::format::{Family, Table};
+use imgcalc_shared::format::{Family, Positions, Table};
 use imgcalc_shared::task::{Encoding, ModelTask, Probed};
 use rayon::prelude::*;
 
@@ -23,17 +23,24 @@ pub(super) fn run(
 ) -> anyhow::Result<Probed> {
     let model = &*task.model;
     let read = |picture: &Picture| picture.resized(model.reading(), model.size);
-    let transform = || Transform::new(family, model.stored_size(), model.channels);
+    let mut transform = Transform::new(family, model.stored_size(), model.channels)?;
+    let layout = transform.layout();
+    let pixels = PixelDecoder::new(layout, family.format(family.rings(), 1)?)?;
     let bands = usize::from(model.channels) * Table::KNOTS;
-    let mut responses = vec![0.0; bands];
-    let mut energies = vec![0.0; bands];
+    let parts = Part::all(layout);
+    let mut responses = vec![0.0; bands + Positions::REGIONS];
+    let mut energies = responses.clone();
     for original in loaded.originals(task.images.clone())? {
         stop_if_asked(observer)?;
         let picture = original.in_format();
-        let spectrum = transform()?.spectrum(picture, family.rings())?;
-        let rounded = (0..bands).into_par_iter().map(|band| {
-            let (error, energy) = error_in(band, &spectrum, &mut transform()?)?;
-            anyhow::Ok((read(&plus(picture, &error)), energy))
+        let mut errors = transform.spectrum(picture, family.rings())?;
+        errors
+            .iter_mut()
+            .for_each(|exact| *exact = (*exact / STEP).round() * STEP - *exact);
+        let rounded = parts.par_iter().map(|part| {
+            let own = part.of(&errors);
+            let energy: i64 = own.iter().map(|&error| i64::from(error).pow(2)).sum();
+            anyhow::Ok((read(&plus(picture, &pixels.picture(&own)?)), energy as f64))
         });
         let (pictures, own_energies): (Vec<_>, Vec<_>) = rounded.collect::<Result<_, _>>()?;
         let clean = loaded.predict([&read(picture)])?;
@@ -42,54 +49,99 @@ pub(super) fn run(
             .iter()
             .map(|after| distance(&clean[0], after, model).powi(2));
         // Every image counts the same, however close to a decision it is.
-        for (band, share) in shares(moved.collect()).into_iter().enumerate() {
-            responses[band] += share;
-            energies[band] += own_energies[band];
+        let moved = Vec::from_iter(moved);
+        for (part, share) in [shares(&moved[..bands]), shares(&moved[bands..])]
+            .concat()
+            .into_iter()
+            .enumerate()
+        {
+            responses[part] += share;
+            energies[part] += own_energies[part];
         }
     }
     let sensitivities = responses
         .iter()
         .zip(energies)
         .map(|(response, energy): (_, f64)| if energy > 0.0 { response / energy } else { 0.0 });
+    let sensitivities = Vec::from_iter(sensitivities);
     let first = load_originals(
         &loaded.base,
         &loaded.manifest,
         task.images.start..task.images.start + 1,
     )?;
     Ok(Probed {
-        responses: shares(sensitivities.collect()).as_chunks().0.into(),
+        responses: shares(&sensitivities[..bands]).as_chunks().0.into(),
+        regions: shares(&sensitivities[bands..])[..].try_into()?,
         like_source: Encoding::divided(codec_like(&first[0], model.channels)?, 1),
     })
 }
 
-fn shares(parts: Vec<f64>) -> Vec<f64> {
+fn shares(parts: &[f64]) -> Vec<f64> {
     let total = parts.iter().sum::<f64>().max(f64::MIN_POSITIVE);
-    parts.into_iter().map(|part| part / total).collect()
+    parts.iter().map(|part| part / total).collect()
 }
 
-/// The error of rounding in the frequencies on which one digit of a table acts, and the sum of its squares.
-fn error_in(band: usize, spectrum: &[f64], transform: &mut Transform) -> anyhow::Result<(Picture, f64)> {
-    let layout = transform.layout();
-    let family = layout.family();
-    let mut errors = vec![0; spectrum.len()];
-    let mut energy = 0.0;
-    for ring in 0..family.rings() {
-        let first = layout.run_start(ring, (band / Table::KNOTS) as u16);
-        for (cell, start) in family.cells(ring).zip((first..).step_by(layout.blocks())) {
-            let weight = Table::shares(family.block, family.frequencies(cell))[band % Table::KNOTS].sqrt();
-            if weight == 0.0 {
-                continue;
-            }
-            for (error, exact) in errors[start..][..layout.blocks()]
-                .iter_mut()
-                .zip(&spectrum[start..])
+/// The values on which one digit acts, as weights.
+struct Part {
+    /// In storage order.
+    coefficients: Vec<f64>,
+    blocks: Vec<f64>,
+}
+
+impl Part {
+    /// The bands of each channel, and then the regions.
+    fn all(layout: Layout) -> Vec<Part> {
+        let family = layout.family();
+        let cells = Vec::from_iter(layout.runs(family.rings()).flat_map(|(ring, channel)| {
+            family.cells(ring).map(move |cell| {
+                (
+                    usize::from(channel),
+                    Table::shares(family.block, family.frequencies(cell)),
+                )
+            })
+        }));
+        let band = |band: usize| Part {
+            coefficients: cells
+                .iter()
+                .map(|(channel, shares)| {
+                    f64::from(*channel == band / Table::KNOTS) * shares[band % Table::KNOTS].sqrt()
+                })
+                .collect(),
+            blocks: vec![1.0; layout.blocks()],
+        };
+        let region = |region: usize| Part {
+            coefficients: vec![1.0; cells.len()],
+            blocks: Positions::shares(region, layout.grid())
+                .into_iter()
+                .map(f64::sqrt)
+                .collect(),
+        };
+        let regions = (0..Positions::REGIONS)
+            .filter(|_| Positions::suit(layout.grid()))
+            .map(region);
+        (0..usize::from(layout.channels()) * Table::KNOTS)
+            .map(band)
+            .chain(regions)
+            .collect()
+    }
+
+    fn of(&self, errors: &[f64]) -> Vec<i16> {
+        let mut own = vec![0; errors.len()];
+        for (nth, weight) in self
+            .coefficients
+            .iter()
+            .enumerate()
+            .filter(|(_, weight)| **weight > 0.0)
+        {
+            for (at, share) in (nth * self.blocks.len()..)
+                .zip(&self.blocks)
+                .filter(|(_, share)| **share > 0.0)
             {
-                *error = (weight * ((exact / STEP).round() * STEP - exact)).round() as i16;
-                energy += f64::from(*error).powi(2);
+                own[at] = (weight * share * errors[at]).round() as i16;
             }
         }
+        own
     }
-    Ok((transform.picture(&errors, family.rings(), 1.into())?, energy))
 }
 
 fn plus(picture: &Picture, error: &Picture) -> Picture {

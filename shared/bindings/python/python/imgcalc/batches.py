@@ -39,12 +39,13 @@ class Buffers:
         self._lock = threading.Lock()
 
     def take(self, count: int, dtype: type[Any]) -> npt.NDArray[Any]:
-        """Returns `count` numbers of 4 bytes each."""
+        """Returns `count` numbers."""
+        length = np.dtype(dtype).itemsize * count + ALIGNMENT
         with self._lock:
             buffer = self._free.pop() if self._free else np.empty(0, np.uint8)
-        if len(buffer) < 4 * count + ALIGNMENT:
+        if len(buffer) < length:
             # Compact batches differ in length.
-            buffer = np.empty(4 * count + ALIGNMENT + (count if dtype is np.int32 else 0), np.uint8)
+            buffer = np.empty(length + (count if dtype is np.int32 else 0), np.uint8)
         # NumPy would make the buffer itself the base of every slice, and the array below could die before them.
         array: npt.NDArray[Any] = np.frombuffer(buffer.data, dtype, count, -buffer.ctypes.data % ALIGNMENT)
         weakref.finalize(array, self._free.append, buffer).atexit = False

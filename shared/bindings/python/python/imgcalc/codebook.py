@@ -6,6 +6,7 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
+import numpy as np
 import numpy.typing as npt
 
 from . import _imgcalc
@@ -43,6 +44,14 @@ class Codebook:
     def encode(self, image: npt.ArrayLike | bytes | str | os.PathLike[str]) -> bytes:
         """Encodes an image as a small file. It is scaled and converted as in :func:`imgcalc.encode`."""
         return self._native.encode(as_pixels(load(image), self.size, self.channels, self.image_fit))
+
+    def decode_image(self, file: bytes) -> npt.NDArray[np.uint8]:
+        """Decodes a small file to the pixels that a model gets: rows x columns x 3 (RGB) or rows x columns (grey).
+
+        Raises :class:`DataError` if the file is damaged or was written with another codebook.
+        """
+        pixels = self._native.decode_image(file)
+        return pixels[:, :, 0] if self.channels == 1 else pixels
 
     def expand(self, file: bytes) -> bytes:
         """Returns the self-contained file with the same values, for :func:`decode` and :func:`decode_image`.

@@ -18,7 +18,7 @@ from . import _imgcalc
 from ._imgcalc import DataError, Format, Manifest
 from .base import Base, Lock, open_base
 from .columns import Columns, Planes, named
-from .image import AnyFormat, as_format
+from .image import AnyFormat, stored_format
 
 Labels = npt.NDArray[np.int64]
 Item = TypeVar("Item")
@@ -41,7 +41,8 @@ class Dataset:
     >>> for planes, labels in ds.row_groups(): ...   # the same, about a thousand images at a time
 
     `base` is a folder or the URL of a store, as described in :func:`open_base`. `name` is the name or digest of a
-    dataset; it can be omitted if the base contains only one. `format` can also be the result of :meth:`Build.best`.
+    dataset; it can be omitted if the base contains only one. `format` can also be the result of :meth:`Build.best`,
+    or the name of a build that was given to `imgcalc data columns --format`.
     `split` is train, validation or test. `images=n` selects n consecutive images that are a representative sample of the
     split. `images="stored"` selects all images that have columns; a build creates columns only for the images that it
     uses. `ds[i]` decodes a whole row group; as many row groups as fit into `cache_bytes` are cached. A warning is issued
@@ -61,7 +62,7 @@ class Dataset:
         cache_bytes: int = CACHE_BYTES_MAX,
     ) -> None:
         self.base = open_base(base)
-        self.format = as_format(format)
+        self.format = stored_format(format, self.base.url, name)
         self.split = split
         self._manifest = find(self.base, name)
         #: Number of channels, rows and columns of the planes of an image.

@@ -91,6 +91,11 @@ def as_format(format: AnyFormat) -> Format:
     return name if isinstance(name, Format) else Format(name)
 
 
+def stored_format(format: AnyFormat, base: str, dataset: str | None) -> Format:
+    """Like :func:`as_format`, but also takes the name of a build, as it was given to `imgcalc data columns`."""
+    return _imgcalc.named_format(base, dataset, format) if isinstance(format, str) else as_format(format)
+
+
 def _bytes(data: Any) -> npt.NDArray[np.uint8]:
     view = memoryview(data)
     return np.frombuffer(view, np.uint8) if view.nbytes else np.empty(0, np.uint8)

@@ -20,7 +20,7 @@ import numpy as np
 from . import _imgcalc, _ranks
 from .base import Base
 from .dataset import SPLITS
-from .image import AnyFormat, as_format
+from .image import AnyFormat, stored_format
 from .pictures import IMAGENET_MEAN, IMAGENET_STD
 
 #: The share of the area that torchvision's RandomResizedCrop removes at most.
@@ -58,6 +58,7 @@ class Loader:
       strengths of a spec's `[training.augment]`, such as `{"crop": 0.5, "cutout": 0.25}`.
     - `size` is that of the pictures, one number or (rows, columns); by default that of the format's planes.
     - `mean` and `std` normalise pixels from 0 to 1, by default as torchvision's weights expect.
+    - `dtype=torch.uint8` gives pixels from 0 to 255 instead, rounded and clamped.
     - `ids=True` adds a third item, the numbers of the images in the dataset; :meth:`file_names` turns them into names.
     - `shard=(i, n)` takes the share of process i of n. By default these come from `torch.distributed`, if it is initialised.
     - `version` is that of the dataset, which every append raises. By default it is the latest, or that of a loaded state. The
@@ -88,6 +89,7 @@ class Loader:
         size: int | tuple[int, int] | None = None,
         mean: Sequence[float] = IMAGENET_MEAN,
         std: Sequence[float] = IMAGENET_STD,
+        dtype: Any = "float32",
         ids: bool = False,
         shard: tuple[int, int] | None = None,
         threads: int | None = None,
@@ -108,7 +110,16 @@ class Loader:
             raise ValueError(f"shard={shard} is invalid; use (i, n) with 0 <= i < n")
         if version is not None and version != "latest" and (isinstance(version, str) or not 0 <= version < 1 << 32):
             raise ValueError(f'version={version!r} is invalid; use a number that `imgcalc data verify` has shown, or "latest"')
-        self.format, self.device = as_format(format), torch.device(device)
+        if str(dtype).removeprefix("torch.") not in ("float32", "uint8"):
+            raise ValueError(f"dtype={dtype!r} is not supported; use torch.float32 or torch.uint8")
+        self._has_bytes = str(dtype).endswith("uint8")
+        if self._has_bytes:
+            if mean is not IMAGENET_MEAN or std is not IMAGENET_STD:
+                raise ValueError("8-bit pixels are not normalised, so leave out mean and std")
+            mean = [0.0]
+            std = [1 / 255]
+        self.format = stored_format(format, _url(base), name)
+        self.device = torch.device(device)
         if self.device.type == "cuda" and self.device.index is None:
             self.device = torch.device("cuda", torch.cuda.current_device())
         self.batch_size = _positive("batch_size", batch_size)
@@ -176,7 +187,8 @@ class Loader:
         if values.device not in self._painters:
             arguments = self.format, self._planes, self.shape[1:], self._source.places(), self._normalisation
             self._painters[values.device] = Painter(*arguments, values.device)
-        return self._painters[values.device](values, len(batch.ids), self._augment.get("rotation", 0) > 0)
+        pictures = self._painters[values.device](values, len(batch.ids), self._augment.get("rotation", 0) > 0)
+        return pictures.round_().clamp_(0, 255).byte() if self._has_bytes else pictures
 
     @property
     def epoch(self) -> int:
@@ -348,8 +360,8 @@ class Loader:
         from .batches import labels_of
 
         ids = torch.from_numpy(batch.ids())
-        pictures = self._buffers.take(len(ids) * math.prod(self.shape), np.float32)
-        batch.render(pictures)
+        pictures = self._buffers.take(len(ids) * math.prod(self.shape), np.uint8 if self._has_bytes else np.float32)
+        (batch.render_bytes if self._has_bytes else batch.render)(pictures)
         parts = torch.from_numpy(pictures).view(len(ids), *self.shape), labels_of(batch, self.shape[1:]), ids
         return parts if self._has_ids else parts[:2]
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import struct
 import subprocess
 import sys
@@ -67,6 +68,22 @@ def test_both_paths_augment_as_pytorch_does(base, size):
     assert (pictures - expected).abs().max() < 0.02
     with torch.autocast("cpu"):
         assert (other.pictures(compact) - expected).abs().max() < 0.02
+
+
+def test_both_paths_read_contexts_and_positions_as_floats_and_as_bytes(base, tmp_path):
+    format = "1x1-b4-square-k4-q5-z20-tgggggggg-p88888.84448.84048.84448.88888"
+    base = shutil.copytree(base, tmp_path / "base")
+    command = ["--data-dir", tmp_path, "data", "columns", "small", "--base", base, "--format", format]
+    subprocess.run([prepared("IMGCALC_TEST_PROGRAM"), *command], check=True, capture_output=True)
+    pictures, _, ids = next(iter(loader(base, format=format)))
+    planes = imgcalc.Dataset(base, "small", format=format).arrays()[0][ids]
+    assert np.abs(pictures.numpy() - imgcalc.Pictures(format)(planes)).max() < 1e-4
+    options = {"format": format, "augment": ALL | COLOURS, "size": 37}
+    floats = next(iter(loader(base, **options, **RAW)))[0]
+    assert floats.min() < -1 and floats.max() > 256
+    one, other = (loader(base, **options, dtype=torch.uint8) for _ in range(2))
+    for pixels in next(iter(one))[0], other.pictures(next(other.compact())):
+        assert pixels.dtype == torch.uint8 and (pixels - floats.clamp(0, 255)).abs().max() < 0.52
 
 
 def test_crops_have_the_areas_and_proportions_of_torchvision(base):
@@ -167,6 +184,9 @@ def test_boxes_and_masks_move_with_their_pixels(tmp_path):
         ({"batch_size": 0}, ValueError, "batch_size = 0"),
         ({"batch_size": 5000, "drop_last": True}, ValueError, "leaves no batch"),
         ({"shard": (2, 2)}, ValueError, "shard"),
+        ({"dtype": torch.int8}, ValueError, "dtype"),
+        ({"dtype": "uint8", "mean": [0.5]}, ValueError, "not normalised"),
+        ({"format": "pets"}, imgcalc.DataError, "if it is a build"),
         ({"std": [0]}, imgcalc.DataError, "std"),
         ({"size": 5000}, imgcalc.DataError, "4096"),
     ],

@@ -8,6 +8,7 @@ use super::super::{ColumnError, Footer};
 use super::{Decoding, VerifiedChunk};
 use crate::coding::{PIECE_VALUES, RunDecoder, Workspace};
 use crate::{Layout, Quantiser};
+use imgcalc_shared::format::Quantisation;
 use std::ops::Range;
 
 /// Approximate number of values in a batch, chosen to fit in the CPU cache.
@@ -21,11 +22,25 @@ impl Footer {
         &self,
         prefix: &[u8],
         keep: u16,
-        quantiser: Quantiser,
+        quant: Quantisation,
         images: Range<u32>,
         buffers: &mut Decoding,
         mut visit: impl FnMut(&[&[i16]]),
     ) -> Result<(), ColumnError> {
+        if let Some(coded) = self.coded_images(prefix, keep, quant)? {
+            buffers.gathered.resize(self.layout.values(keep), 0);
+            for image in images {
+                coded.values(
+                    prefix,
+                    image as usize,
+                    &mut buffers.gathered,
+                    &mut buffers.contexts,
+                )?;
+                visit(&self.layout.split(&buffers.gathered, keep));
+            }
+            return Ok(());
+        }
+        let quantiser = &self.quantiser(keep, quant)?;
         let chunks = self.verified(prefix, keep)?;
         let all = self.layout.values(keep) * images.end as usize;
         if all > buffers.values_max {
@@ -59,7 +74,7 @@ impl Footer {
     fn in_step(
         &self,
         chunks: &[VerifiedChunk],
-        quantiser: Quantiser,
+        quantiser: &Quantiser,
         images: Range<u32>,
         buffers: &mut Decoding,
         mut visit: impl FnMut(&[&[i16]]),
@@ -69,6 +84,7 @@ impl Footer {
             batch,
             gathered,
             values_max,
+            ..
         } = buffers;
         workspaces.resize_with(chunks.len().max(workspaces.len()), Workspace::default);
         let mut decoders = Vec::with_capacity(chunks.len());
@@ -89,7 +105,7 @@ impl Footer {
                 rest = after;
                 let read = decoder.read(values);
                 read.map_err(|error| chunk.damaged(error))?;
-                quantiser.apply(chunk.diagonal, chunk.channel, values);
+                chunk.finish(quantiser, values);
             }
             let wanted = images.start.max(first) - first..images.end.min(first + count) - first;
             visit_each(

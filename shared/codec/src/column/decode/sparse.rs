@@ -3,6 +3,7 @@
 use super::super::{ColumnError, Footer};
 use super::VerifiedChunk;
 use crate::coding::{CodingError, Lists, NonzeroBuffers, PIECE_VALUES, RunDecoder, Workspace};
+use crate::contexts::Decoder;
 use crate::sparse::{Entries, Packing};
 use crate::{Layout, Quantiser};
 use imgcalc_shared::format::Quantisation;
@@ -20,7 +21,8 @@ pub struct SparseDecoding {
     lists: Lists,
     nonzero: NonzeroBuffers,
     workspace: Workspace,
-    piece: Vec<i16>,
+    pub(in crate::column) contexts: Decoder,
+    pub(in crate::column) piece: Vec<i16>,
     found: Vec<u32>,
 }
 
@@ -36,9 +38,14 @@ impl Footer {
         entries: &mut Entries,
         buffers: &mut SparseDecoding,
     ) -> Result<(), ColumnError> {
+        if let Some(coded) = self.coded_images(prefix, keep, quant)? {
+            return entries.refill(self.header.images as usize, |image, entries| {
+                coded.entries(prefix, image, entries, buffers)
+            });
+        }
         let (layout, quantiser) = (self.layout, self.quantiser(keep, quant)?);
         let (division, chunks) = (
-            (quant != self.header.quant).then_some(quantiser),
+            (quant != self.header.quant || quant.has_positions()).then_some(&quantiser),
             self.verified(prefix, keep)?,
         );
         entries.reset(self.header.images as usize, chunks.len());
@@ -60,7 +67,7 @@ impl SparseDecoding {
         &mut self,
         chunk: &VerifiedChunk,
         layout: Layout,
-        division: Option<Quantiser>,
+        division: Option<&Quantiser>,
     ) -> Result<(), CodingError> {
         if division.is_none() && self.nonzero.decode(chunk.bytes, chunk.values, &mut self.lists)? {
             return Ok(());
@@ -81,7 +88,7 @@ impl SparseDecoding {
                 let length = length.min(chunk.values - start);
                 decoder.read(&mut self.piece[..length])?;
                 if let Some(quantiser) = division {
-                    quantiser.apply(chunk.diagonal, chunk.channel, &mut self.piece[..length]);
+                    chunk.finish(quantiser, &mut self.piece[..length]);
                 }
                 if is_dense(&self.piece[..length]) {
                     lists.indices.extend(start as u32..(start + length) as u32);

@@ -8,6 +8,7 @@ use super::object::Object;
 use super::{Base, layout};
 use crate::base::unreadable;
 use crate::dataset::check_range;
+use bytes::Bytes;
 use imgcalc_codec::column::{Choice, ColumnError, Decoding, Footer, Header, key_of};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
@@ -110,7 +111,7 @@ fn fill<'a>(
     let buffers: Mutex<Vec<Decoding>> = Mutex::default();
     let free = || buffers.lock().unwrap_or_else(PoisonError::into_inner);
     let decode = |((start, end), mut wanted): ((u32, u32), Destinations), gates: &Gates| {
-        let planes = |footer: &Footer, prefix: &[u8]| {
+        let planes = |footer: &Footer, prefix: &Bytes| {
             let mut buffer = free().pop().unwrap_or_default();
             for (images, out) in &mut wanted {
                 footer.planes_into(prefix, keep, quant, images.clone(), out, &mut buffer)?;
@@ -131,7 +132,7 @@ pub(crate) fn read(
     images: &Range<u32>,
     keep: u16,
     gates: &Gates,
-    mut decode: impl FnMut(&Footer, &[u8]) -> Result<(), ColumnError>,
+    mut decode: impl FnMut(&Footer, &Bytes) -> Result<(), ColumnError>,
 ) -> Result<(), Failure> {
     let object = Object {
         base,

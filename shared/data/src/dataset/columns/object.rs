@@ -43,7 +43,7 @@ impl Object<'_> {
         &self,
         keep: u16,
         gates: &Gates,
-        mut decode: impl FnMut(&Footer, &[u8]) -> Result<(), ColumnError>,
+        mut decode: impl FnMut(&Footer, &Bytes) -> Result<(), ColumnError>,
     ) -> Result<(), Failure> {
         let mut remember = true;
         loop {

@@ -3,7 +3,7 @@
 use super::{SCRATCH, notes};
 use crate::base::lease::LEASES;
 use crate::base::{attempts, is_unfinished};
-use crate::dataset::record;
+use crate::dataset::{named_format, record};
 use crate::import;
 use imgcalc_codec::column;
 use imgcalc_shared::dataset::{manifest_key, name_key};
@@ -25,6 +25,8 @@ pub(super) enum Key<'k> {
     /// See [`record::GUARD`].
     Guard,
     Manifest(Digest),
+    /// The format that a build stands for in this dataset.
+    FormatName(Digest),
     /// Pixels, labels or kept files of datasets.
     Content,
     /// A record of an import, with the folder of that import.
@@ -75,6 +77,8 @@ impl Key<'_> {
             Key::Import(folder)
         } else if below(SCRATCH) {
             Key::Scratch
+        } else if let Some(digest) = named_format::dataset_of(key) {
+            Key::FormatName(digest)
         } else if let Some(digest) = digest(parent, manifest_key) {
             Key::Manifest(digest)
         } else if let Some(digest) = digest(name, script_key).or_else(|| digest(name, model_key)) {
@@ -112,6 +116,10 @@ mod tests {
             (format!("{SCRIPT_NAMES}/mine"), Key::ScriptName),
             (format!("{WEIGHTS_NAMES}/mine"), Key::WeightsName),
             (manifest_key(&digest), Key::Manifest(digest)),
+            (
+                format!("datasets/{digest}/formats/manifest"),
+                Key::FormatName(digest),
+            ),
             (format!("{}/{digest}", import::CONTENT), Key::Content),
             (format!("{record}/rg-00001"), Key::Import(&record)),
             (column::key(&digest, format, 3), Key::Columns(digest, format)),

@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 
 /// A smaller size is screened with all codecs unless it alone loses this much more than is allowed.
 const HOPELESS: f64 = 0.05;
+/// See [`Choice::level`].
+const LEVELLED_MAX: usize = 5;
 /// The allowed losses for which there are estimates.
 const MARGINS: [f64; 5] = [0.005, 0.01, 0.02, 0.05, 0.1];
 
@@ -28,6 +30,7 @@ pub(super) struct Choice {
     /// The same, each with the safest first.
     pub(super) finalists: [Vec<Storage>; 2],
     pub(super) only_shrunk: Option<Storage>,
+    ladders: [Vec<Candidate>; 2],
     /// The mean size of the originals.
     source_bytes: f64,
 }
@@ -40,14 +43,47 @@ impl Choice {
     pub(super) fn make(runner: &mut Runner) -> Result<Choice, Lacking> {
         let mut choice = Choice::default();
         let sides = [choice.among_formats(runner), choice.among_files(runner)];
-        let sides = all(sides.into_iter())?;
+        let mut sides = all(sides.into_iter())?;
         all(sides.iter().flatten().map(|&name| choice.run(runner, name)))?;
+        choice.level(runner, &mut sides)?;
         for (side, mut finalists) in sides.into_iter().enumerate() {
             finalists.sort_by(|&a, &b| choice.safer(a, b));
             finalists.dedup();
             choice.finalists[side] = finalists;
         }
         Ok(choice)
+    }
+
+    /// A few unlucky images can stop one search early. So the side that is behind gets another finalist, if it has a smaller one that
+    /// moves the outputs no more than the other side's smallest does.
+    fn level(&mut self, runner: &mut Runner, sides: &mut [Vec<Storage>]) -> Result<(), Lacking> {
+        let qualifying = self
+            .tried
+            .iter()
+            .flatten()
+            .filter(|tried| tried.qualifies)
+            .map(|tried| self.searched[&tried.name]);
+        let smallest = qualifying.min_by(|a, b| a.bytes.total_cmp(&b.bytes));
+        let Some(smallest) = smallest.filter(|_| runner.confirming.request.goal == Goal::Bytes) else {
+            return Ok(());
+        };
+        let behind = usize::from(smallest.name.format().is_some());
+        let mut found = None;
+        for rung in self.ladders[behind]
+            .clone()
+            .iter()
+            .rev()
+            .filter(|rung| rung.bytes < smallest.bytes)
+            .take(LEVELLED_MAX)
+        {
+            self.run(runner, rung.storage)?;
+            if self.searched[&rung.storage].distance > smallest.distance {
+                break;
+            }
+            found = Some(rung.storage);
+        }
+        sides[behind].extend(found);
+        Ok(())
     }
 
     /// The order of the tests. Both have been searched.
@@ -75,11 +111,11 @@ impl Choice {
                 .map(Storage::Format)
                 .collect(),
         );
-        let tables = runner
-            .setup
-            .formats(runner.setup.block, table_of(&runner.probe()?));
-        let tables = self.screen(runner, tables.into_iter().map(Storage::Format).collect());
-        self.bisect(runner, 0, &[flat?, tables?].concat())
+        let tables = runner.setup.with_table(table_of(&runner.probe()?));
+        let tables = all(tables
+            .into_iter()
+            .map(|line| self.screen(runner, line.into_iter().map(Storage::Format).collect())));
+        self.bisect(runner, 0, &[flat?, tables?.concat()].concat())
     }
 
     fn among_files(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Lacking> {
@@ -174,6 +210,7 @@ impl Choice {
             self.run(runner, name).map_err(|why| lacking = why).ok()
         });
         self.tried[side] = searched.tried;
+        self.ladders[side] = ladder;
         searched.finalists.ok_or(lacking)
     }
 

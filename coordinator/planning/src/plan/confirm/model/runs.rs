@@ -5,7 +5,7 @@ use crate::confirm::paired::Score;
 use crate::plan::confirm::{Confirming, Lacking, all};
 use crate::plan::{Stage, Work};
 use imgcalc_shared::dataset::class_sizes;
-use imgcalc_shared::format::Table;
+use imgcalc_shared::format::{Positions, Table};
 use imgcalc_shared::task::{
     Answers, Bits, Changes, Compared, Evaluated, Files, ImageBytes, ModelStep, ModelTask, Outcome, Probed,
     Storage, Task, TaskId,
@@ -85,7 +85,7 @@ impl<'a> Runner<'_, '_, 'a> {
     pub(super) fn probe(&mut self) -> Result<Vec<&'a Probed>, Lacking> {
         let parts = self.in_parts(
             &ModelStep::Probe(self.setup.family()),
-            2 * Table::BYTES,
+            Table::BYTES + Positions::REGIONS,
             self.first(PROBED_IMAGES),
         )?;
         all(parts.into_iter().map(|(_, outcome)| {

@@ -1,0 +1,85 @@
+//! Where a command takes a format, the name of a build stands for the one that it has confirmed.
+
+use anyhow::{Context, ensure};
+use imgcalc_client::target::Target;
+use imgcalc_data::dataset::NamedFormat;
+use imgcalc_planning::build::BuildId;
+use imgcalc_planning::confirm::result::{Confirmation, Decision, Winner};
+use imgcalc_program::note;
+use imgcalc_shared::format::Format;
+
+/// The ledger is read only for the name of a build.
+pub(crate) async fn formats(
+    named: &[NamedFormat],
+    target: impl FnOnce() -> anyhow::Result<Target>,
+) -> anyhow::Result<Vec<Format>> {
+    let spelled = |one: &NamedFormat| {
+        if let NamedFormat::Format(format) = one {
+            Some(*format)
+        } else {
+            None
+        }
+    };
+    match named.iter().map(spelled).collect() {
+        Some(formats) => Ok(formats),
+        None => formats_in(named, &target()?).await,
+    }
+}
+
+pub(crate) async fn formats_in(named: &[NamedFormat], target: &Target) -> anyhow::Result<Vec<Format>> {
+    let mut formats = Vec::new();
+    for one in named {
+        formats.push(match one {
+            NamedFormat::Format(format) => *format,
+            NamedFormat::Build(build) => of(build, target).await?,
+        });
+    }
+    Ok(formats)
+}
+
+async fn of(build: &str, target: &Target) -> anyhow::Result<Format> {
+    let view = target.view(Some(build)).await.with_context(|| {
+        format!("{build:?} is not a format such as 1x1-b32-k3-q50, so it was taken for a build")
+    })?;
+    let unconfirmed = || {
+        format!(
+            "{build} has not confirmed a format; run `imgcalc confirm {build}`, or take one from `imgcalc explore {build}`"
+        )
+    };
+    let found = view
+        .plan()
+        .answer(&view.build)
+        .confirmation
+        .with_context(unconfirmed)?;
+    let format = found.format.name.format().with_context(unconfirmed)?;
+    ensure!(
+        holds(&found),
+        "no format of {build} is shown to hold its margin; to use the best one all the same, give {format}"
+    );
+    note!("{build} stands for {format}");
+    if found.winner != Winner::Format {
+        note!(
+            "that holds the margin, but {build} recommends {}",
+            found.used().name
+        );
+    }
+    Ok(format)
+}
+
+fn holds(found: &Confirmation) -> bool {
+    found
+        .format
+        .comparison
+        .as_ref()
+        .is_some_and(|own| own.decision == Decision::Holds)
+}
+
+/// What to type for the format of a confirmation: the build's id in place of a long name, if it stands for that.
+pub(crate) fn shortest(id: &BuildId, found: &Confirmation, target: &Target) -> String {
+    let is_long = found.format.name.format().is_some_and(Format::has_table);
+    if is_long && holds(found) && matches!(id.0.parse(), Ok(NamedFormat::Build(_))) {
+        format!("{id} {}", target.flag()).trim_end().into()
+    } else {
+        found.format.name.to_string()
+    }
+}
