@@ -115,7 +115,7 @@ bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
 bench-loader: python-release set-up-loaders set-up-pytorch
-bench-engine bench-loader bench-storage: $(if $(PHOTOS),,set-up-photos)
+bench-engine bench-storage: $(if $(PHOTOS),,set-up-photos)
 # Makes the allocator reuse freed memory, in our programs and the baselines, so that page faults do not dominate the times.
 bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476736
 

@@ -1,245 +1,174 @@
-//! `make bench-loader`: `imgcalc.Loader` compared with ImageFolder, WebDataset, LitData and DALI on the CPU.
+//! `make bench-loader`: `imgcalc.Loader` against JPEG, WebP and AVIF files that change a model's outputs as much.
 //!
 //! - `folder`: from local files, which are in the kernel's cache.
-//! - `store`: from an S3 server on the loopback interface that delays every response. It shares the machine's
-//!   cores, but its CPU time is not counted. ImageFolder cannot read from it.
+//! - `store`: from an S3 server on the loopback interface that delays every response.
 //!
-//! Each loader delivers shuffled batches of 64 images in two forms. *Pictures* are normalised floats. *For a GPU*
-//! means pixels as bytes for the rivals, and `Loader.compact` for ours. The rivals read JPEG files that already
-//! have the size of the pictures; `python/loaders.py` has their settings.
+//! `PHOTOS='folder …'` names the datasets: folders of class folders, or folders with such a folder `train`. For each,
+//! `docs/benchmarks/curves` must have the result of `curves.py` under its name, which gives the format and the qualities.
 //!
-//! Each measurement has its own process, limited to one or two cores. Its clock starts shortly after the first
-//! batch, so what a loader has downloaded by then is free. Later epochs download everything again.
-//!
-//! `PHOTOS='folder …'` names the datasets: folders of class folders, or folders with such a folder `train`. Without
-//! it, crops of the usual photographs are used. `ROUNDS=n` makes measurements and epochs n times as long, so that
-//! the delay at the start of an epoch matters less. `QUICK=1` uses fewer images, the first dataset, and one core.
+//! Each measurement has its own process on one core, and takes shuffled batches of 64 pictures of 224 pixels. Every loader is tried once on
+//! both kinds of JPEG, and the fastest then competes. `ROUNDS=n` sets the number of measurements, and `QUICK=1` uses fewer images.
 
 use anyhow::Context;
-use imgcalc_bench::{Bench, Cut, Figures, Peer, Section, Table, number, number_in, root, setting, short};
+use imgcalc_bench::{Bench, Figures, Peer, Section, Table, number, number_in, root, setting, short};
 use imgcalc_tests::programs;
 use serde_json::{Value, json};
-use std::path::PathBuf;
 
 const SECTIONS: [Section<Loaders>; 2] = [
     ("folder", |bench, loaders| loaders.compare(bench, false)),
     ("store", |bench, loaders| loaders.compare(bench, true)),
 ];
-
-const LOADERS: [&str; 5] = ["ours", "ImageFolder", "WebDataset", "LitData", "DALI"];
-const PEERS: [&str; 6] = [
+/// The first two are those that read shards, as a store needs.
+const LOADERS: [&str; 4] = ["LitData", "WebDataset", "ImageFolder", "DALI"];
+const PEERS: [&str; 7] = [
     "torchvision",
     "webdataset",
     "litdata",
     "nvidia-dali-cuda120",
     "simplejpeg",
     "opencv-python-headless",
+    "pillow",
 ];
-const SIZES: [u32; 2] = [112, 224];
-/// Seconds that the S3 server waits before a response.
+/// Whether the pictures are floats, and whether they are augmented.
+const CASES: [(&str, bool, bool); 4] = [
+    ("floats", true, false),
+    ("floats, crop and flip", true, true),
+    ("8 bits", false, false),
+    ("8 bits, crop and flip", false, true),
+];
+/// Seconds that the S3 server waits before a response, and of one measurement.
 const DELAY: f64 = 0.1;
-/// Seconds of one measurement. With two datasets there are over 700, which take about 25 minutes.
-const FOLDER_SECONDS: f64 = 0.5;
-const STORE_SECONDS: f64 = 0.8;
-/// The figures for a folder on one core are the medians of this many measurements. A shared core can be a third slower for seconds.
-const REPEATS: usize = 7;
-/// Ours decodes thousands of images ahead, which would distort a short measurement.
-const OURS_LONGER: f64 = 4.0;
+const SECONDS: f64 = 0.7;
 
-/// What both sections share.
 struct Loaders {
     peers: Peer,
     datasets: Vec<String>,
-    /// Bytes per image.
-    sizes: Table,
     rounds: u32,
 }
-
-/// A row's name, and the answer for each of [`LOADERS`]; null if it was not measured.
-type Row = (String, Vec<Value>);
 
 fn main() -> anyhow::Result<()> {
     imgcalc_bench::run(file!(), &SECTIONS, prepare)
 }
 
 fn prepare(bench: &mut Bench) -> anyhow::Result<Loaders> {
-    let packages = ["python-release", "loaders", "pytorch"];
-    let mut peers = Peer::start("tests/benches/loader/python/serve.py", &packages)?;
-    let formats = peers.ask(&json!({"do": "start", "folder": bench.folder, "delay": DELAY}))?;
-    let mut sources = sources(bench)?;
-    sources.truncate(bench.quick_or(1, usize::MAX));
-    let rounds: u32 = number("ROUNDS", 1)?;
-    let images = rounds * bench.quick_or(4096, 8192);
-    let mut sizes = Table::new("Bytes per image", ["ours", "JPEG 75", "distinct images"]);
+    let folders = setting("PHOTOS").context("give the datasets as PHOTOS='folder …'")?;
+    let mut peers = Peer::start(
+        "tests/benches/loader/python/serve.py",
+        &["python-release", "loaders", "pytorch"],
+    )?;
+    peers.ask(&json!({"do": "start", "folder": bench.folder, "delay": DELAY}))?;
+    let images = bench.quick_or(4096, 8192);
     let mut datasets = Vec::new();
-    for source in sources {
-        let name = source.file_name().context("PHOTOS must name folders")?;
-        let dataset = name.to_string_lossy().into_owned();
+    for folder in folders.split_whitespace() {
+        let source = root()
+            .join(folder)
+            .canonicalize()
+            .with_context(|| format!("PHOTOS: cannot find {folder}"))?;
+        let dataset = source
+            .file_name()
+            .context("PHOTOS must name folders")?
+            .to_string_lossy()
+            .into_owned();
+        let curves = root().join(format!("docs/benchmarks/curves/{dataset}.json"));
+        anyhow::ensure!(
+            curves.exists(),
+            "first write {} with tests/benches/curves.py",
+            curves.display()
+        );
         bench.progress(&format!("storing {dataset}"));
-        let program = programs::program("imgcalc");
-        let stored = peers.ask(&json!({
-            "do": "store", "source": source, "dataset": dataset, "images": images, "program": program,
-        }))?;
-        for size in SIZES {
-            let format = formats[size.to_string()].as_str().unwrap_or("?");
-            let fields = [format!("ours {size}"), format!("JPEG {size}"), "distinct".into()];
-            let figures = fields.map(|field| figure(&stored, &field));
-            sizes.figures(format!("{dataset} {size}, `{format}`"), &figures);
-        }
+        peers.ask(&json!({"do": "store", "source": source, "curves": curves, "images": images, "program": programs::program("imgcalc")}))?;
         datasets.push(dataset);
     }
-    let versions = peers.versions(&PEERS)?;
     bench.note(&format!(
-        "Each dataset is repeated or cut to {images} images; shards and chunks hold them 2 or 4 times. \
-         Peers: {versions}."
+        "Each dataset is repeated to {images} images. Peers: {}.",
+        peers.versions(&PEERS)?
     ));
     Ok(Loaders {
         peers,
         datasets,
-        sizes,
-        rounds,
+        rounds: number("ROUNDS", bench.quick_or(1, 5))?,
     })
-}
-
-/// The folders of the datasets.
-fn sources(bench: &mut Bench) -> anyhow::Result<Vec<PathBuf>> {
-    if let Some(folders) = setting("PHOTOS") {
-        let found = |folder: &str| {
-            let path = root().join(folder).canonicalize();
-            path.with_context(|| format!("PHOTOS: cannot find {folder}"))
-        };
-        return folders.split_whitespace().map(found).collect();
-    }
-    let cut = Cut {
-        side: 224,
-        shorter: 1024,
-        count: 1024,
-        classes: 2,
-        qualities: &[96],
-    };
-    // In another process, because measurements would inherit the state of its allocator.
-    Peer::start("tests/benches/loader/python/cut.py", &["pytorch"])?.photos(bench, &cut)?;
-    Ok(vec![bench.folder.join("jpeg96")])
 }
 
 impl Loaders {
     fn compare(&mut self, bench: &Bench, store: bool) -> anyhow::Result<Vec<Table>> {
-        let mut tables = vec![self.sizes.clone()];
-        let one = self.rows(bench, store, 1)?;
-        tables.push(rates("Images per second on one core", &one, "wall"));
-        tables.push(rates("Images per CPU second on one core", &one, "cpu"));
-        let mut all = vec![("one core", one)];
-        if !bench.quick {
-            let two = self.rows(bench, store, 2)?;
-            tables.push(rates("Images per second on two cores", &two, "wall"));
-            all.push(("two cores", two));
-        }
-        let title = "Peak memory in MiB, the most in any case: the PSS that a loader's processes add to Python with \
-                     all libraries imported, plus what each has freed since its highest RSS";
-        let mut memory = Table::new(title, LOADERS);
-        let mut details = Table::new("Details; medians of all cases", LOADERS);
-        for (cores, rows) in &all {
-            for size in SIZES {
-                for form in [form(true), form(false)] {
-                    let is_it = |row: &&Row| row.0.contains(&format!(" {size}, {form}"));
-                    let figures = by_loader(rows.iter().filter(is_it), "memory");
-                    let most = |name: &str| figures.get(name).iter().copied().fold(f64::NAN, f64::max);
-                    memory.figures(format!("{size}, {form}, {cores}"), &LOADERS.map(most));
-                }
-            }
-            let fields = [
-                ("workers", "threads or worker processes"),
-                ("first", "seconds to the first batch"),
-                ("fetched", "bytes downloaded per delivered image"),
-            ];
-            for (field, what) in fields
+        let heads = [
+            "ours",
+            "JPEG",
+            "WebP",
+            "AVIF",
+            "ours ÷ JPEG",
+            "ours ÷ AVIF",
+            "MiB, ours",
+            "MiB, JPEG",
+            "fastest for JPEG",
+        ];
+        let mut table = Table::new("Pictures per second on one core, and peak memory", heads);
+        for dataset in self.datasets.clone() {
+            for (case, floats, augment) in CASES
                 .into_iter()
-                .filter(|(field, _)| store || *field != "fetched")
+                .filter(|&(_, floats, augment)| !store || floats && augment)
             {
-                let figures = by_loader(rows.iter(), field);
-                let medians = LOADERS.map(|name| figures.median(name));
-                details.figures(format!("{what}, {cores}"), &medians);
+                let name = format!("{dataset}, {case}");
+                bench.progress(&name);
+                let request = json!({"do": "measure", "dataset": dataset, "floats": floats, "augment": augment, "store": store, "seconds": SECONDS});
+                table.row(
+                    name,
+                    self.row(request, &LOADERS[..if store { 2 } else { LOADERS.len() }])?,
+                );
             }
         }
-        tables.extend([memory, details]);
-        Ok(tables)
+        Ok(vec![table])
     }
 
-    /// Measures every case. The loaders take turns, so that a slow minute of the machine affects them all.
-    fn rows(&mut self, bench: &Bench, store: bool, cores: u32) -> anyhow::Result<Vec<Row>> {
-        let seconds = f64::from(self.rounds) * if store { STORE_SECONDS } else { FOLDER_SECONDS };
-        let repeats = if store || cores > 1 || bench.quick {
-            1
-        } else {
-            REPEATS
+    /// The loaders take turns, so that a slow minute of the machine affects them all.
+    fn row(&mut self, mut request: Value, loaders: &[&'static str]) -> anyhow::Result<Vec<String>> {
+        let mut measure = |(loader, kind): (&str, &str)| {
+            request["loader"] = loader.into();
+            request["kind"] = kind.into();
+            let answer = self.peers.ask(&request)?;
+            anyhow::Ok([number_in(&answer, "wall")?, number_in(&answer, "memory")?])
         };
-        let mut rows: Vec<Row> = Vec::new();
-        for dataset in &self.datasets {
-            for size in SIZES {
-                bench.progress(&format!("{dataset} {size}, cores: {cores}"));
-                for (pictures, augment) in [(true, false), (true, true), (false, false), (false, true)] {
-                    let mut answers = LOADERS.map(|_| Vec::new());
-                    for _ in 0..repeats {
-                        for (loader, answers) in LOADERS.into_iter().zip(&mut answers) {
-                            // DALI waits for each file of a store in turn, whatever the case, so once is enough.
-                            let is_known = loader == "DALI" && !rows.is_empty();
-                            if store && (loader == "ImageFolder" || is_known) {
-                                continue;
-                            }
-                            let seconds = seconds * if loader == "ours" { OURS_LONGER } else { 1.0 };
-                            answers.push(self.peers.ask(&json!({
-                                "do": "measure", "loader": loader, "dataset": dataset, "size": size, "augment": augment,
-                                "pictures": pictures, "store": store, "cores": cores, "seconds": seconds,
-                            }))?);
-                        }
-                    }
-                    let changes = if augment { ", crop and flip" } else { "" };
-                    rows.push((
-                        format!("{dataset} {size}, {}{changes}", form(pictures)),
-                        answers.map(median).into(),
-                    ));
-                }
+        let mut fastest = |loaders: &[&'static str], kinds: [&'static str; 2]| {
+            let mut tried = Vec::new();
+            for way in loaders
+                .iter()
+                .flat_map(|&loader| kinds.map(|kind| (loader, kind)))
+            {
+                tried.push((measure(way)?[0], way));
             }
+            tried
+                .into_iter()
+                .max_by(|a, b| a.0.total_cmp(&b.0))
+                .map(|(_, way)| way)
+                .context("no loader was tried")
+        };
+        let jpeg = fastest(loaders, ["jpeg", "jpeg444"])?;
+        let ways = [
+            ("ours", "format"),
+            jpeg,
+            (LOADERS[0], "webp"),
+            fastest(&LOADERS[..1], ["avif", "avif444"])?,
+        ];
+        let mut rates = Figures::default();
+        let mut memory = Figures::default();
+        for way in (0..self.rounds).flat_map(|_| ways) {
+            let [rate, mebibytes] = measure(way)?;
+            rates.push(way.1, rate);
+            memory.push(way.1, mebibytes);
         }
-        Ok(rows)
+        let rates = ways.map(|(_, kind)| rates.median(kind));
+        let more = [
+            rates[0] / rates[1],
+            rates[0] / rates[3],
+            memory.median("format"),
+            memory.median(jpeg.1),
+        ];
+        Ok(rates
+            .into_iter()
+            .chain(more)
+            .map(short)
+            .chain([format!("{}, `{}`", jpeg.0, jpeg.1)])
+            .collect())
     }
-}
-
-/// The answer with the median rate; null if there is none.
-fn median(mut answers: Vec<Value>) -> Value {
-    answers.sort_by(|a, b| figure(a, "wall").total_cmp(&figure(b, "wall")));
-    answers.get(answers.len() / 2).cloned().unwrap_or_default()
-}
-
-fn form(pictures: bool) -> &'static str {
-    if pictures { "pictures" } else { "for a GPU" }
-}
-
-/// The number in this field; NaN if there is none.
-fn figure(answer: &Value, field: &str) -> f64 {
-    number_in(answer, field).unwrap_or(f64::NAN)
-}
-
-/// One field of all answers in these rows.
-fn by_loader<'a>(rows: impl Iterator<Item = &'a Row>, field: &str) -> Figures {
-    let mut figures = Figures::default();
-    for (_, answers) in rows {
-        for (loader, answer) in LOADERS.iter().zip(answers) {
-            if let Some(figure) = answer[field].as_f64() {
-                figures.push(loader, figure);
-            }
-        }
-    }
-    figures
-}
-
-fn rates(title: &str, rows: &[Row], field: &str) -> Table {
-    let mut table = Table::new(title, LOADERS.into_iter().chain(["ours ÷ best rival"]));
-    for (name, answers) in rows {
-        let rates = Vec::from_iter(answers.iter().map(|answer| figure(answer, field)));
-        let best = rates[1..].iter().copied().fold(f64::NAN, f64::max);
-        let lead = rates[0] / best;
-        table.row(name, rates.into_iter().chain([lead]).map(short));
-    }
-    table
 }

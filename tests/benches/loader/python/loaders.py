@@ -2,9 +2,10 @@
 
 ImageFolder, WebDataset and LitData leave decoding to their users. They all get the fastest way that was found, which is
 faster than torchvision's decoder and transforms: libjpeg-turbo with its fast, less exact settings writes straight into the
-batch, and OpenCV resizes the crops.
+batch, and OpenCV resizes the crops. OpenCV also decodes WebP, and Pillow decodes AVIF with dav1d.
 """
 
+import io
 import itertools
 import math
 import os
@@ -24,7 +25,8 @@ import torch
 import torchvision
 import webdataset
 from nvidia import dali
-from stored import FORMATS, NAME
+from PIL import AvifImagePlugin, Image
+from stored import NAME, SIDE
 from torch.utils.data import DataLoader, get_worker_info
 
 BATCH = 64
@@ -35,6 +37,8 @@ AREA, RATIO, ATTEMPTS = (0.08, 1.0), (3 / 4, 4 / 3), 10
 # LitData has no setting that lets its fast S3 client use HTTP without TLS.
 litdata.streaming.downloader._OBSTORE_CLIENT_OPTIONS["allow_http"] = True
 
+AvifImagePlugin.DEFAULT_MAX_THREADS = 1
+
 Batch = tuple[torch.Tensor, torch.Tensor]
 
 
@@ -42,31 +46,28 @@ Batch = tuple[torch.Tensor, torch.Tensor]
 class Job:
     """What a loader is asked for."""
 
-    #: The folder or S3 URL that has the dataset at this size.
+    #: The folder or S3 URL that has the dataset in this form.
     place: str
-    #: A local file that lists the JPEG files.
-    listing: str
-    size: int
+    #: The kind of the files, or our format.
+    kind: str
     #: Whether to crop and flip.
     augment: bool
-    #: Normalised floats, or else whatever would be sent to a GPU.
-    pictures: bool
+    #: Normalised floats, or else 8-bit pixels.
+    floats: bool
     #: Processes of a DataLoader, or threads of the other loaders.
     workers: int
     batch: int = BATCH
+    size: int = SIDE
 
 
 def ours(job: Job, scratch: Path) -> Iterator[int]:
     loader = imgcalc.Loader(
-        f"{job.place}/base", NAME, format=FORMATS[job.size], batch_size=job.batch, split="train", shuffle=True,
-        crop=job.augment, flip=job.augment, threads=job.workers,
+        job.place, NAME, format=job.kind, batch_size=job.batch, split="train", shuffle=True,
+        crop=job.augment, flip=job.augment, threads=job.workers, dtype=torch.float32 if job.floats else torch.uint8,
     )
     for epoch in itertools.count():
         loader.set_epoch(epoch)
-        if job.pictures:
-            yield from (counted(job, pictures) for pictures, _ in loader)
-        else:
-            yield from (len(batch.labels) for batch in loader.compact())
+        yield from (counted(job, pictures) for pictures, _ in loader)
 
 
 def image_folder(job: Job, scratch: Path) -> Iterator[int]:
@@ -111,7 +112,7 @@ def dali_on_cpu(job: Job, scratch: Path) -> Iterator[int]:
 
     @dali.pipeline_def(batch_size=job.batch, num_threads=job.workers, device_id=None, exec_dynamic=True)
     def graph() -> tuple[Any, Any]:
-        jpegs, labels = fn.readers.file(file_root=f"{job.place}/files", file_list=job.listing, shuffle_after_epoch=True)
+        jpegs, labels = fn.readers.file(file_root=f"{job.place}/files", file_list=f"{job.place}/files.txt", shuffle_after_epoch=True)
         if job.augment:
             images = fn.decoders.image_random_crop(
                 jpegs, use_fast_idct=True, random_area=AREA, random_aspect_ratio=RATIO, num_attempts=ATTEMPTS
@@ -119,7 +120,7 @@ def dali_on_cpu(job: Job, scratch: Path) -> Iterator[int]:
             images = fn.resize_crop_mirror(images, size=(job.size, job.size), antialias=False, mirror=fn.random.coin_flip())
         else:
             images = fn.decoders.image(jpegs, use_fast_idct=True)
-        if job.pictures:
+        if job.floats:
             images = fn.crop_mirror_normalize(images, dtype=types.FLOAT, mean=MEAN.tolist(), std=STD.tolist())
         return images, labels
 
@@ -127,7 +128,7 @@ def dali_on_cpu(job: Job, scratch: Path) -> Iterator[int]:
     while True:
         # Unlike DALI's iterator for PyTorch, this does not copy the batch.
         images, _ = (torch.from_dlpack(output.as_tensor()) for output in pipeline.run())
-        yield counted(job, images if job.pictures else images.permute(0, 3, 1, 2))
+        yield counted(job, images if job.floats else images.permute(0, 3, 1, 2))
 
 
 LOADERS: dict[str, Callable[[Job, Path], Iterator[int]]] = {
@@ -144,7 +145,7 @@ def processes(job: Job) -> dict[str, Any]:
 
 
 def collate(job: Job, samples: list[tuple[bytes, int]]) -> Batch:
-    """Decodes JPEG files into a batch of images x rows x columns x colours."""
+    """Decodes files into a batch of images x rows x columns x colours."""
     shape = (len(samples), job.size, job.size, 3)
     if get_worker_info():
         # Shared memory saves a copy, as in PyTorch's own collation.
@@ -152,8 +153,14 @@ def collate(job: Job, samples: list[tuple[bytes, int]]) -> Batch:
     else:
         batch = torch.from_numpy(np.empty(shape, np.uint8))
     whole = np.empty(shape[1:], np.uint8)
-    for (jpeg, _), image in zip(samples, batch.numpy(), strict=True):
-        simplejpeg.decode_jpeg(jpeg, fastdct=True, fastupsample=True, buffer=whole if job.augment else image)
+    for (file, _), image in zip(samples, batch.numpy(), strict=True):
+        if job.kind.startswith("jpeg"):
+            simplejpeg.decode_jpeg(file, fastdct=True, fastupsample=True, buffer=whole if job.augment else image)
+        else:
+            is_webp = job.kind == "webp"
+            whole = cv2.imdecode(np.frombuffer(file, np.uint8), cv2.IMREAD_COLOR_RGB) if is_webp else np.asarray(Image.open(io.BytesIO(file), formats=["AVIF"]))
+            if not job.augment:
+                image[...] = whole
         if job.augment:
             part = whole[random_box(job.size)]
             cv2.resize(cv2.flip(part, 1) if random.random() < 0.5 else part, shape[1:3], dst=image)
@@ -173,13 +180,13 @@ def random_box(side: int) -> tuple[slice, slice]:
 
 
 def finished(job: Job, batches: Iterable[Batch]) -> Iterator[int]:
-    """Normalises batches if pictures are wanted. Workers do not, because floats take long to pass between processes.
+    """Normalises batches if floats are wanted. Workers do not, because floats take long to pass between processes.
 
     The colours stay last in memory, which is faster, and which PyTorch's convolutions accept.
     """
     factors, offsets = (np.tile(of, (job.size, job.size, 1)) for of in (1 / STD, -MEAN / STD))
     for batch, _ in batches:
-        if job.pictures:
+        if job.floats:
             floats = np.empty(batch.shape, np.float32)
             # One image at a time stays in the processor's cache.
             for image, picture in zip(batch.numpy(), floats, strict=True):
@@ -193,6 +200,6 @@ def finished(job: Job, batches: Iterable[Batch]) -> Iterator[int]:
 
 def counted(job: Job, batch: torch.Tensor) -> int:
     """The number of images in a batch, which must be of the kind that was asked for."""
-    if batch.shape[1:] != (3, job.size, job.size) or batch.dtype != (torch.float32 if job.pictures else torch.uint8):
+    if batch.shape[1:] != (3, job.size, job.size) or batch.dtype != (torch.float32 if job.floats else torch.uint8):
         raise ValueError(f"{job} gave {batch.dtype} of {batch.shape}")
     return len(batch)

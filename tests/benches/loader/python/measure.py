@@ -14,7 +14,6 @@ Figures = dict[str, float]
 
 #: The clock starts after the first batch and this share of the measured time, so that batches made ahead do not count.
 WARM_UP = 0.2
-TICK = 1 / os.sysconf("SC_CLK_TCK")
 
 
 def forked(work: Callable[[], Figures], limit: float | None = None) -> Figures:
@@ -45,26 +44,20 @@ def forked(work: Callable[[], Figures], limit: float | None = None) -> Figures:
     return result
 
 
-def measured(batches: Iterator[int], cores: int, seconds: float) -> Figures:
+def measured(batches: Iterator[int], seconds: float) -> Figures:
     """Takes batches from a generator that has not started yet. Call it through `forked`."""
-    os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:cores])
-    memory, began = pss([os.getppid(), os.getpid()]), time.perf_counter()
-    early = next(batches)
-    first = time.perf_counter() - began
-    early += taken(batches, WARM_UP * seconds)
-    # Finding the processes takes milliseconds, in which workers would get ahead.
-    processes = group()
-    early += next(batches)
-    cpu, began = cpu_seconds(processes), time.perf_counter()
+    os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:1])
+    memory = pss([os.getppid(), os.getpid()])
+    next(batches)
+    taken(batches, WARM_UP * seconds)
+    began = time.perf_counter()
     images = taken(batches, seconds)
     wall = time.perf_counter() - began
-    cpu = cpu_seconds(processes) - cpu
     now = group()
-    cpu += cpu_seconds([process for process in now if process not in processes])
     # Sampling the memory would slow the loader down, so the kernel's record of each process's peak is used.
     freed = sum(kibibytes(process, "status", "VmHWM") - kibibytes(process, "status", "VmRSS") for process in now)
     memory = pss([os.getppid(), *now]) + freed - memory
-    return {"wall": images / wall, "cpu": images / cpu, "memory": memory / 1024, "first": first, "images": early + images}
+    return {"wall": images / wall, "memory": memory / 1024}
 
 
 def taken(batches: Iterator[int], seconds: float) -> int:
@@ -83,16 +76,6 @@ def group() -> list[int]:
     """The processes in the group of this one."""
     processes = [int(name) for name in os.listdir("/proc") if name.isdigit()]
     return [process for process in processes if process == os.getpid() or stat(process)[2:3] == [str(os.getpid())]]
-
-
-def cpu_seconds(processes: list[int]) -> float:
-    """The CPU time of processes, with all their threads and their children that have ended."""
-    seconds = 0.0
-    for process in processes:
-        with contextlib.suppress(OSError):
-            # The number of the clock is that from clock_getcpuclockid(3), which Python does not offer.
-            seconds += time.clock_gettime(~process << 3 | 2) + TICK * sum(map(int, stat(process)[13:15]))
-    return seconds
 
 
 def pss(processes: list[int]) -> int:

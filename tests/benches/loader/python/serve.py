@@ -1,13 +1,12 @@
 """The Python side of `make bench-loader`. It imports every loader once, and forks for each measurement."""
 
 import gc
-import http.client
+import json
 import os
 import subprocess
 import sys
 import tempfile
 import warnings
-from dataclasses import replace
 from pathlib import Path
 
 # Libraries read these when they are imported. No client may use the user's settings, or reach beyond this machine.
@@ -33,14 +32,12 @@ sys.dont_write_bytecode, sys.pycache_prefix = False, str(Path(__file__).resolve(
 
 import peer  # noqa: I001
 
-import imgcalc
 import stored
 from loaders import LOADERS, Job
 from measure import Figures, forked, measured
 
-#: The numbers of worker processes to try, by whether the data is in a store, and by cores. The authors advise one per core, and
-#: more to hide delays. On one core, a worker that reads a folder only adds work.
-WORKERS = {(False, 1): [0], (False, 2): [2, 3], (True, 1): [0, 2], (True, 2): [2, 4]}
+#: The numbers of worker processes to try, by whether the data is in a store. On one core, they help only to hide its delays.
+WORKERS = {False: [0], True: [0, 2]}
 #: A measurement fails if it takes this many seconds longer than planned.
 PATIENCE = 60
 
@@ -53,58 +50,41 @@ class Benchmark:
         self.server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.address = f"127.0.0.1:{int(self.server.stdout.readline())}"
         os.environ["AWS_ENDPOINT_URL"] = f"http://{self.address}"
-        self.workers: dict[tuple[object, ...], int] = {}
+        self.formats: dict[str, str] = {}
         # Otherwise the garbage collector of every forked process would copy the pages of the imported modules.
         gc.freeze()
-        return {str(size): format for size, format in stored.FORMATS.items()}
+        return {}
 
-    def store(self, source: str, dataset: str, images: int, program: str) -> Figures:
+    def store(self, source: str, curves: str, images: int, program: str) -> Figures:
+        dataset = Path(source).name
+        lines = json.loads(Path(curves).read_text())
+        self.formats[dataset] = lines["name"]
+
         def work() -> Figures:
-            out = self.folder / "data" / dataset
-            sizes = stored.store(Path(source), out, images, Path(program))
-            for size, format in stored.FORMATS.items():
-                found = len(imgcalc.Dataset(out / str(size) / "base", stored.NAME, format=format))
-                if found != images:
-                    raise ValueError(f"{found} of {images} images were imported for training")
+            stored.store(Path(source), self.folder / "data" / dataset, lines, images, Path(program))
             # Writing to the disk must not go on during the measurements.
             os.sync()
-            return sizes
+            return {}
 
         # Freeing large buffers changes how the allocator behaves, and the measurements must not inherit that.
         return forked(work)
 
-    def measure(
-        self, loader: str, dataset: str, size: int, augment: bool, pictures: bool, store: bool, cores: int, seconds: float
-    ) -> Figures:
-        """The first measurement of a kind tries several numbers of workers. Later ones use the best."""
-        key = f"data/{dataset}/{size}"
+    def measure(self, loader: str, dataset: str, kind: str, augment: bool, floats: bool, store: bool, seconds: float) -> Figures:
+        key = f"data/{dataset}/{kind}"
         place = f"s3://{key}" if store else str(self.folder / key)
-        job = Job(place, str(self.folder / key / "files.txt"), size, augment, pictures, cores)
-        if store and loader == "DALI":
-            # It waits for each file in turn, so a whole batch would take ten seconds.
-            job = replace(job, batch=2)
-        kind = (loader, store, cores, pictures)
-        choices = [cores] if loader in ("ours", "DALI") else WORKERS[store, cores]
-        choices = [self.workers[kind]] if kind in self.workers else choices
-        tried = {workers: self.run(loader, replace(job, workers=workers), cores, seconds) for workers in choices}
-        self.workers[kind] = max(tried, key=lambda workers: tried[workers]["wall"])
-        return {**tried[self.workers[kind]], "workers": self.workers[kind]}
+        choices = [1] if loader in ("ours", "DALI") else WORKERS[store]
+        jobs = [Job(place, self.formats[dataset] if loader == "ours" else kind, augment, floats, workers) for workers in choices]
+        # Ours reads thousands of images ahead, so a short measurement would miss that work.
+        return max((self.run(loader, job, seconds * (3 if loader == "ours" else 1)) for job in jobs), key=lambda figures: figures["wall"])
 
-    def run(self, loader: str, job: Job, cores: int, seconds: float) -> Figures:
+    def run(self, loader: str, job: Job, seconds: float) -> Figures:
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
 
             def work() -> Figures:
                 tempfile.tempdir = scratch
-                return measured(LOADERS[loader](job, Path(scratch)), cores, seconds)
+                return measured(LOADERS[loader](job, Path(scratch)), seconds)
 
-            before = self.sent()
-            figures = forked(work, 2 * seconds + PATIENCE)
-            return {**figures, "fetched": (self.sent() - before) / figures["images"]}
-
-    def sent(self) -> int:
-        connection = http.client.HTTPConnection(self.address)
-        connection.request("GET", "/", headers={"Connection": "close"})
-        return int(connection.getresponse().read())
+            return forked(work, 2 * seconds + PATIENCE)
 
 
 if __name__ == "__main__":
