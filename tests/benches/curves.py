@@ -18,7 +18,7 @@ import numpy as np
 import onnxruntime
 import timm
 import torch
-from PIL import Image
+from PIL import Image, ImageFile
 from torchvision.transforms import Compose
 
 FITTED = 128
@@ -34,6 +34,8 @@ FILES = {
 QUALITIES = [5, 10, 15, 22, 30, 40, 50, 60, 70, 80, 87, 93, 97, 100]
 FACTORS = [256, 180, 128, 90, 64, 45, 32, 23, 16, 11, 8, 6, 4, 3, 2, 1]
 
+# Pillow's own buffer is too small for a few optimised JPEG files.
+ImageFile.MAXBLOCK = 1 << 20
 torch.set_num_threads(1)
 net = timm.create_model(("local-dir:" if Path(sys.argv[2]).is_dir() else "") + sys.argv[2], pretrained=True).eval()
 steps = timm.data.create_transform(**timm.data.resolve_model_data_config(net)).transforms
