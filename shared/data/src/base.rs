@@ -20,6 +20,7 @@ mod limits;
 mod meter;
 pub mod nets;
 pub(crate) mod object_version;
+mod odd_keys;
 mod open;
 mod program;
 mod proxy;

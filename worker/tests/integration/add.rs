@@ -235,11 +235,36 @@ fn weights_from_the_hub_come_with_their_normalisation() {
     let arrays = arrays.filter(|(name, _)| !name.starts_with("input."));
     let weights = safetensors::serialize(arrays, None).unwrap();
     let config = br#"{"pretrained_cfg": {"mean": [0.5, 0.5, 0.4], "std": [0.25, 0.25, 0.5]}}"#;
+    let cache = tempfile::tempdir().unwrap();
+    for (name, bytes) in [
+        ("refs/main", &b"abc"[..]),
+        ("snapshots/abc/model.safetensors", &weights),
+    ] {
+        let path = cache.path().join("models--test--tiny").join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, bytes).unwrap();
+    }
     let hub = mirror(
         "test/tiny/resolve/v2",
         vec![("config.json", config.into()), ("model.safetensors", weights)],
     );
     let (net, url) = (serde_json::to_string(&net).unwrap(), world.url());
+    let offline = program()
+        .env("HF_HUB_CACHE", cache.path())
+        .envs([("HF_HUB_OFFLINE", "1"), ("HF_ENDPOINT", "http://127.0.0.1:1")])
+        .args([
+            "add-weights",
+            "test/tiny",
+            "--base",
+            &url,
+            "--name",
+            "cached",
+            "--net",
+            &net,
+        ])
+        .output()
+        .unwrap();
+    assert!(offline.status.success(), "{offline:?}");
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("token"), "stored-token\n").unwrap();
     let output = program()

@@ -65,7 +65,7 @@ pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection
     }
     let origin = origin(&settings)?;
     let impatient = builder.clone().with_retry(target.limits.retry_of_credentials());
-    let source = library(impatient.build().map_err(wrong)?.credentials().clone());
+    let source = library(move || Ok(impatient.clone().build()?.credentials().clone())).map_err(wrong)?;
     let contact = target.contact(&settings, (ENDPOINT, address), &origin)?;
     let credentials = Credentials::new(source, origin);
     let builder = builder

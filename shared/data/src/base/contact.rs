@@ -125,6 +125,12 @@ impl Client {
         let is_post = request.method() == http::Method::POST;
         let upload = Duration::from_secs((request.body().content_length() / SLOW_UPLOAD) as u64);
         let uri = request.uri().clone();
+        let is_listing = uri.query().is_some_and(|query| {
+            query
+                .split('&')
+                .any(|pair| ["list-type=2", "comp=list"].contains(&pair))
+        });
+        let wants_range = request.headers().contains_key("range");
         let may_redirect =
             uri.scheme_str() == Some("http") && request.headers().contains_key("authorization");
         let sent_at = Instant::now();
@@ -142,14 +148,43 @@ impl Client {
             }
         };
         let kind = answer.headers().get("content-type").map(|kind| kind.as_bytes());
-        let may_be_page = kind.is_some_and(|kind| kind.starts_with(b"text/html"));
-        if answer.status().is_success() && !is_post && !may_be_page {
+        let may_be_page = answer.status() != 206 && kind.is_some_and(|kind| kind.starts_with(b"text/html"));
+        if wants_range
+            && answer.status() == 200
+            && !may_be_page
+            && answer
+                .headers()
+                .get("content-length")
+                .is_none_or(|length| length != "0")
+        {
+            let text = "the store ignores ranges of it, as it does for objects with `Content-Encoding: gzip`";
+            return Err(HttpError::new(
+                HttpErrorKind::Unknown,
+                Reason::new(Kind::Permanent, text, "upload it again without that encoding"),
+            ));
+        }
+        if answer.status().is_success() && !is_post && !is_listing && !may_be_page {
             self.contact.worked();
             return Ok(answer);
         }
         let (head, body) = answer.into_parts();
         let cut = |error: HttpError| self.failed(sent_at, route.no_answer(&error), error.kind());
         let body = body.bytes().await.map_err(cut)?;
+        if is_listing
+            && head.status.is_success()
+            && !may_be_page
+            && let Ok(listing) = str::from_utf8(&body)
+        {
+            self.contact.worked();
+            let (listing, odd) = super::odd_keys::without_them(listing);
+            for key in odd {
+                tracing::warn!(
+                    "{}: {key:?} is left out, because its key has an empty part, only dots, or a control character",
+                    self.contact.0.base
+                );
+            }
+            return Ok(HttpResponse::from_parts(head, listing.into()));
+        }
         let Some(mut reason) = route.answer(&head, &String::from_utf8_lossy(&body)) else {
             self.contact.worked();
             return Ok(HttpResponse::from_parts(head, body.into()));

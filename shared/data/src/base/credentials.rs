@@ -41,16 +41,26 @@ impl<T> Issued<T> {
     }
 }
 
-/// Fetches credentials, or says why there are none, without secrets.
-pub(super) type Source<T> = Box<dyn Fn() -> BoxFuture<'static, Result<Issued<T>, String>> + Send + Sync>;
+/// Fetches credentials, or says why there are none, without secrets. The argument says that the store has refused the last ones.
+pub(super) type Source<T> = Box<dyn Fn(bool) -> BoxFuture<'static, Result<Issued<T>, String>> + Send + Sync>;
 
-/// One of object_store's own providers. They cache their credentials, so they are asked for every request.
+/// One of object_store's own providers. They cache their credentials, so they are asked for every request. After a
+/// refusal or a failure, `build` makes a new one, which has no cache and reads its files again.
 pub(super) fn library<T: Send + Sync + 'static>(
-    provider: Arc<dyn CredentialProvider<Credential = T>>,
-) -> Source<T> {
-    Box::new(move || {
-        let provider = provider.clone();
+    build: impl Fn() -> object_store::Result<Arc<dyn CredentialProvider<Credential = T>>> + Send + Sync + 'static,
+) -> object_store::Result<Source<T>> {
+    let shared = Arc::new((Mutex::new(Some(build()?)), build));
+    Ok(Box::new(move |is_refused| {
+        let shared = shared.clone();
         async move {
+            let (kept, build) = &*shared;
+            let mut kept = kept.lock().await;
+            // The builder's error may quote a key.
+            let provider = kept
+                .take()
+                .filter(|_| !is_refused)
+                .map_or_else(build, Ok)
+                .map_err(|_| "they can no longer be read")?;
             let credential = provider.get_credential().await.map_err(|error| {
                 let text = innermost(&error);
                 match element(&text, "Code") {
@@ -58,13 +68,14 @@ pub(super) fn library<T: Send + Sync + 'static>(
                     code => format!("{code}, {}", element(&text, "Message")),
                 }
             })?;
+            *kept = Some(provider);
             Ok(Issued {
                 credential,
                 renew_at: Some(Instant::now()),
             })
         }
         .boxed()
-    })
+    }))
 }
 
 /// Where credentials come from, for messages.
@@ -146,13 +157,13 @@ impl<T: PartialEq> Credentials<T> {
     async fn current(&self) -> object_store::Result<Arc<T>> {
         let mut held = self.held.lock().await;
         let Some(old) = &mut *held else {
-            let first = (self.source)()
+            let first = (self.source)(false)
                 .await
                 .map_err(|why| self.origin.failed(&why, false))?;
             return Ok(held.insert(first).credential.clone());
         };
         if old.renew_at.is_some_and(|at| at <= Instant::now())
-            && let Err(why) = self.replace(old).await
+            && let Err(why) = self.replace(old, false).await
         {
             // The old ones are probably valid for some minutes more. If not, the store refuses them.
             tracing::warn!(
@@ -164,8 +175,8 @@ impl<T: PartialEq> Credentials<T> {
         Ok(old.credential.clone())
     }
 
-    async fn replace(&self, old: &mut Issued<T>) -> Result<(), String> {
-        let new = (self.source)().await?;
+    async fn replace(&self, old: &mut Issued<T>, is_refused: bool) -> Result<(), String> {
+        let new = (self.source)(is_refused).await?;
         if new.credential != old.credential {
             self.generation.fetch_add(1, Relaxed);
         }
@@ -184,7 +195,7 @@ impl<T: PartialEq + Send + Sync> Renew for Credentials<T> {
             let mut held = self.held.lock().await;
             // If none are held, requests are not signed or the source has never worked.
             if let (Some(old), true) = (&mut *held, self.generation() == refused) {
-                self.replace(old)
+                self.replace(old, true)
                     .await
                     .map_err(|why| self.origin.failed(&why, true))?;
             }

@@ -2,6 +2,7 @@
 
 use super::proxy::Proxy;
 use super::reason::{Kind, Reason, cause, element, innermost, short};
+use http::StatusCode;
 use http::response::Parts;
 use imgcalc_shared::location::Cloud;
 use object_store::client::HttpError;
@@ -106,7 +107,17 @@ impl Route {
     /// Explains a response that reports an error. `None` if it reports none, or if the store's client needs the
     /// status: for a missing or changed object, and for one that already exists.
     pub(super) fn answer(&self, answer: &Parts, body: &str) -> Option<Reason> {
-        let status = answer.status;
+        // Azure accepts a batch whatever becomes of its parts, each of which has a status of its own.
+        let parts = body.lines().filter_map(|line| {
+            line.strip_prefix("HTTP/1.1 ")?
+                .get(..3)?
+                .parse::<StatusCode>()
+                .ok()
+        });
+        let status = parts
+            .filter(|&part| answer.status == 202 && part != 404)
+            .max()
+            .unwrap_or(answer.status);
         let (variable, is_azure) = (self.variable, self.cloud == Cloud::Azure);
         let code = match header(answer, "x-ms-error-code") {
             "" => element(body, "Code"),

@@ -118,13 +118,13 @@ fn access(
         (Origin::machine(advice), builder)
     };
     // The builder's error may quote the key.
-    let store = builder.build().map_err(|_| {
+    let source = library(move || Ok(builder.clone().build()?.credentials().clone())).map_err(|_| {
         format!(
             "{} holds no usable credentials: use the JSON key of a service account",
             origin.name()
         )
     })?;
-    Ok((origin, library(store.credentials().clone())))
+    Ok((origin, source))
 }
 
 fn from_gcloud(settings: &Settings, file: &str) -> Source<GcpCredential> {
@@ -134,7 +134,7 @@ fn from_gcloud(settings: &Settings, file: &str) -> Source<GcpCredential> {
         command: PRINT_TOKEN.into(),
         variables,
     };
-    Box::new(move || {
+    Box::new(move |_| {
         let program = program.clone();
         async move {
             let bearer = String::from_utf8_lossy(&program.run().await?).trim().to_string();

@@ -5,6 +5,7 @@ use anyhow::{Context, bail, ensure};
 use backon::{ExponentialBuilder, Retryable};
 use http::StatusCode;
 use imgcalc_shared::dataset::is_name;
+use std::path::PathBuf;
 use std::time::Duration;
 
 const HUB: &str = "https://huggingface.co";
@@ -33,6 +34,28 @@ fn with_revision(model: &str) -> (&str, &str) {
 /// A file of a model, or `None` if there is no such file. Must not be called in async code.
 pub fn download(model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Option<Vec<u8>>> {
     let (model, revision) = with_revision(model);
+    let snapshot = snapshot(model, revision);
+    if let Some(path) = snapshot
+        .as_ref()
+        .map(|folder| folder.join(file))
+        .filter(|_| !file.starts_with('/') && !file.contains(".."))
+        && let Ok(found) = path.metadata()
+    {
+        ensure!(
+            found.len() <= bytes_max,
+            "{file} is longer than the {bytes_max} bytes allowed for such a file"
+        );
+        return Ok(Some(
+            std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?,
+        ));
+    }
+    if is_on("HF_HUB_OFFLINE") {
+        ensure!(
+            snapshot.is_some(),
+            "HF_HUB_OFFLINE is set, and {model} is not in the Hub's cache; run `hf download {model}` where the Hub can be reached"
+        );
+        return Ok(None);
+    }
     let url = format!(
         "{}/{model}/resolve/{}/{file}",
         endpoint("HF_ENDPOINT", HUB),
@@ -41,20 +64,38 @@ pub fn download(model: &str, file: &str, bytes_max: u64) -> anyhow::Result<Optio
     get(&url, Some(token().unwrap_or_default().trim()), bytes_max)
 }
 
+fn set(variable: &str) -> Option<String> {
+    std::env::var(variable).ok().filter(|value| !value.is_empty())
+}
+
+fn is_on(variable: &str) -> bool {
+    set(variable).is_some_and(|value| ["1", "true", "on", "yes"].contains(&&*value.to_lowercase()))
+}
+
+/// The path in this variable, or else the one with this name in the folder of the Hub's own library.
+fn own_path(variable: &str, name: &str) -> Option<PathBuf> {
+    let path = |variable: &str| imgcalc_program::arguments::local(set(variable)?).ok();
+    let cache = || path("XDG_CACHE_HOME").or_else(|| Some(std::env::home_dir()?.join(".cache")));
+    path(variable).or_else(|| {
+        Some(
+            path("HF_HOME")
+                .or_else(|| Some(cache()?.join("huggingface")))?
+                .join(name),
+        )
+    })
+}
+
+/// The folder in which that library has cached files of a model.
+fn snapshot(model: &str, revision: &str) -> Option<PathBuf> {
+    let folder = own_path("HF_HUB_CACHE", "hub")?.join(format!("models--{}", model.replace('/', "--")));
+    let commit = std::fs::read_to_string(folder.join("refs").join(revision)).unwrap_or(revision.into());
+    Some(folder.join("snapshots").join(commit.trim())).filter(|folder| folder.is_dir())
+}
+
 /// `HF_TOKEN`, or else the token that `hf auth login` has stored.
 fn token() -> Option<String> {
-    let set = |variable: &str| std::env::var(variable).ok().filter(|value| !value.is_empty());
-    let path = |variable: &str| imgcalc_program::arguments::local(set(variable)?).ok();
-    let stored = || {
-        let is_off = |value: String| ["1", "true", "on", "yes"].contains(&&*value.to_lowercase());
-        let cache = || path("XDG_CACHE_HOME").or_else(|| Some(std::env::home_dir()?.join(".cache")));
-        let home = || path("HF_HOME").or_else(|| Some(cache()?.join("huggingface")));
-        let file = path("HF_TOKEN_PATH").or_else(|| Some(home()?.join("token")))?;
-        std::fs::read_to_string(file)
-            .ok()
-            .filter(|_| !set("HF_HUB_DISABLE_IMPLICIT_TOKEN").is_some_and(is_off))
-    };
-    set("HF_TOKEN").or_else(stored)
+    let stored = || std::fs::read_to_string(own_path("HF_TOKEN_PATH", "token")?).ok();
+    set("HF_TOKEN").or_else(|| stored().filter(|_| !is_on("HF_HUB_DISABLE_IMPLICIT_TOKEN")))
 }
 
 /// The pause that a response asks for: `RateLimit: "resolvers";r=0;t=55`, or `Retry-After: 55`.

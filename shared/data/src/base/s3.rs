@@ -74,7 +74,7 @@ pub(super) fn open(target: &Target, mut settings: Settings) -> Result<Connection
         Some(source) => source,
         None => {
             let impatient = builder.clone().with_retry(target.limits.retry_of_credentials());
-            library(impatient.build().map_err(wrong)?.credentials().clone())
+            library(move || Ok(impatient.clone().build()?.credentials().clone())).map_err(wrong)?
         }
     };
     let contact = target.contact(&settings, ("AWS_ENDPOINT", address), &origin)?;

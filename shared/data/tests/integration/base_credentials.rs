@@ -166,7 +166,7 @@ fn a_profile_is_read_again_after_a_refusal() {
 fn roles_and_single_sign_on_go_through_the_aws_program() {
     let world = World::accepting("");
     let profiles = "[profile role]\nrole_arn = arn\naws_access_key_id = bare\naws_secret_access_key = hush\n\
-                    [profile sso]\nsso_session = work\n[profile ended]\nsso_session = work\n";
+                    [profile sso]\nlogin_session = work\n[profile ended]\nsso_session = work\n";
     world.write("config", profiles);
     let program = r#"#!/bin/sh
         [ "$1 $2 $3 $5 $6" = "configure export-credentials --profile --format process" ] || exit 2

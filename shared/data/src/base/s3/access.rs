@@ -84,10 +84,16 @@ pub(super) fn find(settings: &mut Settings) -> Result<Access, String> {
         keys::of_profile(profile).map_err(in_profile)?;
         return Ok((origin, Some(keys::from_files(files, name))));
     }
-    let command = if ["role_arn", "sso_session", "sso_start_url"].into_iter().any(has) {
-        origin.advice = format!(
-            "this needs version 2 of the `aws` program and, for single sign-on, `aws sso login --profile {name}`"
-        );
+    let command = if ["role_arn", "sso_session", "sso_start_url", "login_session"]
+        .into_iter()
+        .any(has)
+    {
+        let login = if has("login_session") {
+            " `aws login"
+        } else {
+            ", for single sign-on, `aws sso login"
+        };
+        origin.advice = format!("this needs version 2 of the `aws` program and{login} --profile {name}`");
         settings.get(EXPORTER).unwrap_or(EXPORT).to_string()
     } else if let Some(command) = profile.get("credential_process") {
         origin.advice = "check its credential_process".into();

@@ -43,11 +43,11 @@ pub(super) fn from_files(files: Vec<String>, name: String) -> Source<AwsCredenti
         let profile = profiles.get(&name).ok_or("it no longer exists")?;
         of_profile(profile).map(|keys| Issued::until(keys, None))
     };
-    Box::new(move || std::future::ready(read()).boxed())
+    Box::new(move |_| std::future::ready(read()).boxed())
 }
 
 pub(super) fn from_program(program: Program) -> Source<AwsCredential> {
-    Box::new(move || {
+    Box::new(move |_| {
         let program = program.clone();
         async move { issued(&program.run().await?) }.boxed()
     })
@@ -69,7 +69,7 @@ pub(super) fn from_container(address: &str, token: Option<&str>) -> Result<Sourc
         .timeout(CREDENTIALS_TOTAL_MAX);
     let client = client.build().map_err(|error| innermost(&error))?;
     let token = token.map(String::from);
-    Ok(Box::new(move || {
+    Ok(Box::new(move |_| {
         let mut request = client.get(url.clone());
         if let Some(token) = &token {
             request = request.header("authorization", token);
