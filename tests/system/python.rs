@@ -176,6 +176,7 @@ fn the_python_package_reads_what_the_programs_wrote() {
         "pytorch-cpu/lib/python3.11/site-packages",
         "python-package",
         "python",
+        "pretrained",
     ]);
     test(
         &root().join(".deps/pytorch-cpu/bin/python3"),

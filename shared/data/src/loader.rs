@@ -46,6 +46,8 @@ pub struct Settings {
     pub split: usize,
     /// Size of the pictures; by default that of the format's planes.
     pub size: Option<Size>,
+    /// The part in the middle that is used, in pixels of the dataset's images; by default all.
+    pub center_crop: Option<Size>,
     pub normalisation: Normalisation,
     pub augment: Augment,
     /// Number of row groups that are decoded at a time.
@@ -80,6 +82,8 @@ pub struct Loader {
     layout: Layout,
     format: Format,
     size: Size,
+    /// The size of the part of the planes that is used.
+    middle: Size,
     renderer: Renderer,
     desks: Mutex<Vec<batch::Desk>>,
 }
@@ -124,6 +128,18 @@ impl Loader {
         let layout =
             Layout::new(format.family(), dataset.size, dataset.channels).map_err(|why| invalid(&why))?;
         let plane = format.plane(dataset.size);
+        let Size { height, width } = dataset.size;
+        let crop = settings.center_crop.unwrap_or(dataset.size);
+        if crop.height > height || crop.width > width {
+            return Err(invalid(&format!(
+                "center_crop exceeds the {height}x{width} pixels of the dataset's images"
+            )));
+        }
+        let side = |crop: u32, plane: u32, whole: u32| ((crop * plane + whole / 2) / whole).max(1);
+        let middle = Size {
+            height: side(crop.height, plane.height, height),
+            width: side(crop.width, plane.width, width),
+        };
         augment
             .check_ranges()
             .map_err(|why| invalid(&why.of("augment")))?;
@@ -139,7 +155,7 @@ impl Loader {
                 plane.height, plane.width
             )));
         }
-        let size = settings.size.unwrap_or(plane);
+        let size = settings.size.unwrap_or(middle);
         let renderer =
             Renderer::new(layout, format, size, settings.normalisation).map_err(|why| invalid(&why))?;
         let (mut parts, mut groups, mut first_id) = (Vec::new(), Vec::new(), 0);
@@ -219,6 +235,7 @@ impl Loader {
             format,
             size,
             renderer,
+            middle,
             desks: Mutex::default(),
         })
     }
@@ -245,6 +262,17 @@ impl Loader {
     /// Number of images in the split.
     pub fn images(&self) -> u64 {
         self.groups.iter().map(|group| group.images.len() as u64).sum()
+    }
+
+    /// The id and the label of each image of the split, in stored order.
+    pub fn ids_and_labels(&self) -> impl Iterator<Item = (u64, u16)> {
+        self.groups.iter().flat_map(|group| {
+            let part = &self.parts[group.part];
+            group
+                .images
+                .clone()
+                .map(|image| (part.first_id + u64::from(image), part.labels[image as usize]))
+        })
     }
 
     /// Differs if the split has other images.

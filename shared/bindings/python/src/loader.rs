@@ -6,7 +6,7 @@ use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::loader::{Batch, Epoch, Loader, Objects, Pin, Settings, Share};
 use imgcalc_data::{Base, Cache, dataset};
 use imgcalc_shared::task::{Failure, FailureClass};
-use numpy::{PyArray1, PyReadwriteArray1};
+use numpy::{PyArray1, PyReadonlyArray1, PyReadwriteArray1};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use std::path::PathBuf;
@@ -145,9 +145,29 @@ impl PySource {
         py.detach(|| self.0.names()).map_err(raised)
     }
 
-    /// Starts to read an epoch. Both arguments are JSON.
-    fn epoch(&self, shuffle: &str, share: &str) -> PyResult<PyEpoch> {
-        Epoch::new(self.0.clone(), parsed(shuffle)?, parsed(share)?)
+    /// The rows and columns of a picture.
+    fn size(&self) -> (u32, u32) {
+        (self.0.size().height, self.0.size().width)
+    }
+
+    /// Those of the split's images, in stored order.
+    fn ids<'py>(&self, py: Python<'py>) -> Bound<'py, PyArray1<i64>> {
+        PyArray1::from_iter(py, self.0.ids_and_labels().map(|(id, _)| id.cast_signed()))
+    }
+
+    fn labels<'py>(&self, py: Python<'py>) -> Bound<'py, PyArray1<i64>> {
+        PyArray1::from_iter(py, self.0.ids_and_labels().map(|(_, label)| label.into()))
+    }
+
+    /// Starts to read an epoch. The first two arguments are JSON.
+    fn epoch(
+        &self,
+        shuffle: &str,
+        share: &str,
+        chosen: Option<PyReadonlyArray1<'_, u64>>,
+    ) -> PyResult<PyEpoch> {
+        let chosen = chosen.as_ref().map(|chosen| chosen.as_slice()).transpose()?;
+        Epoch::of_chosen(self.0.clone(), parsed(shuffle)?, parsed(share)?, chosen)
             .map(PyEpoch)
             .map_err(raised)
     }
@@ -158,6 +178,13 @@ impl PyEpoch {
     /// The next batch, or `None` at the end.
     fn next(&mut self, py: Python<'_>) -> Option<PyBatch> {
         py.detach(|| self.0.next()).map(PyBatch)
+    }
+
+    /// The images at these positions of the epoch.
+    fn at(&mut self, py: Python<'_>, positions: Vec<u64>) -> PyResult<PyBatch> {
+        py.detach(|| self.0.batch_at(positions))
+            .map(PyBatch)
+            .ok_or_else(|| PyValueError::new_err("the epoch is not that long"))
     }
 
     /// The ranges of the epoch that all processes have left after this many steps.

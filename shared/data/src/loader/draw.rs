@@ -11,8 +11,21 @@ const TRIES: usize = 10;
 /// A contrast of 0 would leave nothing to divide the brightness by.
 const CONTRAST_MIN: f64 = 0.01;
 
-/// `plane` is the size of the stored picture, and `size` that of the result.
-pub(super) fn view(augment: &Augment, plane: Size, size: Size, dice: &mut Dice) -> View {
+/// `plane` is the size of the stored picture, `middle` that of the part which is used, and `size` that of the result.
+pub(super) fn view(augment: &Augment, plane: Size, middle: Size, size: Size, dice: &mut Dice) -> View {
+    let mut view = within(augment, middle, size, dice);
+    for (span, rest) in view
+        .spans
+        .iter_mut()
+        .zip([plane.height - middle.height, plane.width - middle.width])
+    {
+        // As torchvision's `CenterCrop` rounds.
+        span.start += (f64::from(rest) / 2.0).round_ties_even() as i32;
+    }
+    view
+}
+
+fn within(augment: &Augment, plane: Size, size: Size, dice: &mut Dice) -> View {
     if augment.is_none() {
         return View::whole(plane);
     }

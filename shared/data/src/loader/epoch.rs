@@ -18,6 +18,8 @@ pub struct Epoch {
     shuffle: Shuffle,
     share: Share,
     sequence: Sequence,
+    /// For each row group, its rows in this epoch, in ascending order and with repetitions; `None` for each row once.
+    rows: Option<Vec<Vec<u32>>>,
     step: u64,
     /// The windows that this process has yet to finish, in order.
     windows: VecDeque<usize>,
@@ -30,7 +32,26 @@ pub struct Epoch {
 
 impl Epoch {
     pub fn new(loader: Arc<Loader>, shuffle: Shuffle, share: Share) -> Result<Epoch, Failure> {
-        if !share.is_valid(loader.images()) {
+        Epoch::of_chosen(loader, shuffle, share, None)
+    }
+
+    /// An epoch of the images at these places in the split. They are in ascending order, and may be repeated.
+    pub fn of_chosen(
+        loader: Arc<Loader>,
+        shuffle: Shuffle,
+        share: Share,
+        chosen: Option<&[u64]>,
+    ) -> Result<Epoch, Failure> {
+        if chosen.is_some_and(|chosen| !chosen.is_sorted() || chosen.last() >= Some(&loader.images())) {
+            return Err(Failure::application("the chosen images do not fit this loader"));
+        }
+        let images = chosen.map_or(loader.images(), |chosen| chosen.len() as u64);
+        let rows = chosen.map(|chosen| rows(&loader, chosen));
+        let length = |number: usize| {
+            rows.as_ref()
+                .map_or(loader.groups[number].images.len(), |rows| rows[number].len()) as u32
+        };
+        if !share.is_valid(images) {
             return Err(Failure::application(
                 "the rank or the saved position does not fit this loader",
             ));
@@ -40,7 +61,8 @@ impl Epoch {
                 loader
                     .groups
                     .iter()
-                    .map(|group| (loader.lanes[group.part], group.images.len() as u32)),
+                    .enumerate()
+                    .map(|(number, group)| (loader.lanes[group.part], length(number))),
                 shuffle,
             );
             let positions = share.positions(share.rank, 0..share.steps());
@@ -51,7 +73,7 @@ impl Epoch {
         };
         let (sequence, windows) = plan(shuffle, &share);
         let whole = Share {
-            left: vec![(0, loader.images())],
+            left: vec![(0, images)],
             ..share.clone()
         };
         let (next, first) = plan(
@@ -71,6 +93,7 @@ impl Epoch {
             shuffle,
             share,
             sequence,
+            rows,
             step: 0,
             windows: windows.into(),
             current: None,
@@ -82,6 +105,57 @@ impl Epoch {
 
     pub fn share(&self) -> &Share {
         &self.share
+    }
+
+    /// The images at these positions of the epoch; `None` if one is beyond its end. Going back means reading again.
+    pub fn batch_at(&mut self, positions: impl IntoIterator<Item = u64>) -> Option<Batch> {
+        let items = positions
+            .into_iter()
+            .map(|position| (position < self.sequence.length()).then(|| self.item(position)));
+        Some(Batch {
+            items: items.collect::<Option<_>>()?,
+            loader: self.loader.clone(),
+            desk: Default::default(),
+        })
+    }
+
+    fn item(&mut self, position: u64) -> Item {
+        let rest = self.sequence.windows(&(position..self.sequence.length()));
+        let window = rest.start;
+        if self.windows.front() != Some(&window) {
+            match self.windows.binary_search(&window) {
+                Ok(passed) => drop(self.windows.drain(..passed)),
+                Err(_) => self.windows = rest.collect(),
+            }
+            self.current = None;
+            self.read_ahead();
+        }
+        let loader = &self.loader;
+        let images = self.current.get_or_insert_with(|| self.sequence.images(window));
+        let (number, nth) = images[(position - self.sequence.positions(window).start) as usize];
+        let rows = self.rows.as_ref().map(|rows| &rows[number]);
+        let row = rows.map_or(nth, |rows| rows[nth as usize]);
+        let repetition = rows.map_or(0, |rows| {
+            u64::from(nth) - rows.partition_point(|&other| other < row) as u64
+        });
+        let group = &loader.groups[number];
+        let image = group.images.start + row;
+        // Appending images changes no other image's id, and so none of its augmentations.
+        let id = loader.parts[group.part].first_id + u64::from(image);
+        let dice = &mut Dice::new(&[self.shuffle.seed, self.shuffle.epoch, 2 + (repetition << 8), id]);
+        Item {
+            slot: self.slots[&number].clone(),
+            row: image - group.object.start,
+            part: group.part,
+            image,
+            view: draw::view(
+                &loader.augment,
+                loader.format.plane(loader.layout.size()),
+                loader.middle,
+                loader.size,
+                dice,
+            ),
+        }
     }
 
     /// Starts to read the row groups that are needed soon, and lets go of all others.
@@ -126,45 +200,21 @@ impl Iterator for Epoch {
         if self.step == self.share.steps() {
             return None;
         }
-        let mut items = Vec::new();
-        for position in self
-            .share
-            .positions(self.share.rank, self.step..self.step + 1)
-            .into_iter()
-            .flatten()
-        {
-            while self.sequence.positions(self.windows[0]).end <= position {
-                self.windows.pop_front();
-                self.current = None;
-                self.read_ahead();
-            }
-            let (window, loader) = (self.windows[0], &self.loader);
-            let images = self.current.get_or_insert_with(|| self.sequence.images(window));
-            let (number, row) = images[(position - self.sequence.positions(window).start) as usize];
-            let group = &loader.groups[number];
-            let (part, image) = (group.part, group.images.start + row);
-            // Appending images changes no other image's id, and so none of its augmentations.
-            let id = loader.parts[part].first_id + u64::from(image);
-            let dice = &mut Dice::new(&[self.shuffle.seed, self.shuffle.epoch, 2, id]);
-            let view = draw::view(
-                &loader.augment,
-                loader.format.plane(loader.layout.size()),
-                loader.size,
-                dice,
-            );
-            items.push(Item {
-                slot: self.slots[&number].clone(),
-                row: image - group.object.start,
-                part,
-                image,
-                view,
-            });
-        }
+        let positions = self.share.positions(self.share.rank, self.step..self.step + 1);
         self.step += 1;
-        Some(Batch {
-            loader: self.loader.clone(),
-            items,
-            desk: Default::default(),
-        })
+        self.batch_at(positions.into_iter().flatten())
     }
+}
+
+fn rows(loader: &Loader, chosen: &[u64]) -> Vec<Vec<u32>> {
+    let mut end = 0;
+    Vec::from_iter(loader.groups.iter().map(|group| {
+        let start = end;
+        end += group.images.len() as u64;
+        let [from, to] = [start, end].map(|bound| chosen.partition_point(|&place| place < bound));
+        chosen[from..to]
+            .iter()
+            .map(|place| (place - start) as u32)
+            .collect()
+    }))
 }

@@ -87,6 +87,7 @@ impl Sequence {
             )
         };
         let mut groups: Vec<(usize, Slice)> = groups.enumerate().map(whole).collect();
+        groups.retain(|(_, slice)| slice.length > 0);
         if shuffle.window.is_some() {
             Dice::new(&[shuffle.seed, shuffle.epoch, 0]).shuffle(&mut groups);
         }
@@ -116,6 +117,10 @@ impl Sequence {
     pub(super) fn windows(&self, positions: &Range<u64>) -> Range<usize> {
         self.starts.partition_point(|&start| start <= positions.start) - 1
             ..self.starts.partition_point(|&start| start < positions.end)
+    }
+
+    pub(super) fn length(&self) -> u64 {
+        self.starts[self.windows.len()]
     }
 
     pub(super) fn positions(&self, window: usize) -> Range<u64> {

@@ -18,6 +18,7 @@ const NO_FILES: &[(&str, &str)] = &[];
 fn open(base: &Base, split: usize, patience_seconds: f64) -> Result<Arc<Loader>, Failure> {
     let (format, normalisation, augment) = (FORMAT.parse().unwrap(), Default::default(), Default::default());
     let settings = Settings {
+        center_crop: None,
         format,
         split,
         size: None,

@@ -151,3 +151,16 @@ class Painter:
         scaling = weights(taps - start) / weights(taps.expand(len(start), -1)).sum(2, keepdim=True)
         matrix = (scaling.view(-1, self._side) @ self._waves).view(-1, made, stored)
         return matrix, (pixels >= cut_start) & (pixels < cut_end)
+
+
+def transformed(pixels: Any, transform: Any, normalisation: dict[str, list[float]] | None) -> Any:
+    """Applies a user's transform to each 8-bit image, and normalises the results."""
+    pictures = torch.stack([transform(image) for image in pixels]) if len(pixels) else pixels
+    if normalisation is None:
+        return pictures
+    if pictures.dtype == torch.uint8:
+        pictures = pictures / 255
+    elif pictures.min() < -0.5 or pictures.max() > 1.5:
+        raise ValueError("the transform must return 8-bit pixels or floats from 0 to 1; leave Normalize to the loader's mean and std")
+    mean, std = (torch.tensor(normalisation[name]).view(3, 1, 1) for name in ("mean", "std"))
+    return pictures.sub_(mean).div_(std) if pictures.shape[1] == 3 else pictures.sub_(mean.mean()).div_(std.mean())

@@ -7,17 +7,19 @@ import json
 import math
 import operator
 import os
-import threading
 import warnings
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import CancelledError, Future, ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 import numpy as np
 
 from . import _imgcalc, _ranks
+from ._arguments import as_size, cores, for_each_colour, positive, url_of
+from ._choice import Choice
+from ._pinned import LANES_STATE_VERSION, STATE_VERSION, Pinned
+from ._threads import Job, Threads
 from .base import Base
 from .dataset import SPLITS
 from .image import AnyFormat, stored_format
@@ -27,13 +29,8 @@ from .pictures import IMAGENET_MEAN, IMAGENET_STD
 USUAL_CROP = 0.92
 #: Default number of threads, if the process has that many cores.
 THREADS = 4
-#: Seconds between two looks at whether a waiting thread is still needed, and seconds before a wait causes a warning.
-LOOK_SECONDS, WARN_SECONDS = 0.1, 60
 #: A thread packs about this many images for a GPU at a time. Handing over each small batch would take longer than packing it.
 PACKED_TOGETHER = 256
-STATE_VERSION = 1
-#: The version of a state whose order mixes appended parts in lanes.
-LANES_STATE_VERSION = 2
 
 
 class _Position(NamedTuple):
@@ -42,7 +39,7 @@ class _Position(NamedTuple):
     left: list[tuple[int, int]] | None = None
 
 
-class Loader:
+class Loader(Pinned):
     """Replaces a `DataLoader`: yields normalised pictures (float32, images x channels x rows x columns) and labels.
 
     >>> loader = imgcalc.Loader("s3://images/base", "pets", format="1x1-b16-k8-q50", batch_size=256, crop=True, flip=True)
@@ -57,6 +54,10 @@ class Loader:
     - `crop=True` is torchvision's RandomResizedCrop, and `flip=True` a horizontal flip of half of the images. `augment` takes the
       strengths of a spec's `[training.augment]`, such as `{"crop": 0.5, "cutout": 0.25}`.
     - `size` is that of the pictures, one number or (rows, columns); by default that of the format's planes.
+    - `center_crop=224` takes the middle 224 pixels of the dataset's images, as torchvision's CenterCrop does.
+    - `transform` gets each image as an 8-bit tensor on the CPU, and returns one, or floats from 0 to 1. That is then normalised.
+    - `indices` chooses images by their places in the split. `weights`, one for each of :attr:`labels`, draws each epoch with
+      replacement, as a WeightedRandomSampler does.
     - `mean` and `std` normalise pixels from 0 to 1, by default as torchvision's weights expect.
     - `dtype=torch.uint8` gives pixels from 0 to 255 instead, rounded and clamped.
     - `ids=True` adds a third item, the numbers of the images in the dataset; :meth:`file_names` turns them into names.
@@ -69,6 +70,9 @@ class Loader:
     If the dataset is for detection, the labels are one dictionary for each image, with `boxes` (left, top, right and bottom in
     pixels), `labels` (from 0), `iscrowd` and, if there are any, `masks`.
     """
+
+    #: Lightning looks at this before it calls `sampler.set_epoch`.
+    batch_sampler = None
 
     def __init__(
         self,
@@ -97,6 +101,10 @@ class Loader:
         cache_bytes: int = 16 << 30,
         patience: float = 3600.0,
         version: int | Literal["latest"] | None = None,
+        center_crop: int | tuple[int, int] | None = None,
+        transform: Callable[[Any], Any] | None = None,
+        indices: Any = None,
+        weights: Any = None,
     ) -> None:
         import torch
 
@@ -118,45 +126,50 @@ class Loader:
                 raise ValueError("8-bit pixels are not normalised, so leave out mean and std")
             mean = [0.0]
             std = [1 / 255]
-        self.format = stored_format(format, _url(base), name)
+        self.format = stored_format(format, url_of(base), name)
         self.device = torch.device(device)
         if self.device.type == "cuda" and self.device.index is None:
             self.device = torch.device("cuda", torch.cuda.current_device())
-        self.batch_size = _positive("batch_size", batch_size)
-        self._threads = _positive("threads", min(THREADS, _cores()) if threads is None else threads)
+        self.batch_size = positive("batch_size", batch_size)
+        self._threads = positive("threads", min(THREADS, cores()) if threads is None else threads)
         is_shuffled = split == "train" if shuffle is None else shuffle
-        self._order = {"seed": operator.index(seed) % (1 << 64), "window": _positive("window", window) if is_shuffled else None}
+        self._order = {"seed": operator.index(seed) % (1 << 64), "window": positive("window", window) if is_shuffled else None}
         self._drop_last, self._has_ids, self._shard = drop_last, ids, shard
         self._augment = {"crop": USUAL_CROP * crop, "horizontal_flip": 0.5 * flip, **(augment or {})}
-        self._normalisation = {"mean": _for_each_colour("mean", mean), "std": _for_each_colour("std", std)}
-        sides = None if size is None else [_positive("size", side) for side in np.broadcast_to(size, 2)]
+        self._normalisation = {"mean": for_each_colour("mean", mean), "std": for_each_colour("std", std)}
+        if isinstance(center_crop, bool):
+            raise TypeError("center_crop is a number of pixels, such as 224")
+        self._transform = transform
+        self._is_packed = self.device.type != "cpu" and transform is None
         settings = {
             "format": str(self.format),
             "split": SPLITS.index(split),
-            "size": None if sides is None else {"height": sides[0], "width": sides[1]},
+            "size": as_size("size", size),
+            "center_crop": as_size("center_crop", center_crop),
             "normalisation": self._normalisation,
             "augment": {name: float(strength) for name, strength in self._augment.items()},
             "threads": self._threads,
             "patience_seconds": min(patience, 1e12),
         }
         cached = None if cache is None else (Path(cache).expanduser(), cache_bytes)
-        self._settings = json.dumps(settings)
-        self._names: list[str] | None = None
         self._follows_state = version is None
-        self._use(_imgcalc.Source(_url(base), name, self._settings, cached, None if version == "latest" else version))
+        super().__init__(url_of(base), name, json.dumps(settings), cached, None if version == "latest" else version)
+        self._choice = None if indices is None and weights is None else Choice(self._stored, indices, weights)
         manifest = self._source.manifest()
         #: Class names. A label is an index into this tuple.
         self.classes: tuple[str, ...] = tuple(manifest.classes)
         self._planes = self.format.shape(*manifest.size, manifest.channels)
         #: Number of channels, rows and columns of a picture.
-        self.shape = self._planes if sides is None else (manifest.channels, sides[0], sides[1])
+        self.shape = (manifest.channels, *self._source.size())
         self._buffers = Buffers()
         self._painters: dict[Any, Any] = {}
+        #: Seconds that the caller has waited for the `store` and for `decoding`, and that it has spent on `training` between batches.
+        self.waits = {"store": 0.0, "decoding": 0.0, "training": 0.0}
         self._process = os.getpid()
+        self._running = 0
         # Where the next pass starts, and a function that returns the position after the latest batch.
         self._next = _Position(0)
         self._now: Callable[[], _Position] = lambda: _Position(0)
-        # What tells this loader from others of the same process, until the processes have agreed on its version.
         is_alone = shard is not None and shard[1] == 1
         self._question = None if is_alone else f"{manifest.digest} {name} {version} {split} {self.format} {batch_size}"
         self._agree()
@@ -166,17 +179,57 @@ class Loader:
         return _imgcalc.steps(self._share(None))
 
     def __iter__(self) -> Iterator[Any]:
-        from .batches import moved
+        yield from map(self._on_device, self.compact() if self._is_packed else self._batches(self._rendered, 1))
 
-        if self.device.type == "cpu":
-            yield from self._batches(self._rendered, 1)
-            return
-        for batch in self.compact():
-            parts = self.pictures(batch), moved(batch.labels, self.device), batch.ids
-            yield parts if self._has_ids else parts[:2]
+    def __getitem__(self, index: int) -> Any:
+        return self.dataset[index]
+
+    def dataloader(self, keys: Sequence[str] | None = None) -> Any:
+        """A real `DataLoader` with the batches of all processes, for `accelerator.prepare`, which shares them out.
+
+        With `keys`, such as `("pixel_values", "labels")`, a batch is a dictionary.
+        """
+        from torch.utils.data import DataLoader
+
+        from .frameworks import Images, Order, unchanged
+
+        if self._shard is not None or (keys is not None and len(keys) != 2 + self._has_ids):
+            raise ValueError(f"dataloader() needs a loader without shard=, and no keys or {2 + self._has_ids}")
+        self._agree()
+        images = Images(self, keys)
+        return DataLoader(images, self.batch_size, sampler=Order(images), collate_fn=unchanged, drop_last=self._drop_last)
+
+    @property
+    def dataset(self) -> Any:
+        """Has a length, `classes` and `targets`, as torchvision's datasets do."""
+        from .frameworks import Images
+
+        return Images(self)
+
+    @property
+    def sampler(self) -> Any:
+        """Has `set_epoch`, and the number of images as its length."""
+        return self.dataset
+
+    @property
+    def images(self) -> int:
+        """Number of images in an epoch, for all processes together."""
+        return self._stored if self._choice is None else len(self._choice.indices)
+
+    @property
+    def labels(self) -> Any:
+        """The labels of the split in stored order, or those of `indices`, as a NumPy array."""
+        return self._source.labels()[slice(None) if self._choice is None else self._choice.indices]
+
+    @property
+    def image_ids(self) -> Any:
+        """The ids of the same images, for :meth:`file_names`."""
+        return self._source.ids()[slice(None) if self._choice is None else self._choice.indices]
 
     def compact(self) -> Iterator[Any]:
         """Yields an epoch as it would travel to a GPU: tuples of `values`, `labels` and `ids`, in pinned memory for a CUDA device."""
+        if self._transform is not None:
+            raise ValueError("a transform needs pixels, so it cannot be used with compact()")
         return self._batches(self._packed, math.ceil(PACKED_TOGETHER / self.batch_size))
 
     def pictures(self, batch: Any) -> Any:
@@ -207,7 +260,8 @@ class Loader:
         epoch, left = self._now()
         ranges = None if left is None else [list(one) for one in left]
         version = LANES_STATE_VERSION if self._has_lanes else STATE_VERSION
-        return {"version": version, "dataset": self._dataset(), "images": self._identity, **self._order, "epoch": epoch, "left": ranges}
+        images = self._identity if self._choice is None else f"{self._identity} {self._choice.digest}"
+        return {"version": version, "dataset": self._dataset(), "images": images, **self._order, "epoch": epoch, "left": ranges}
 
     def load_state_dict(self, state: Mapping[str, Any]) -> None:
         """Makes the next pass continue from a position. The numbers of processes and threads and the batch size may differ.
@@ -217,9 +271,12 @@ class Loader:
         if state.get("version") not in (STATE_VERSION, LANES_STATE_VERSION):
             raise ValueError("this is not the state of an imgcalc.Loader, or a newer release wrote it")
         if state["left"] is not None:
-            self._use(self._source_of(state))
+            images, _, choice = state["images"].partition(" ")
+            if choice != (self._choice.digest if self._choice else ""):
+                raise ValueError("the state is from the middle of an epoch with other indices or weights")
+            self._use(self._source_of({**state, "images": images}))
             self._question = None
-        elif self._follows_state and state.get("dataset", {}).get("digest") == self._dataset()["digest"]:
+        elif self._follows_state and state.get("dataset", {}).get("digest") == self._digest:
             self._stay_on(state["dataset"])
         self._order = {"seed": state["seed"], "window": state["window"]}
         left = None if state["left"] is None else [(start, end) for start, end in state["left"]]
@@ -237,81 +294,52 @@ class Loader:
         return self._source.bytes_read()
 
     def __reduce__(self) -> Any:
-        raise TypeError("a Loader has its own threads and cannot be pickled; make one in each process, and save its state_dict()")
+        """A copy continues from the position in :meth:`state_dict`, unless a pass was left early, and opens the base when it is used."""
+        now = self._now()
+        start = now if self._running else self._next
+        left_behind: dict[str, Any] = {"_sources": {}, "_names": None, "_painters": {}, "_buffers": None, "_running": 0}
+        return object.__new__, (type(self),), {**vars(self), **left_behind, "_next": start, "_now": now}
 
-    def _use(self, source: _imgcalc.Source) -> None:
-        self._source = source
-        #: Number of images in the split, for all processes together.
-        self.images, self._identity = source.images()
-        #: The version of the dataset that this loader reads, whatever is appended later.
-        self.version, self._appended, self._has_lanes = source.version()
-        self._names = None
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        from .batches import Buffers
 
-    def _dataset(self) -> dict[str, Any]:
-        return {"digest": self._source.manifest().digest, "version": self.version, "appended": list(self._appended)}
+        vars(self).update(state, _buffers=Buffers(), _now=lambda: state["_now"])
 
-    def _pinned(self, dataset: Mapping[str, Any], without_lanes: bool = False) -> _imgcalc.Source:
-        pin = {"version": dataset["version"], "appended": dataset.get("appended"), "without_lanes": without_lanes}
-        return self._source.pinned(self._settings, json.dumps(pin))
+    def _take_whole_epoch(self) -> int:
+        if self._next.left is not None:
+            raise ValueError("dataloader() cannot continue a state within an epoch; use set_epoch() and Accelerate's skip_first_batches()")
+        self._go_to(_Position(self._next.epoch + 1))
+        return self._next.epoch - 1
 
-    def _agree(self) -> None:
-        """An append may land between the starts of two processes."""
-        if self._question is not None and _ranks.is_distributed():
-            agreed = _ranks.agree(self._question, self._dataset())
-            self._question = None
-            if agreed != self._dataset():
-                self._use(self._pinned(agreed))
+    def _epoch(self, epoch: int, share: str) -> _imgcalc.Epoch:
+        from torch.utils.data import get_worker_info
 
-    def _stay_on(self, dataset: Mapping[str, Any]) -> None:
-        """Goes to the version of a state from between two epochs, if all of its images are still there."""
-        if dataset["appended"] == self._appended:
-            return
-        try:
-            self._use(self._pinned(dataset))
-            self._question = None
-            said = f'the loader stays on version {self.version} of the dataset, as saved; version="latest" reads appended images too'
-        except _imgcalc.DataError as error:
-            said = f"the loader reads version {self.version} of the dataset instead of the saved one: {error}"
-        warnings.warn(said, stacklevel=3)
+        if get_worker_info() is not None and self._process != os.getpid():
+            raise RuntimeError("each worker of a DataLoader would repeat all images; a Loader has its own threads, so use it directly")
+        chosen = None if self._choice is None else self._choice.of_epoch(self._order["seed"] or 0, epoch)
+        return self._source.epoch(json.dumps({**self._order, "epoch": epoch}), share, chosen)
 
-    def _source_of(self, state: Mapping[str, Any]) -> _imgcalc.Source:
-        """The images and the order that a position within an epoch refers to."""
-        without_lanes = state["version"] == STATE_VERSION
-        if state["images"] == self._identity and without_lanes != self._has_lanes:
-            return self._source
-        if "dataset" in state:
-            candidates = [state["dataset"]] if state["dataset"]["digest"] == self._dataset()["digest"] else []
-        else:
-            # Release e82cca72 saved only a digest of the images. They are those of the first few parts.
-            counts = range(len(self._appended), -1, -1)
-            candidates = [{"version": max(self.version - back, 0), "appended": self._appended[:count]} for back, count in enumerate(counts)]
-        for dataset in candidates:
-            source = self._pinned(dataset, without_lanes)
-            if source.images()[1] == state["images"]:
-                return source
-        raise ValueError(
-            "the state is from the middle of an epoch over other images; use set_epoch() to start one anew or, if the dataset was "
-            "imported again, give the loader the name under which `imgcalc df` lists the former one"
-        )
+    def _rank_and_ranks(self) -> tuple[int, int]:
+        import torch.distributed as group
+
+        self._agree()
+        return self._shard or ((group.get_rank(), group.get_world_size()) if _ranks.is_distributed() else (0, 1))
 
     def _go_to(self, position: _Position) -> None:
         self._next, self._now = position, lambda: position
 
     def _share(self, left: list[tuple[int, int]] | None) -> str:
-        import torch.distributed as group
-
-        self._agree()
-        rank, ranks = self._shard or ((group.get_rank(), group.get_world_size()) if _ranks.is_distributed() else (0, 1))
+        rank, ranks = self._rank_and_ranks()
         share = {"rank": rank, "ranks": ranks, "batch_size": self.batch_size, "drop_last": self._drop_last}
         return json.dumps({**share, "left": [(0, self.images)] if left is None else left})
 
     def _batches(self, make: Callable[[_imgcalc.Batch], Any], together: int) -> Iterator[Any]:
         """Yields the batches of the next pass. Threads make them in advance, `together` at a time, while the native code reads ahead."""
-        if os.getpid() != self._process:
-            raise RuntimeError("a Loader does not survive a fork; make one in each process, and do not put it into a DataLoader")
-        start, share = self._next, self._share(self._next.left)
-        epoch = self._source.epoch(json.dumps({**self._order, "epoch": start.epoch}), share)
-        steps, taken, has_ended = _imgcalc.steps(share), 0, threading.Event()
+        start = self._next
+        share = self._share(start.left)
+        epoch = self._epoch(start.epoch, share)
+        steps = _imgcalc.steps(share)
+        taken = 0
         if steps == 0 and start.left is None:
             raise ValueError(f"drop_last leaves no batch of {self.batch_size} from {self.images} images")
 
@@ -320,24 +348,16 @@ class Loader:
                 return _Position(start.epoch + 1)
             return _Position(start.epoch, epoch.left_after(taken)) if taken else start
 
-        def when_read(batches: list[_imgcalc.Batch]) -> deque[Any]:
-            for batch in batches:
-                while not batch.wait(LOOK_SECONDS):
-                    if has_ended.is_set() or not threading.main_thread().is_alive():
-                        raise CancelledError
-            return deque(map(make, batches))
-
+        self._running += 1
         self._next, self._now = _Position(start.epoch + 1), position
-        pool = ThreadPoolExecutor(self._threads, thread_name_prefix="imgcalc")
-        waiting: deque[Future[deque[Any]]] = deque()
+        threads = Threads(self._threads, make, self.waits)
+        waiting: deque[Job] = deque()
         coming = iter(epoch.next, None)
         try:
             while taken < steps:
                 while len(waiting) <= self._threads and (batches := list(itertools.islice(coming, together))):
-                    waiting.append(pool.submit(when_read, batches))
-                if not waiting[0].done() and not wait([waiting[0]], WARN_SECONDS).done:
-                    warnings.warn("the base is slow or does not respond; the loader is still waiting", RuntimeWarning, stacklevel=2)
-                made = waiting.popleft().result()
+                    waiting.append(threads.start(batches))
+                made = threads.result(waiting.popleft())
                 while made:
                     taken += 1
                     # No name here refers to the batch while the caller has it, so its buffer is free as soon as the caller is done.
@@ -347,8 +367,12 @@ class Loader:
             self._go_to(position())
             raise
         finally:
-            has_ended.set()
-            pool.shutdown(wait=False, cancel_futures=True)
+            threads.end()
+            self._running -= 1
+            if self._now is position and start.left is not None and taken == 1 < steps:
+                # `next(iter(loader))` must not cost the rest of a resumed epoch.
+                self._go_to(start)
+                warnings.warn("a pass ended after one batch, so the next one starts at the loaded position again", stacklevel=2)
             if self._now is position:
                 # This lets go of the epoch's row groups.
                 last = position()
@@ -357,13 +381,25 @@ class Loader:
     def _rendered(self, batch: _imgcalc.Batch) -> tuple[Any, ...]:
         import torch
 
-        from .batches import labels_of
+        from .batches import labels_of, transformed
 
         ids = torch.from_numpy(batch.ids())
-        pictures = self._buffers.take(len(ids) * math.prod(self.shape), np.uint8 if self._has_bytes else np.float32)
-        (batch.render_bytes if self._has_bytes else batch.render)(pictures)
-        parts = torch.from_numpy(pictures).view(len(ids), *self.shape), labels_of(batch, self.shape[1:]), ids
-        return parts if self._has_ids else parts[:2]
+        has_bytes = self._has_bytes or self._transform is not None
+        buffer = self._buffers.take(len(ids) * math.prod(self.shape), np.uint8 if has_bytes else np.float32)
+        (batch.render_bytes if has_bytes else batch.render)(buffer)
+        pictures = torch.from_numpy(buffer).view(len(ids), *self.shape)
+        labels = labels_of(batch, self.shape[1:])
+        if self._transform is not None:
+            if isinstance(labels, list):
+                raise ValueError("boxes would not move with a transform; use dtype=torch.uint8, and transform images and boxes together")
+            pictures = transformed(pictures, self._transform, None if self._has_bytes else self._normalisation)
+        return pictures, labels, ids
+
+    def _on_device(self, batch: Any) -> tuple[Any, ...]:
+        from .batches import moved
+
+        pictures = self.pictures(batch) if self._is_packed else moved(batch[0], self.device)
+        return (pictures, moved(batch[1], self.device), batch[2])[: 3 if self._has_ids else 2]
 
     def _packed(self, batch: _imgcalc.Batch) -> Any:
         import torch
@@ -378,25 +414,3 @@ class Loader:
             values = torch.from_numpy(self._buffers.take(batch.packed_length(), np.int32))
         batch.pack(values.numpy().view(np.uint32))
         return CompactBatch(values, labels_of(batch, self.shape[1:]), torch.from_numpy(batch.ids()))
-
-
-def _url(base: str | os.PathLike[str] | Base) -> str:
-    if isinstance(base, Base):
-        return base.url
-    return base if isinstance(base, str) else _imgcalc.folder_url(Path(base).absolute())
-
-
-def _cores() -> int:
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-
-
-def _positive(name: str, number: Any) -> int:
-    if not 1 <= operator.index(number) < 1 << 16:
-        raise ValueError(f"{name} = {number}: must be from 1 to 65535")
-    return int(number)
-
-
-def _for_each_colour(name: str, values: Sequence[float]) -> list[float]:
-    if np.size(values) not in (1, 3):
-        raise ValueError(f"{name} needs one number each for red, green and blue, or one for all")
-    return [float(value) for value in np.broadcast_to(values, 3)]
