@@ -18,7 +18,7 @@ use coder::Coder;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::package::Package;
-use std::sync::OnceLock;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use twox_hash::XxHash3_64;
 
 /// A codebook whose images are not stretched needs version 2. Contexts and positions need version 3.
@@ -230,6 +230,21 @@ impl Codebook {
         let mut values = vec![0; self.layout.values(self.format.keep())];
         self.coder.read(coded, &self.multipliers, &mut values)?;
         Ok(values)
+    }
+
+    /// Like [`Codebook::from_bytes`], for callers that bring the same bytes with every image. Making the tables takes long.
+    pub fn cached(bytes: &[u8]) -> Result<Arc<Codebook>, EncodedError> {
+        static LATEST: Mutex<Option<(Vec<u8>, Arc<Codebook>)>> = Mutex::new(None);
+        let mut latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((known, codebook)) = &*latest
+            && known == bytes
+        {
+            return Ok(codebook.clone());
+        }
+        Ok(latest
+            .insert((bytes.into(), Codebook::from_bytes(bytes)?.into()))
+            .1
+            .clone())
     }
 
     /// The picture in a small file.

@@ -2,6 +2,7 @@
 
 use super::{CodecError, Picture, colour, shape_text};
 use imgcalc_shared::format::{Sampling, Size};
+use multiversion::multiversion;
 
 /// The sampled, level-shifted channels of one picture, one after the other.
 pub(super) struct Planes {
@@ -69,13 +70,18 @@ impl Planes {
         for (((luma, cb), cr), samples) in levels.zip(rows) {
             let (pixels, _) = samples.as_chunks::<3>();
             if column_step == 1 {
-                colour_row(luma, cb, cr, pixels.iter());
+                whole_row(luma, cb, cr, pixels);
             } else {
                 colour_row(luma, cb, cr, pixels.iter().step_by(column_step));
             }
         }
         Ok(())
     }
+}
+
+#[multiversion(targets("x86_64+avx2"))]
+fn whole_row(luma: &mut [f64], cb: &mut [f64], cr: &mut [f64], pixels: &[[u8; 3]]) {
+    colour_row(luma, cb, cr, pixels.iter());
 }
 
 /// Converts one row of a colour picture.

@@ -4,12 +4,15 @@
 use crate::Picture;
 use imgcalc_shared::fit::{Filter, Frame, Resize, Steps};
 use imgcalc_shared::format::Size;
+use multiversion::multiversion;
 use std::f64::consts::PI;
 use std::ops::Range;
 
 /// The bits after the point in the weights of Pillow, and of OpenCV.
 const PILLOW_BITS: u32 = 22;
 const OPENCV_BITS: u32 = 11;
+/// Number of rows that are scaled together. They are transposed, so that each source pixel is a long vector.
+const TOGETHER: usize = 64;
 
 /// How one axis is scaled.
 struct Taps {
@@ -72,38 +75,64 @@ impl Picture {
 }
 
 /// Scales the rows, and then the columns.
+#[multiversion(targets("x86_64+avx2"))]
 fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Taps) -> Picture {
     // OpenCV keeps seven more bits between the passes, and shortens each product of the second.
     let is_opencv = down.bits == OPENCV_BITS;
     let (dropped, bits) = if is_opencv { (16, 2) } else { (0, down.bits) };
     let level = |sum: i32, bits: u32| ((sum + (1 << (bits - 1))) >> bits).clamp(0, 255);
-    let mut rows: Vec<i16> = Vec::new();
-    for row in picture
-        .samples
-        .as_chunks::<CHANNELS>()
-        .0
-        .chunks_exact(picture.size.width as usize)
-    {
-        for (first, weights) in &across.each {
-            let mut sums = [0; CHANNELS];
-            for (pixel, weight) in row[*first..].iter().zip(weights) {
-                sums.iter_mut()
-                    .zip(pixel)
-                    .for_each(|(sum, &sample)| *sum += i32::from(sample) * weight);
+    let width = across.each.len() * CHANNELS;
+    let source_width = picture.size.width as usize * CHANNELS;
+    let top = down.each.first().map_or(0, |(first, _)| *first);
+    let bottom = down
+        .each
+        .last()
+        .map_or(0, |(first, weights)| first + weights.len())
+        .min(picture.size.height as usize);
+    let mut rows = Vec::with_capacity((bottom - top) * across.each.len());
+    let mut columns = vec![[[0_u8; CHANNELS]; TOGETHER]; picture.size.width as usize];
+    let mut scaled = vec![[[0_i16; CHANNELS]; TOGETHER]; across.each.len()];
+    for strip in picture.samples[top * source_width..bottom * source_width].chunks(TOGETHER * source_width) {
+        let count = TOGETHER.min(strip.len() / source_width);
+        for (nth, row) in (0..count).zip(strip.chunks_exact(source_width)) {
+            for (column, pixel) in columns.iter_mut().zip(row.as_chunks().0) {
+                column[nth] = *pixel;
             }
-            rows.extend(sums.map(|sum| if is_opencv { sum >> 4 } else { level(sum, across.bits) } as i16));
+        }
+        let mut sums = vec![0; count * CHANNELS];
+        for ((first, weights), out) in across.each.iter().zip(&mut scaled) {
+            sums.fill(0);
+            for (column, &weight) in columns[*first..].iter().zip(weights) {
+                for (sum, &sample) in sums.iter_mut().zip(column.as_flattened()) {
+                    *sum += i32::from(sample) * weight;
+                }
+            }
+            for (out, &sum) in out.as_flattened_mut().iter_mut().zip(&sums) {
+                *out = if is_opencv {
+                    sum >> 4
+                } else {
+                    level(sum, across.bits)
+                } as i16;
+            }
+        }
+        for nth in 0..count {
+            rows.extend(scaled.iter().map(|column| column[nth]));
         }
     }
-    let width = across.each.len() * CHANNELS;
+    let rows = rows.into_flattened();
     let mut samples = Vec::with_capacity(width * down.each.len());
     for (first, weights) in &down.each {
         let mut sums = vec![0; width];
-        for (row, weight) in rows[first * width..].chunks_exact(width).zip(weights) {
-            sums.iter_mut()
-                .zip(row)
-                .for_each(|(sum, &value)| *sum += (i32::from(value) * weight) >> dropped);
+        for (row, weight) in rows[(first - top) * width..].chunks_exact(width).zip(weights) {
+            for (sum, &value) in sums.iter_mut().zip(row) {
+                *sum += (i32::from(value) * weight) >> dropped;
+            }
         }
-        samples.extend(sums.into_iter().map(|sum| level(sum, bits) as u8));
+        let start = samples.len();
+        samples.resize(start + width, 0);
+        for (sample, sum) in samples[start..].iter_mut().zip(sums) {
+            *sample = level(sum, bits) as u8;
+        }
     }
     Picture {
         size: Size {

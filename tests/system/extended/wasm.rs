@@ -117,6 +117,7 @@ impl Site {
 
 /// Encodes unusual images in the page, some as files and some as pixels, and compares the integers with the columns'.
 async fn encodes_exactly(browser: &Browser, site: &Path) -> anyhow::Result<()> {
+    browser.set_script_timeout(programs::PATIENCE).await?;
     let mut dice = Dice::thrown();
     for dataset in 0..DATASETS {
         let (mut files, mut images, mut all) = (Vec::new(), Vec::new(), Vec::new());

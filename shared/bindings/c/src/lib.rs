@@ -99,7 +99,7 @@ fn encode(
 fn encode_small(image: Image<'_>, codebook: Option<c_slice::Ref<'_, u8>>) -> Result<Vec<u8>, String> {
     let codebook = codebook.ok_or("the pointer to the codebook is NULL")?;
     let codebook =
-        Codebook::from_bytes(&codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
+        Codebook::cached(&codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
     codebook
         .encode(picture(image)?)
         .map_err(|error| error.to_string())

@@ -75,7 +75,7 @@ pub extern "C" fn encode_small(bytes: usize, height: u32, width: u32) -> bool {
 
 fn encoded_small(image: &[u8], from: Size, codebook: &[u8]) -> Result<Vec<u8>, String> {
     let codebook =
-        Codebook::from_bytes(codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
+        Codebook::cached(codebook).map_err(|error| format!("the codebook cannot be read: {error}"))?;
     let picture = picture(
         image,
         from,

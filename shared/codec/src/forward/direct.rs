@@ -59,6 +59,8 @@ impl Direct {
         let side = usize::from(family.block);
         let across = layout.grid().width as usize;
         let cells = keep.min(family.block);
+        let folds = side.is_multiple_of(2)
+            && (0..family.block).all(|cell| family.frequencies((cell, cell)) == (cell, cell));
         let mut finished = vec![[T::default(); LANES]; side];
         // Row × column of the pixels, and then column of pixels × row of cells.
         let mut pixels = vec![[0.0; LANES]; side * side];
@@ -93,6 +95,7 @@ impl Direct {
                         &self.vertical,
                         &mut out[..starts.len()],
                         side,
+                        folds,
                         |sum| sum,
                     );
                 }
@@ -102,6 +105,7 @@ impl Direct {
                         &self.horizontal,
                         &mut finished[..starts.len()],
                         side,
+                        folds,
                         &finish,
                     );
                     for (start, finished) in starts.iter().zip(&finished) {
@@ -116,25 +120,40 @@ impl Direct {
     }
 }
 
+#[inline(always)]
+fn plus(sums: [Row; CELLS], even: Row, odd: Row, weights: &[f64; CELLS]) -> [Row; CELLS] {
+    [
+        sums[0] + even * weights[0],
+        sums[1] + odd * weights[1],
+        sums[2] + even * weights[2],
+        sums[3] + odd * weights[3],
+    ]
+}
+
 /// Transforms every `side`th of the samples to as many cells as `out` has. The order of the additions is the same at any vector width.
+/// `folds` says that the waves are symmetric and antisymmetric in turn, which halves the work.
 #[multiversion(targets("x86_64+avx2"))]
 fn products<T, F: Fn(f64) -> T>(
     samples: &[[f64; LANES]],
     weights: &[[f64; CELLS]],
     out: &mut [[T; LANES]],
     side: usize,
+    folds: bool,
     finish: F,
 ) {
     for (out, weights) in out.chunks_mut(CELLS).zip(weights.chunks_exact(side)) {
         let mut sums = [Row::default(); CELLS];
-        for (pixel, weights) in weights.iter().enumerate() {
-            let sample = Row(samples[pixel * side]);
-            sums = [
-                sums[0] + sample * weights[0],
-                sums[1] + sample * weights[1],
-                sums[2] + sample * weights[2],
-                sums[3] + sample * weights[3],
-            ];
+        if folds {
+            for (pixel, weights) in weights[..side / 2].iter().enumerate() {
+                let sample = Row(samples[pixel * side]);
+                let mirrored = Row(samples[(side - 1 - pixel) * side]);
+                sums = plus(sums, sample + mirrored, sample - mirrored, weights);
+            }
+        } else {
+            for (pixel, weights) in weights.iter().enumerate() {
+                let sample = Row(samples[pixel * side]);
+                sums = plus(sums, sample, sample, weights);
+            }
         }
         for (out, sums) in out.iter_mut().zip(sums) {
             out.iter_mut()
