@@ -27,7 +27,9 @@ help:
 	@echo "                     SECTIONS='…' runs only these sections, QUICK=1 gives rough figures sooner. The top of its main file"
 	@echo "                     lists further settings"
 
+export PATH := $(PATH):$(CURDIR)/.deps/nasm/usr/bin
 setup: set-up-libtorch set-up-onnxruntime set-up-avif
+	@cluster/setup/nasm.sh || echo "continuing without NASM; JPEG files for a model will be read more slowly"
 setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
 setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
 	set-up-azurite set-up-seaweedfs set-up-qemu
@@ -95,7 +97,7 @@ lint: setup-lint
 		RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
 # A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
-BENCHES := cluster codec design engine jpeg ledger loader log papers plan search serve storage web
+BENCHES := cluster codec convert design engine jpeg ledger loader log papers plan search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
 	$(KEEP_MEMORY) cargo bench --workspace --bench $* -- $(SECTIONS)
@@ -109,6 +111,7 @@ bench-ledger: set-up-etcd
 # The section `hyper` trains nothing, unless it records its grid.
 bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
 bench-serve: set-up-servers set-up-pretrained set-up-pytorch-cpu
+bench-convert: build set-up-seaweedfs set-up-pretrained set-up-pytorch-cpu
 bench-jpeg: set-up-turbo
 bench-design: find-for-bench
 bench-storage: set-up-python set-up-peers

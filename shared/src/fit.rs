@@ -8,6 +8,7 @@ pub use resize::{Filter, Frame, Resize, Steps};
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::num::NonZeroU16;
 use std::str::FromStr;
 
 /// What happens to an image whose proportions differ from the dataset's. One that has the dataset's size is changed only by
@@ -25,6 +26,19 @@ pub enum Fit {
     /// The whole image is stretched to this size, and is centred on black. IDX images get their border in this way.
     Inset(Size),
     /// What a model's own library does. Its frame is fixed.
+    Model(Resize),
+    /// One of the others, after this level of a 16-bit image has become white. It is written `crop@4095`.
+    WithWhite(Geometry, NonZeroU16),
+}
+
+/// A [`Fit`] without a white.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[allow(missing_docs, reason = "the variants are those of `Fit`")]
+pub enum Geometry {
+    Stretch,
+    Crop,
+    Pad,
+    Inset(Size),
     Model(Resize),
 }
 
@@ -49,6 +63,39 @@ pub struct Placement {
 }
 
 impl Fit {
+    /// The level of 16-bit images that becomes white. Without one, each image decides for itself.
+    pub fn white(self) -> Option<NonZeroU16> {
+        if let Fit::WithWhite(_, white) = self {
+            Some(white)
+        } else {
+            None
+        }
+    }
+
+    /// What happens to the proportions.
+    pub fn geometry(self) -> Geometry {
+        match self {
+            Fit::Stretch => Geometry::Stretch,
+            Fit::Crop => Geometry::Crop,
+            Fit::Pad => Geometry::Pad,
+            Fit::Inset(inner) => Geometry::Inset(inner),
+            Fit::Model(resize) => Geometry::Model(resize),
+            Fit::WithWhite(geometry, _) => geometry,
+        }
+    }
+
+    /// The same geometry with another white, or with none.
+    pub fn with_white(self, white: Option<NonZeroU16>) -> Fit {
+        match self.geometry() {
+            geometry if let Some(white) = white => Fit::WithWhite(geometry, white),
+            Geometry::Stretch => Fit::Stretch,
+            Geometry::Crop => Fit::Crop,
+            Geometry::Pad => Fit::Pad,
+            Geometry::Inset(inner) => Fit::Inset(inner),
+            Geometry::Model(resize) => Fit::Model(resize),
+        }
+    }
+
     /// Whether this is the default, which manifests and packages do not mention.
     pub fn is_stretch(&self) -> bool {
         *self == Fit::Stretch
@@ -58,6 +105,7 @@ impl Fit {
     pub fn placement(self, from: Size, to: Size) -> Placement {
         let (used, filled) = match self {
             Fit::Model(resize) => return resize.placement(from, to),
+            Fit::WithWhite(..) => return self.with_white(None).placement(from, to),
             _ if from == to => (from, to),
             Fit::Stretch => (from, to),
             Fit::Crop => (largest(to, from), to),
@@ -75,7 +123,8 @@ impl Fit {
 
     /// Whether an image of this size gives the same result as if it were stretched.
     pub fn is_whole(self, from: Size, to: Size) -> bool {
-        !matches!(self, Fit::Model(_)) && self.placement(from, to) == Fit::Stretch.placement(from, to)
+        !matches!(self.geometry(), Geometry::Model(_))
+            && self.placement(from, to) == Fit::Stretch.placement(from, to)
     }
 }
 
@@ -107,6 +156,7 @@ impl fmt::Display for Fit {
             Fit::Crop => f.write_str("crop"),
             Fit::Pad => f.write_str("pad"),
             Fit::Model(resize) => resize.fmt(f),
+            Fit::WithWhite(_, white) => write!(f, "{}@{white}", self.with_white(None)),
             Fit::Inset(Size { height, width }) => write!(f, "inset-{height}x{width}"),
         }
     }
@@ -116,6 +166,11 @@ impl FromStr for Fit {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Fit, String> {
+        if let Some((fit, white)) = text.split_once('@')
+            && let Ok(white) = white.parse()
+        {
+            return Ok(fit.parse::<Fit>()?.with_white(Some(white)));
+        }
         let inset = || {
             let side = |text: &str| text.parse::<u16>().ok().filter(|&side| side > 0).map(u32::from);
             let (height, width) = text.strip_prefix("inset-")?.split_once('x')?;

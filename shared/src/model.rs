@@ -75,6 +75,9 @@ pub struct Model {
     /// Usually, what is stored of an image is the model's input. If this is set, it is the whole image instead, which is never
     /// enlarged in ordinary files, and has this size in formats.
     pub whole: Option<Size>,
+    /// The level of 16-bit images that becomes 255, from the dataset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub white: Option<std::num::NonZeroU16>,
 }
 
 /// A model in a base.

@@ -9,6 +9,7 @@
 
 mod alternating;
 mod columns;
+mod convert;
 mod design;
 mod display;
 mod embed;
@@ -29,6 +30,7 @@ mod versions;
 
 pub use alternating::AlternatingTask;
 pub use columns::{ColumnsMade, ColumnsTask};
+pub use convert::{ConvertStep, ConvertTask, Portion};
 pub use design::{ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
 pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
@@ -89,6 +91,8 @@ pub enum Task {
     Table(TableTask),
     /// Run a model on original files and on stored ones.
     Model(ModelTask),
+    /// Convert a portion of a source.
+    Convert(ConvertTask),
 }
 
 /// The outcome of a task. It holds only facts and object keys: the data itself stays in the base.
@@ -145,6 +149,8 @@ pub enum Outcome {
     Probed(Probed),
     /// Outcome of [`ModelStep::Compare`].
     Compared(Compared),
+    /// Outcome of [`Task::Convert`].
+    Converted,
 }
 
 impl Task {
@@ -165,6 +171,7 @@ impl Task {
             Task::Score(task) => task,
             Task::Table(task) => task,
             Task::Model(task) => task,
+            Task::Convert(task) => task,
         }
     }
 
@@ -186,6 +193,7 @@ impl Task {
             Task::Score(_) => "score",
             Task::Table(_) => "table",
             Task::Model(_) => "model",
+            Task::Convert(_) => "convert",
         }
     }
 
@@ -216,6 +224,7 @@ impl Task {
             | Task::Score(_)
             | Task::Table(_)
             | Task::Model(_)
+            | Task::Convert(_)
             | Task::ProfileAlternating(_) => false,
         }
     }
@@ -232,7 +241,7 @@ impl Task {
             Task::Evaluate(task) => is_revised(task.input) || task.groups.is_some(),
             Task::Score(task) => is_revised(task.input) || task.counts_scored_images,
             Task::Table(task) => task.steps == 0,
-            Task::Model(_) => true,
+            Task::Convert(_) | Task::Model(_) => true,
             Task::Sizes(SizesTask { storages, .. })
             | Task::ProfileAlternating(AlternatingTask { storages, .. }) => {
                 storages.iter().any(|storage| is_revised(storage.input()))
@@ -342,6 +351,7 @@ impl Outcome {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
+            | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => Vec::new(),
         }
@@ -364,6 +374,7 @@ impl Outcome {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
+            | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => 0,
         }

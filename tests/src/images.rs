@@ -42,3 +42,33 @@ pub fn picture(number: u32) -> RgbImage {
         Rgb([bright + noise, (x * 4) as u8 + noise, (255 - y * 5) as u8 - noise])
     })
 }
+
+/// Writes a WebDataset shard with these keys, classes and JPEG files.
+///
+/// # Panics
+/// If it cannot be written.
+pub fn shard(path: &Path, samples: impl Iterator<Item = (u32, u32, Vec<u8>)>) {
+    let mut tar = tar::Builder::new(Vec::new());
+    for (key, class, jpeg) in samples {
+        for (extension, bytes) in [("jpg", jpeg), ("cls", class.to_string().into())] {
+            let mut header = tar::Header::new_ustar();
+            header.set_size(bytes.len() as u64);
+            tar.append_data(&mut header, format!("{key:07}.{extension}"), &bytes[..])
+                .expect("a short name");
+        }
+    }
+    std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+    std::fs::write(path, tar.into_inner().expect("memory")).expect("a shard can be written");
+}
+
+/// [`picture`] as a file.
+///
+/// # Panics
+/// If it cannot be encoded.
+pub fn jpeg(number: u32) -> Vec<u8> {
+    let mut file = std::io::Cursor::new(Vec::new());
+    picture(number)
+        .write_to(&mut file, ImageFormat::Jpeg)
+        .expect("a small picture");
+    file.into_inner()
+}

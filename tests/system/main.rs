@@ -5,6 +5,7 @@ mod bad_input;
 mod budget;
 mod c;
 mod confirm;
+mod convert;
 mod design;
 mod documents;
 mod engine;

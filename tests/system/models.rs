@@ -125,6 +125,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             mean: [100.0, 120.0, 140.0],
             std: [50.0, 60.0, 70.0],
             threshold: 0.5,
+            white: None,
             whole: None,
         };
         model.whole = (case % 2 == 0 || !model.resize.frame.is_fixed()).then_some(size);

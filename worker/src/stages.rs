@@ -6,6 +6,7 @@
 mod access;
 mod alternating;
 mod columns;
+mod convert;
 pub(crate) mod definition;
 mod design;
 mod embed;
@@ -243,6 +244,7 @@ fn run_once(
         Task::Score(task) => design::score(&context.base, task, attempt, observer),
         Task::Table(task) => design::learn(&context.base, task, attempt, observer),
         Task::Model(task) => model::run(task, context, observer),
+        Task::Convert(task) => convert::run(task, observer),
         Task::Sizes(task) => sizes::run(&context.base, task, observer),
         Task::ProfileAlternating(task) => alternating::run(
             &context.base,

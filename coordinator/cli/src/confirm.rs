@@ -12,7 +12,7 @@ use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_planning::confirm::Goal;
-use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::spec::{ConfirmSpec, Share};
 use imgcalc_program::note;
 use imgcalc_shared::format::Format;
@@ -100,27 +100,15 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         after.build.covers(&amendment),
         "build {id} was refined or confirmed in another way in the meantime; run this command again"
     );
-    print(
-        &after,
-        arguments.output,
-        arguments.report,
-        |found| {
-            format!(
-                "To train on the format in your own code:\n  {} {}",
-                super::data::command_to_store(&after.build),
-                super::recommended::shortest(&after.id, found, target)
-            )
-        },
-        target,
-    )
+    print(&after, arguments.output, arguments.report, "SOURCE", target)
 }
 
-/// Prints the confirmation of a build that has ended, and writes its report. `next` gives the text below it.
+/// Prints the confirmation of a build that has ended, and writes its report. `source` is for the commands below it.
 pub(super) fn print(
     after: &BuildView,
     output: Output,
     report: Option<PathBuf>,
-    next: impl Fn(&Confirmation) -> String,
+    source: &str,
     target: &Target,
 ) -> anyhow::Result<()> {
     let id = &after.id;
@@ -132,11 +120,7 @@ pub(super) fn print(
             answer.missing.last().map_or("its confirmation", String::as_str)
         )
     })?;
-    let next = if confirmation.model.is_some() {
-        after_model(id, confirmation, target)
-    } else {
-        next(confirmation)
-    };
+    let next = super::convert::next_steps(after, confirmation, source, target);
     let shown = Shown {
         build: id,
         confirmation,
@@ -146,22 +130,6 @@ pub(super) fn print(
     let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())
-}
-
-/// What to do after the confirmation of a model. Ordinary files need no command.
-pub(super) fn after_model(id: &BuildId, found: &Confirmation, target: &Target) -> String {
-    let format = match (
-        found.winner,
-        found.best_guess.and_then(|guess| guess.name.format()),
-    ) {
-        (Winner::Format, _) => String::new(),
-        (Winner::Reference, Some(guess)) => format!(" --format {guess}"),
-        _ => return String::new(),
-    };
-    format!(
-        "Next, write the codebook, and package the model for `imgcalc host`:\n  imgcalc deploy {id}{format} {}",
-        target.flag()
-    )
 }
 
 impl Args {

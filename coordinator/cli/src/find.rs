@@ -20,7 +20,7 @@ use imgcalc_data::files::avif;
 use imgcalc_data::import::{Survey, survey};
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::confirm::USUAL_SIDE;
-use imgcalc_planning::confirm::result::{Confirmation, Winner};
+
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::{NAME_RULE, Splits, Truth, is_name};
@@ -92,10 +92,8 @@ pub(super) struct Args {
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let target = &target.here();
-    let (spec, is_sample) = block_in_place(|| match &arguments.model {
-        Some(place) => arguments
-            .prepare_for_model(place, &target.data_dir.0)
-            .map(|spec| (spec, true)),
+    let spec = block_in_place(|| match &arguments.model {
+        Some(place) => arguments.prepare_for_model(place, &target.data_dir.0),
         None => arguments.prepare(&target.data_dir.0),
     })?;
     if arguments.spec_only {
@@ -106,36 +104,18 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(why) = imgcalc_client::status::refusal(&view.phase) {
         anyhow::bail!("the build cannot be done: {why}");
     }
-    let store = super::data::command_to_store(&view.build);
-    let next = |found: &Confirmation| {
-        let guess = found
-            .best_guess
-            .and_then(|guess| guess.name.format())
-            .filter(|_| found.winner == Winner::Reference);
-        let heading = if found.winner == Winner::Format {
-            "Next"
-        } else if guess.is_some() {
-            "To act on the best guess"
-        } else {
-            "To use the format all the same"
-        };
-        let what = if is_sample { "sample" } else { "dataset" };
-        format!(
-            "{heading}, store the {what} in it and package its net:\n  {store} {}\n  imgcalc deploy {}{} {}",
-            guess.map_or(super::recommended::shortest(&view.id, found, target), |guess| {
-                guess.to_string()
-            }),
-            view.id,
-            guess.map_or(String::new(), |guess| format!(" --format {guess}")),
-            target.flag()
-        )
-    };
-    confirm::print(&view, arguments.output, None, next, target)
+    confirm::print(
+        &view,
+        arguments.output,
+        None,
+        &arguments.images.as_typed(),
+        target,
+    )
 }
 
 impl Args {
-    /// Returns the spec, and whether the dataset is only a sample of the source.
-    fn prepare(&self, data_dir: &Path) -> anyhow::Result<(PathBuf, bool)> {
+    /// Returns the spec.
+    fn prepare(&self, data_dir: &Path) -> anyhow::Result<PathBuf> {
         let name = self.name()?;
         ensure!(
             self.running == ModelArgs::default(),
@@ -147,6 +127,7 @@ impl Args {
             !options.labels.none,
             "a net cannot be trained without labels; --model tests a trained one without them"
         );
+        options.sample = Some(self.limit.unwrap_or(2 * LIMIT));
         let mut found = survey(&base, &options)?;
         options.limit = self.sample(&mut found);
         let size = self.size.unwrap_or_else(|| usual_size(found.size));
@@ -199,10 +180,7 @@ impl Args {
             has_avif: avif::is_available(),
             ..manifest.into()
         };
-        Ok((
-            save(data_dir, &recipe.name, &recipe.text(&facts))?,
-            options.limit.is_some(),
-        ))
+        save(data_dir, &recipe.name, &recipe.text(&facts))
     }
 
     fn base(&self, data_dir: &Path) -> anyhow::Result<Base> {

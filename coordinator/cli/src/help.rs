@@ -7,7 +7,7 @@ const GROUPS: [(&str, &str); 8] = [
     ("Bring images, nets and weights", "data nets weights"),
     ("Find a format", "find plan build submit confirm refine extend"),
     ("Read the answer", "explore report web explain profile"),
-    ("Use a format", "deploy host classify encode decode"),
+    ("Use a format", "convert deploy host classify encode decode"),
     (
         "Follow and control builds",
         "ls status logs pause resume cancel priority retry",

@@ -6,6 +6,7 @@ mod certs;
 mod classify;
 mod confirm;
 mod control;
+mod convert;
 mod coordinator;
 mod data;
 mod decode;
@@ -165,6 +166,8 @@ enum Verb {
     /// alternative names must include its role as a URI (imgcalc://role/peer, imgcalc://role/worker or
     /// imgcalc://role/client) and, for a peer, its host names.
     Certs(certs::Args),
+    /// Store all images of a source in the way that a build recommends: as ordinary files, or as columns.
+    Convert(Box<convert::Args>),
     /// Import, check and inspect datasets.
     Data(data::Args),
     /// List the available nets, or add one to a base.
@@ -241,6 +244,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Verb::Workers(arguments) => workers::run(arguments, &target()?).await,
             Verb::Web(arguments) => web::run(arguments, target()?).await,
             Verb::Profile(arguments) => profile::run(arguments, &target()?).await,
+            Verb::Convert(arguments) => convert::run(*arguments, &target()?).await,
             Verb::Certs(arguments) => certs::run(arguments),
             Verb::Data(arguments) => data::run(arguments, target).await,
             Verb::Nets(arguments) => block_in_place(|| nets::run(arguments, target)),

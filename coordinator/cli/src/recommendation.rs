@@ -70,7 +70,7 @@ impl AnswerArgs {
             let next = answer
                 .confirmation
                 .as_ref()
-                .map(|found| super::confirm::after_model(&view.id, found, target));
+                .map(|found| super::convert::next_steps(view, found, "SOURCE", target));
             self.output.print(&value, |_| {
                 output::sections([lead::of(&answer), next.unwrap_or_default()])
             })?;
@@ -91,8 +91,9 @@ impl AnswerArgs {
             super::recommended::shortest(&view.id, found, target)
         });
         note!(
-            "to train on a format in your own code: {} {format}",
-            super::data::command_to_store(&view.build)
+            "to train on a format in your own code: {} {format} {}",
+            super::data::command_to_store(&view.build),
+            target.flag()
         );
         note!("report: {}", report.display());
         if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {

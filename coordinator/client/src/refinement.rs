@@ -78,6 +78,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
                 | Amendment::Slots { .. }
                 | Amendment::Deploy { .. }
                 | Amendment::Columns { .. }
+                | Amendment::Convert { .. }
                 | Amendment::Confirm(_) => None,
             })
             .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))

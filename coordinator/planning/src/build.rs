@@ -281,6 +281,7 @@ impl Build {
             | Amendment::Slots { .. }
             | Amendment::Deploy { .. }
             | Amendment::Columns { .. }
+            | Amendment::Convert { .. }
             | Amendment::Confirm(_) => budget,
         };
         self.amendments.iter().fold(budget, raise)

@@ -194,6 +194,7 @@ fn outcome_words(outcome: &Outcome) -> String {
         | Outcome::Score(_)
         | Outcome::Probed(_)
         | Outcome::Compared(_)
+        | Outcome::Converted
         | Outcome::Table { .. }
         | Outcome::ProfileAlternating { .. } => String::new(),
     }

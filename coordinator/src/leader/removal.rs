@@ -150,6 +150,7 @@ fn disturbs(quarantined: &Planned, build: &Build, plan: &Plan) -> bool {
         | Task::Evaluate(_)
         | Task::Sizes(_)
         | Task::Model(_)
+        | Task::Convert(_)
         | Task::Score(_)
         | Task::Table(_)
         | Task::ProfileAlternating(_) => quarantined.stage == Stage::Profile,

@@ -16,7 +16,7 @@ use imgcalc_shared::format::Size;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use jpeg::first_picture as jpeg;
-pub use levels::opaque;
+pub use levels::{opaque, white_for};
 
 /// Maximum number of pixels in an image. A small file may claim to hold a huge image.
 const PIXELS_MAX: u64 = 100_000_000;
@@ -40,6 +40,8 @@ pub struct Decoded {
     pub bytes: usize,
     /// Whether it is a grey image that has 16 bits per pixel but uses only 8, 10 or 12.
     pub few_bits: bool,
+    /// The highest level of a 16-bit image.
+    pub brightest: Option<u16>,
 }
 
 /// A picture as stored in its file.
@@ -48,6 +50,8 @@ pub struct Source {
     orientation: Orientation,
     bytes: usize,
     few_bits: bool,
+    /// The image itself, if it has 16 bits.
+    deep: Option<DynamicImage>,
     /// Held while a large image is in memory.
     alone: Option<MutexGuard<'static, ()>>,
 }
@@ -61,12 +65,14 @@ impl Source {
     ) -> Result<Source, String> {
         let alone = admit(size.width, size.height)?;
         let (image, orientation) = decode()?;
+        let deep = image.as_flat_samples_u16().is_some().then(|| image.clone());
         let (picture, few_bits) = levels::eight_bits(image);
         Ok(Source {
             picture,
             orientation,
             bytes,
             few_bits,
+            deep,
             alone,
         })
     }
@@ -108,8 +114,15 @@ pub fn decode_with(
             orientation,
             bytes,
             few_bits,
+            mut deep,
             alone: _alone,
         } = read(file)?;
+        let brightest = deep
+            .as_mut()
+            .and_then(|image| levels::colours(image).map(|level| *level).max());
+        let picture = deep
+            .zip(fit.white())
+            .map_or(picture, |(image, white)| levels::with_white(image, white.get()));
         let source_pixels = u64::from(picture.size.height) * u64::from(picture.size.width);
         let turned = |size: Size| {
             if swaps_sides(orientation) {
@@ -137,6 +150,7 @@ pub fn decode_with(
             source_size,
             bytes,
             few_bits,
+            brightest,
         })
     };
     // A panic in the decoder must fail only one image, not the whole import.

@@ -50,7 +50,7 @@ impl Picture {
     pub fn fitted(self, size: Size, fit: Fit) -> Result<Picture, CodecError> {
         check_size(size)?;
         self.check_samples()?;
-        if let Fit::Model(resize) = fit {
+        if let Fit::Model(resize) = fit.with_white(None) {
             return Ok(self.resized(resize, size));
         }
         let Placement { source, target } = fit.placement(self.size, size);

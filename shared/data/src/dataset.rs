@@ -18,6 +18,7 @@ pub use groups::load_groups_by_class;
 pub use keep::{Copied, copy, keep_formats};
 pub use named_format::{NamedFormat, format_for, name_format};
 pub use originals::load_originals;
+pub(crate) use record::CONVERSIONS;
 pub use record::{Part, Record};
 pub use snapshot::Snapshot;
 

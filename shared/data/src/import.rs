@@ -19,6 +19,8 @@ mod plan;
 mod record;
 mod survey;
 mod taker;
+mod unchanged;
+mod white;
 mod writer;
 
 pub use crate::dataset::CONTENT;
@@ -84,7 +86,12 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
         options.name
     );
     let source = open_source(options, base.folder(), false, observer)?;
-    let job = Job {
+    if options.sample.is_some()
+        && let Some(outcome) = unchanged::find(base, &source, options)?
+    {
+        return Ok(outcome);
+    }
+    let mut job = Job {
         base,
         source: &source,
         shape: source.shape(options)?,
@@ -98,7 +105,7 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
         return append::run(&job, first);
     }
     let plan = Plan::of(&source, options, Some((job.readers, observer)))?;
-    let written = job.write(&plan)?;
+    let written = job.write_with_one_white(&plan)?;
     let manifest = &written.manifest;
     check_trainable(manifest)?;
     let (mut published, replaced) = until_committed(|| {
@@ -113,6 +120,9 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
         };
         dataset.publish(base, change, before.as_ref())
     })?;
+    if options.sample.is_some() {
+        base.put(&unchanged::key(manifest.digest, &source, options), Vec::new())?;
+    }
     let columns = columns::make_whole(base, manifest, &options.columns, observer)?;
     if !options.columns.is_empty() {
         published = dataset::keep_formats(

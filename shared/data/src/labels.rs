@@ -4,10 +4,11 @@ mod coco;
 mod doubts;
 mod index;
 mod layout;
+mod numbering;
 mod open;
 mod samples;
 mod table;
 mod unlabelled;
 mod weigh;
 
-pub(crate) use open::open_source;
+pub(crate) use open::{open_shard, open_source};

@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! upkeep             verify, inspect, statistics, space, export
+//! convert            a source to files or columns, in parts
 //! loader, import     columns to batches; samples to a dataset
 //! labels             folders, tables and annotations to a list of samples
 //! sources            the files in folders, stores and containers
@@ -17,6 +18,7 @@
 //! [`imgcalc_shared::task::Failure`] that names it.
 
 mod base;
+pub mod convert;
 pub mod dataset;
 pub mod files;
 pub mod import;

@@ -11,8 +11,9 @@ const LATER_INPUTS: &str = "later_inputs";
 const REVISED_INPUTS: &str = "revised_inputs";
 
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 17] = [
+const CURRENT: [(&str, u32); 18] = [
     ("columns", 1),
+    ("convert", 1),
     ("embed", 1),
     ("evaluate", 1),
     ("model", 1),

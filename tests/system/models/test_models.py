@@ -10,6 +10,7 @@ import time
 import urllib.request
 from pathlib import Path
 
+import imgcalc
 import onnx
 import oracle
 import pytest
@@ -206,3 +207,17 @@ def test_images_without_labels_serve_the_embedding_but_no_training():
     assert "it has no labels" in run("build spec.toml", fails=True).stderr
     Path("spec.toml").write_text(SPEC.format("flat", 'method = "embedding"\nembedding.steps = 2'))
     assert ask("build spec.toml")["recommended"]
+
+
+def test_a_conversion_stores_what_was_confirmed():
+    answer = one_format("--model classifier", "like")
+    run("deploy like")
+    assert ask(f"convert photos --like like --as {FORMAT} --out converted")["new"]["images"] == 75
+    lines = {}
+    exec(answer["lead"]["code"], lines)  # noqa: S102
+    loader = imgcalc.Loader("converted", format="like", batch_size=75, dtype=torch.uint8, ids=True)
+    pictures, labels, ids = next(iter(loader))
+    for picture, label, name in zip(pictures, labels, loader.file_names(ids), strict=True):
+        lines["write"](f"photos/{name}", "stored")
+        assert (picture.permute(1, 2, 0).numpy() == lines["codebook"].decode_image(Path("stored").read_bytes())).all()
+        assert name.startswith(loader.classes[label])

@@ -183,6 +183,7 @@ fn completed(
         mean: mean.map(|mean| mean * 255.0 / range),
         std: std.map(|std| std * 255.0 / range),
         threshold: settings.threshold.unwrap_or(if is_yolo { 0.25 } else { 0.5 }),
+        white: None,
         whole: None,
     };
     model.check().map_err(anyhow::Error::msg)?;

@@ -20,6 +20,9 @@ pub(crate) struct SourceArgs {
     /// smaller IDX images get a black border].
     #[arg(long)]
     fit: Option<Fit>,
+    /// The level of 16-bit images that becomes white, such as 4095. It is recorded with the fit [default: 255, 1023, 4095 or 65535, by the brightest image].
+    #[arg(long, value_name = "LEVEL")]
+    white: Option<std::num::NonZeroU16>,
     /// A table or a COCO file to read, in the source or on this machine; may be repeated [default: all that name the images].
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     labels: Vec<PathBuf>,
@@ -50,18 +53,48 @@ pub(crate) struct SourceArgs {
     /// Names for classes that are numbers, separated by commas, lowest first.
     #[arg(long, value_name = "A,B,…", value_delimiter = ',', help_heading = HEADING)]
     classes: Vec<String>,
+    /// All classes in the order of their labels, or `alphabetical` for that of torchvision's ImageFolder [default: as the source states it, or with 2 before 10].
+    #[arg(long, value_name = "A,B,…", value_delimiter = ',', conflicts_with_all = ["no_labels", "classes"], help_heading = HEADING)]
+    class_order: Vec<String>,
     /// If the folder contains several IDX datasets, the one whose file names have this prefix, for example emnist-letters.
     #[arg(long, help_heading = HEADING)]
     prefix: Option<String>,
 }
 
 impl SourceArgs {
+    /// The source and the options that say how to read it, for a shell.
+    pub(crate) fn as_typed(&self) -> String {
+        let list = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
+        let options = [
+            ("file-column", self.file_column.clone()),
+            ("label-column", list(&self.label_column)),
+            ("split-column", self.split_column.clone()),
+            ("split-values", self.split_values.clone()),
+            ("class-level", self.class_level.map(|level| level.to_string())),
+            ("classes", list(&self.classes)),
+            ("prefix", self.prefix.clone()),
+        ];
+        let tables = self
+            .labels
+            .iter()
+            .map(|file| ("labels", Some(file.display().to_string())));
+        let options = tables
+            .chain(options)
+            .filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
+        let words = [self.source.display().to_string()]
+            .into_iter()
+            .chain(options)
+            .chain(self.no_labels.then(|| "--no-labels".into()));
+        Vec::from_iter(words.map(|word| imgcalc_cluster::quoted(&word).to_string())).join(" ")
+    }
+
     /// The options of an import under this name, with defaults for all that is not about the source.
     pub(crate) fn options(&self, name: String) -> Options {
         Options {
             source: self.source.clone(),
             name,
             fit: self.fit,
+            white: self.white,
             labels: Labels {
                 files: self.labels.clone(),
                 file_column: self.file_column.clone(),
@@ -76,6 +109,7 @@ impl SourceArgs {
                 group_column: self.group_column.clone(),
                 class_level: self.class_level,
                 none: self.no_labels,
+                order: self.class_order.clone(),
                 corner_boxes: self.box_format.as_ref().map(|format| format == "xyxy"),
             },
             classes: self.classes.clone(),

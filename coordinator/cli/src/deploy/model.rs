@@ -67,7 +67,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         name: build.name.clone(),
         format,
         size: model.stored_size(),
-        fit: Fit::Model(model.storing()),
+        fit: Fit::Model(model.storing()).with_white(model.white),
         channels: model.channels,
         classes: if model.kind == Kind::Classifier {
             (0..setup.width as u16).map(|class| setup.class(class)).collect()

@@ -81,6 +81,7 @@ impl Args {
             size: Some(THUMBNAIL),
             split: "20/80".parse().map_err(anyhow::Error::msg)?,
             limit: Some(limit),
+            sample: Some(limit),
             originals: true,
             ..self.images.options(String::new())
         };

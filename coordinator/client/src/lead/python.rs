@@ -8,9 +8,18 @@ use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 /// The functions `write` and `read`. `package` is the name of the build, and so needs no quoting.
 pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
     let mode = if model.channels == 1 { "L" } else { "RGB" };
-    let mut write = vec![format!(
-        "image = ImageOps.exif_transpose(Image.open(source)).convert(\"{mode}\")"
-    )];
+    let opened = "image = ImageOps.exif_transpose(Image.open(source))";
+    let mut write = match model.white {
+        None => vec![format!("{opened}.convert(\"{mode}\")")],
+        Some(white) => vec![
+            format!("{opened}  # Pillow keeps 16 bits only of grey images"),
+            "if image.mode.startswith(\"I\"):".into(),
+            format!(
+                "    image = Image.fromarray(np.uint8(((np.int64(image) * 255 + {white} // 2) // {white}).clip(0, 255)))"
+            ),
+            format!("image = image.convert(\"{mode}\")"),
+        ],
+    };
     let mut read = Vec::new();
     let mut book = String::new();
     if let Storage::Files(Files::Encoded(encoding)) = storage {

@@ -6,7 +6,9 @@ use crate::search::{Budget, PARALLEL_MAX};
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
+use imgcalc_shared::task::ConvertStep;
 use serde::{Deserialize, Serialize};
+use std::num::NonZeroU8;
 
 /// A request that goes beyond the spec of a build.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,6 +49,13 @@ pub enum Amendment {
         images: Splits,
         row_groups: u32,
     },
+    /// Runs one step of a conversion in this many tasks; see [`imgcalc_shared::task::ConvertTask`].
+    Convert {
+        out: String,
+        request: String,
+        step: ConvertStep,
+        tasks: NonZeroU8,
+    },
 }
 
 impl Build {
@@ -73,7 +82,7 @@ impl Build {
             Amendment::Refine { formats: Some(0), .. } => {
                 Some("a refinement needs at least one format".into())
             }
-            Amendment::Refine { .. } | Amendment::Columns { .. } => None,
+            Amendment::Refine { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => None,
             Amendment::Deploy { train: Some(0), .. } => {
                 Some("a final training needs at least one image".into())
             }
@@ -123,6 +132,7 @@ impl Build {
             | Amendment::Budget(_)
             | Amendment::Slots { .. }
             | Amendment::Columns { .. }
+            | Amendment::Convert { .. }
             | Amendment::Confirm(_) => None,
         })
     }
@@ -189,7 +199,9 @@ impl Build {
             Amendment::Budget(more) => self
                 .search_budget()
                 .is_none_or(|budget| budget.raised(*more) == budget),
-            Amendment::Deploy { .. } | Amendment::Columns { .. } => self.amendments.contains(amendment),
+            Amendment::Deploy { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => {
+                self.amendments.contains(amendment)
+            }
             Amendment::Confirm(request) => {
                 // A refinement may lead to other finalists.
                 let latest_first = self.amendments.iter().rev();
@@ -225,7 +237,11 @@ impl Amendment {
 
     /// Whether release e82cca72 cannot read it.
     pub fn has_revised_inputs(&self) -> bool {
-        matches!(self, Amendment::Confirm(request) if request.terms.is_some())
+        match self {
+            Amendment::Confirm(request) => request.terms.is_some(),
+            Amendment::Columns { format, .. } | Amendment::Deploy { format, .. } => format.has_positions(),
+            other => matches!(other, Amendment::Convert { .. }),
+        }
     }
 
     /// Whether this refinement already includes another one.
@@ -261,6 +277,7 @@ impl std::fmt::Display for Amendment {
             Amendment::Slots { slots, .. } => write!(f, "{slots} trials at once"),
             Amendment::Deploy { format, .. } => write!(f, "the final training of {format}"),
             Amendment::Columns { format, .. } => write!(f, "the columns of {format} for all images"),
+            Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a conversion"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }
     }

@@ -254,7 +254,8 @@ impl Rounds<'_, '_> {
                 Amendment::Budget(_)
                 | Amendment::Slots { .. }
                 | Amendment::Deploy { .. }
-                | Amendment::Columns { .. } => continue,
+                | Amendment::Columns { .. }
+                | Amendment::Convert { .. } => continue,
             };
             if formats.is_empty() {
                 continue;

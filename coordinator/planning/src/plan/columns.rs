@@ -1,9 +1,9 @@
-//! The columns of a whole dataset, which `imgcalc data columns` asks the workers for.
+//! The columns of a whole dataset, which `imgcalc data columns` asks the workers for, and the tasks of `imgcalc convert`.
 
 use super::draft::Draft;
 use super::{Readiness, Stage};
 use crate::build::Amendment;
-use imgcalc_shared::task::{ColumnsTask, Task};
+use imgcalc_shared::task::{ColumnsTask, ConvertTask, Portion, Task};
 
 /// Minimum number of row groups in a task, and maximum number of tasks for one format.
 const GROUPS_MIN: u32 = 2;
@@ -12,6 +12,31 @@ const TASKS_MAX: u32 = 256;
 pub(super) fn plan(draft: &mut Draft) {
     let build = draft.build;
     for amendment in &build.amendments {
+        if let Amendment::Convert {
+            out,
+            request,
+            step,
+            tasks,
+        } = amendment
+        {
+            // The answer of the build lacks nothing if these fail. The command sees what is left.
+            for index in 0..tasks.get() {
+                let portion = Portion {
+                    index: index.into(),
+                    count: (*tasks).into(),
+                };
+                draft.want_after(
+                    None,
+                    Task::Convert(ConvertTask {
+                        out: out.clone(),
+                        request: request.clone(),
+                        step: *step,
+                        portion,
+                    }),
+                    Stage::Columns,
+                );
+            }
+        }
         let Amendment::Columns {
             format,
             images,

@@ -167,6 +167,7 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
+            | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. },
             _,

@@ -75,6 +75,7 @@ pub struct SourceFacts {
     pub groups: Option<ObjectRef>,
     pub class_names: Vec<String>,
     pub has_originals: bool,
+    pub white: Option<std::num::NonZeroU16>,
 }
 
 /// The facts from outside the spec that a build depends on.
@@ -110,6 +111,7 @@ impl From<&Manifest> for DatasetFacts {
                 bytes: manifest.source_bytes,
                 groups: manifest.groups.clone(),
                 class_names: manifest.classes.clone(),
+                white: manifest.fit.white(),
                 has_originals: !manifest.originals.is_empty(),
             },
             has_avif: false,

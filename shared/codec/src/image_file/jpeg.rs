@@ -68,6 +68,7 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
         orientation: orientation.unwrap_or(Orientation::NoTransforms),
         bytes: end,
         few_bits: false,
+        deep: None,
         alone,
     })
 }

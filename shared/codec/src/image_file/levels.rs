@@ -41,13 +41,48 @@ pub fn opaque(rgba: &[u8], size: Size) -> Picture {
     }
 }
 
+/// The samples of a 16-bit image, without its alpha.
+pub(super) fn colours(image: &mut DynamicImage) -> impl Iterator<Item = &mut u16> {
+    let kind = image.color();
+    let samples: &mut [u16] = match image {
+        DynamicImage::ImageLuma16(image) => image,
+        DynamicImage::ImageLumaA16(image) => image,
+        DynamicImage::ImageRgb16(image) => image,
+        DynamicImage::ImageRgba16(image) => image,
+        _ => &mut [],
+    };
+    samples
+        .chunks_exact_mut(kind.channel_count().into())
+        .flat_map(move |pixel| &mut pixel[..if kind.has_color() { 3 } else { 1 }])
+}
+
+/// The picture of a 16-bit image, in which this level and all above it are white.
+pub(super) fn with_white(mut image: DynamicImage, white: u16) -> Picture {
+    let white = u32::from(white);
+    for level in colours(&mut image) {
+        *level = 257 * ((u32::from(*level) * 255 + white / 2) / white).min(255) as u16;
+    }
+    eight_bits(if image.as_luma16().is_some() {
+        image.into_luma8().into()
+    } else {
+        image
+    })
+    .0
+}
+
 /// Scanners and detectors store 10 or 12 bits in 16-bit samples. Read as 16-bit, their images would be almost
 /// black, so the bit depth is taken to be the smallest of 8, 10, 12 and 16 that can hold the largest level.
+pub fn white_for(largest: u16) -> u16 {
+    [255, 1023, 4095]
+        .into_iter()
+        .find(|&white| largest <= white)
+        .unwrap_or(u16::MAX)
+}
+
 fn grey(levels: &[u16]) -> (Vec<u8>, bool) {
     let largest = levels.iter().copied().max().unwrap_or(0);
-    let white = [255, 1023, 4095].into_iter().find(|&white| largest <= white);
-    let few_bits = white.is_some() && largest > 0;
-    let white = u32::from(white.unwrap_or(u16::MAX));
+    let white = u32::from(white_for(largest));
+    let few_bits = white < u16::MAX.into() && largest > 0;
     let level = |&level: &u16| ((u32::from(level) * 255 + white / 2) / white) as u8;
     (levels.iter().map(level).collect(), few_bits)
 }

@@ -101,6 +101,10 @@ impl Base {
 
     /// The length of an object in bytes, or `None` if it does not exist.
     pub fn head(&self, key: &str) -> Result<Option<u64>, Failure> {
+        Ok(self.version(key)?.map(|version| version.length))
+    }
+
+    pub(crate) fn version(&self, key: &str) -> Result<Option<ObjectVersion>, Failure> {
         let path = path(key)?;
         let look = async || {
             self.inner.meter.request();
@@ -119,7 +123,10 @@ impl Base {
         match self.wait(look) {
             Ok(meta) => {
                 self.inner.place_seen.store(true, Relaxed);
-                Ok(Some(meta.size))
+                Ok(Some(ObjectVersion {
+                    length: meta.size,
+                    tag: meta.e_tag,
+                }))
             }
             Err(StoreError::NotFound { .. }) => self.look_for_place(key).map(|()| None),
             Err(error) => Err(self.failed("read", key, error)),

@@ -47,10 +47,11 @@ fn key(dataset: &Manifest, build: &str) -> String {
     format!("datasets/{}/formats/{build}", dataset.digest)
 }
 
-/// The dataset in the key of such a note.
+/// The dataset in the key of such a note, or of the one that an import leaves.
 pub(crate) fn dataset_of(key: &str) -> Option<Digest> {
-    key.strip_prefix("datasets/")?
-        .split_once("/formats/")?
+    let rest = key.strip_prefix("datasets/")?;
+    rest.split_once("/formats/")
+        .or(rest.split_once("/sources/"))?
         .0
         .parse()
         .ok()

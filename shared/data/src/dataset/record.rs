@@ -21,6 +21,8 @@ use std::collections::BTreeSet;
 
 const WHAT: &str = "imgcalc-dataset-record";
 const VERSION: u32 = 1;
+/// The folder in which conversions note what they have done.
+pub(crate) const CONVERSIONS: &str = "datasets/conversions";
 
 /// Releases without records take this object for the note of a newer build, so their `gc` keeps datasets that have no name.
 pub(crate) const GUARD: &str = "builds/dataset-records";

@@ -5,7 +5,7 @@
 //!           └▶ what is stored ─▶ smaller ─▶ file ─▶ 8-bit picture ─▶ input
 //! ```
 
-use super::pillow;
+use super::{image_file, pillow};
 use anyhow::bail;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
@@ -36,7 +36,19 @@ pub enum Coder {
 
 impl Original {
     pub fn decode(file: &[u8], model: &Model) -> anyhow::Result<Original> {
-        let picture = pillow::decode(file, model.channels)?;
+        let picture = match model.white {
+            Some(_) if !pillow::is_jpeg(file) => {
+                image_file::decode_fitted(
+                    file,
+                    None,
+                    Fit::Stretch.with_white(model.white),
+                    Some(model.channels),
+                )
+                .map_err(anyhow::Error::msg)?
+                .picture
+            }
+            _ => pillow::decode(file, model.channels)?,
+        };
         let scaled = model.resize.frame.steps(picture.size, model.size).scaled;
         let shrinks = scaled.height < picture.size.height || scaled.width < picture.size.width;
         let whole = model.whole.map(|size| {
@@ -122,6 +134,7 @@ impl Coder {
         model: &Model,
     ) -> anyhow::Result<Picture> {
         let picture = match self {
+            Coder::Source if model.white.is_some() => return Ok(Original::decode(file, model)?.input),
             Coder::Source => return Ok(decode(file, model.channels)?.resized(model.resize, model.size)),
             Coder::Files(_) => decode(file, model.channels)?,
             Coder::Format(codebook) => codebook.picture(file)?,
@@ -143,7 +156,8 @@ pub fn codebook<'a>(
 ) -> anyhow::Result<Codebook> {
     let layout = Layout::new(format.family(), model.stored_size(), model.channels)?;
     let pictures = Vec::from_iter(sample.into_iter().map(|original| original.in_format().clone()));
-    Ok(Codebook::of_pictures(layout, format, &pictures)?.with_image_fit(Fit::Model(model.storing())))
+    Ok(Codebook::of_pictures(layout, format, &pictures)?
+        .with_image_fit(Fit::Model(model.storing()).with_white(model.white)))
 }
 
 /// JPEG of the quality that takes about as many bytes as this file; PNG if none takes as many.

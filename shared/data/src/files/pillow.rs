@@ -26,7 +26,7 @@ pub(crate) fn decode(file: &[u8], channels: u16) -> anyhow::Result<Picture> {
     }
 }
 
-/// Like [`decode`], with the fastest decoders. libjpeg is built without its vector instructions, so its time would be unfair.
+/// Like [`decode`], with the fastest decoders. Without NASM, libjpeg is built without vector instructions, so its time would be unfair.
 pub(crate) fn decode_quickly(file: &[u8], channels: u16) -> anyhow::Result<Picture> {
     // A WebP file of this kind has neither transparency nor an orientation.
     if file.get(8..16) == Some(b"WEBPVP8 ")

@@ -26,7 +26,7 @@ const VERSION: u32 = 1;
 /// Names the order of the images. Row groups that were written in another order cannot be continued.
 const ORDER: &str = "interleaved";
 /// The first release that decodes and scales as this one does. Its row groups can be continued.
-const DECODERS: &str = "0.1.0";
+pub(super) const DECODERS: &str = "0.1.0";
 /// Maximum size of a record, in bytes: enough for a row group's worth of left-out images with their reasons.
 const RECORD_BYTES_MAX: u64 = 256 << 20;
 

@@ -275,12 +275,16 @@ impl<'a> Taker<'a> {
         Ok(Some(base.put_content(CONTENT, bytes)?))
     }
 
-    /// Removes the classes that have no images, because their outputs would never be trained. Returns the rest.
+    /// Removes the classes that have no images, because their outputs would never be trained, unless that would change stated
+    /// numbers. Returns the rest.
     fn keep_used_classes(&mut self, instances: Option<&mut [Vec<Instance>]>) -> Vec<String> {
         let used = match &instances {
             Some(images) => BTreeSet::from_iter(images.iter().flatten().map(|one| one.class)),
             None => BTreeSet::from_iter(self.labels.iter().copied()),
         };
+        if self.source.are_numbered && used.len() > 1 {
+            return self.source.classes.clone();
+        }
         let used = Vec::from_iter(used);
         let of_instances = instances
             .into_iter()

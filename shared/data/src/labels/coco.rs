@@ -8,6 +8,7 @@ mod segmentation;
 
 use super::index::{Index, Match, Scope};
 use crate::files::image_file;
+use crate::sources::classes::ordered;
 use crate::sources::loaded::Loaded;
 use crate::sources::names::{folder_of, in_order, joined, last, split_in, without_extension};
 use crate::sources::note::{Findings, shown};
@@ -74,6 +75,25 @@ pub(super) fn open<'a>(
             scan.images[0].name
         );
     }
+    // A file with all images often lies beside those of the splits, which must win.
+    let divided = BTreeSet::from_iter(
+        found
+            .iter()
+            .filter(|(entry, ..)| part_of(entry).is_some())
+            .flat_map(|(.., images)| images)
+            .filter_map(|found| found.image()),
+    );
+    let is_divided = |image: u32| divided.contains(&image);
+    let whole = found.extract_if(.., |(entry, _, images)| {
+        part_of(entry).is_none()
+            && !divided.is_empty()
+            && images.iter().filter_map(|found| found.image()).all(is_divided)
+    });
+    findings.notes.add_all(
+        "annotation files that are not read, because those of the splits have their images",
+        whole.map(|(entry, ..)| &entry.name),
+    );
+    found.sort_by_key(|(entry, ..)| part_of(entry).is_none());
     findings
         .notes
         .add_all("boxes are read from", found.iter().map(|(entry, ..)| &entry.name));
@@ -83,7 +103,22 @@ pub(super) fn open<'a>(
             .flat_map(|(_, file, _)| &file.categories)
             .map(class_name),
     );
-    let classes = in_order(names.iter().map(String::as_str).collect());
+    let classes = ordered(
+        in_order(names.iter().map(String::as_str).collect()),
+        &options.labels.order,
+    )?;
+    let are_numbered = !options.labels.order.is_empty();
+    let moved = found
+        .iter()
+        .take(1)
+        .flat_map(|(_, file, _)| &file.categories)
+        .map(class_name)
+        .zip(&classes)
+        .filter(|(stated, own)| !are_numbered && stated != *own);
+    findings.notes.add_all(
+        "categories that change places, because labels go by name (--class-order sets them)",
+        moved.map(|(stated, _)| stated),
+    );
     ensure!(
         classes.len() <= CLASSES_MAX,
         "it has {} categories, but at most {CLASSES_MAX} are allowed",
@@ -192,14 +227,10 @@ pub(super) fn open<'a>(
         tables,
     );
     let classes = classes.into_iter().map(String::from).collect();
-    Ok(Some(Source::of_files(
-        scan,
-        classes,
-        candidates,
-        Box::new(scenes),
-        skipped,
-        listing,
-    )))
+    Ok(Some(Source {
+        are_numbered,
+        ..Source::of_files(scan, classes, candidates, Box::new(scenes), skipped, listing)
+    }))
 }
 
 fn class_name(category: &Category) -> String {

@@ -83,6 +83,10 @@ impl<'a> Index<'a> {
         &self.images[image as usize].name
     }
 
+    pub(super) fn part(&self, image: u32) -> Option<Part> {
+        self.parts[image as usize]
+    }
+
     /// Number of images that a table with this scope can mean.
     pub(super) fn count(&self, scope: Scope<'_>) -> usize {
         let all = 0..self.images.len() as u32;

@@ -4,10 +4,10 @@ use super::samples;
 use crate::Observer;
 use crate::sources::budget::Budget;
 use crate::sources::classes::check_class;
-use crate::sources::containers::{self, Spool};
+use crate::sources::containers::{self, Rows, Spool, shards};
 use crate::sources::note::Findings;
 use crate::sources::options::Options;
-use crate::sources::scan::Scan;
+use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Source, readers};
 use crate::sources::{idx, unread};
 use anyhow::{Context, bail, ensure};
@@ -16,8 +16,15 @@ use imgcalc_shared::digest::Digest;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Containers are tried although this many images lie beside them, such as the pictures of a README.
-const LOOSE_MAX: usize = 100;
+/// The samples of one shard, which has been opened.
+pub(crate) fn open_shard(
+    scan: Scan,
+    rows: Vec<(Entry, usize, Rows)>,
+    options: &Options,
+) -> anyhow::Result<Source> {
+    let mut findings = Findings::default();
+    samples::open(scan, rows, options, &mut findings).map_err(|error| findings.explain(error))
+}
 
 /// `base` is the folder of the base, if it has one. A dry run does not keep all images of compressed containers.
 pub(crate) fn open_source(
@@ -49,6 +56,10 @@ fn open(
         ensure!(
             !labels.names_a_table() && labels.class_level.is_none(),
             "it holds IDX files, whose labels are in neither tables nor folders"
+        );
+        ensure!(
+            labels.order.is_empty(),
+            "--class-order does not apply to IDX files, whose labels are numbers"
         );
         if labels.none {
             source.classes = vec![UNLABELLED.into()];
@@ -89,7 +100,7 @@ fn open(
             Err(error) => Err(findings.explain(error)),
         }
     };
-    if scan.containers.is_empty() || scan.images.len() > LOOSE_MAX {
+    if !shards::may_hold_the_images(&scan) {
         return list(scan, Vec::new(), Findings::default());
     }
     let loose = match list(scan.clone(), Vec::new(), Findings::default()) {

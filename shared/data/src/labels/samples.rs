@@ -5,17 +5,17 @@ use super::layout::{self, Layout};
 use super::table::{Listing, Table, take_sidecars};
 use super::unlabelled::{pool, unlabelled};
 use super::weigh::{Meaning, weigh};
-use super::{coco, doubts};
+use super::{coco, doubts, numbering};
 use crate::sources::containers::Rows;
-use crate::sources::names::{components, ends_in, folder_of, in_order, is_number, look_alikes};
+use crate::sources::names::{components, ends_in, folder_of, is_number, look_alikes};
 use crate::sources::note::{Findings, listed};
 use crate::sources::options::{Labels, Options};
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Candidate, Files, Part, Source};
 use anyhow::{bail, ensure};
-use imgcalc_shared::dataset::{CLASSES_MAX, Skipped};
+use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::digest::Digest;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// Maximum number of files that are tried as tables. Tiny ImageNet has one in each class folder.
 const TABLES_MAX: usize = 10_000;
@@ -230,23 +230,10 @@ fn source(
     findings: &mut Findings,
 ) -> anyhow::Result<Source> {
     let used = BTreeSet::from_iter(meanings.iter().flatten().map(|(_, class)| *class));
-    ensure!(
-        used.len() <= CLASSES_MAX,
-        "it has {} classes, but at most {CLASSES_MAX} are allowed",
-        used.len()
-    );
-    let mut classes = in_order(used);
-    let order = HashMap::<&str, usize>::from_iter(
-        listing
-            .order
-            .iter()
-            .map(String::as_str)
-            .zip(0..)
-            .collect::<Vec<_>>()
-            .into_iter()
-            .rev(),
-    );
-    classes.sort_by_key(|class| order.get(class).copied().unwrap_or(usize::MAX));
+    let (classes, are_numbered) = numbering::classes(used, &listing.order, options)?;
+    if !are_numbered && options.continues.is_none() {
+        numbering::note_changes(&classes, listing.of_classes.is_empty(), findings);
+    }
     let labels = BTreeMap::from_iter(classes.iter().copied().zip(0_u16..));
     let classes = named(&classes, &options.classes)?;
     findings
@@ -313,6 +300,7 @@ fn source(
     );
     Ok(Source {
         groups: listing.groups.clone(),
+        are_numbered,
         ..Source::of_files(scan, classes, candidates, Box::new(files), skipped, digest)
     })
 }

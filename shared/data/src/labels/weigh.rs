@@ -88,12 +88,35 @@ pub(super) fn weigh<'a>(
     } else {
         "--label-column"
     };
+    let has_several = |meaning: &Meaning<'_>| {
+        meaning.as_ref().is_err_and(|why| {
+            why.ends_with(" gives it several classes") || why.contains(" gives it two classes")
+        })
+    };
+    let several = meanings.iter().filter(|meaning| has_several(meaning)).count();
+    if 3 * several > meanings.iter().flatten().count() && !is_decided {
+        bail!(
+            "{several} images have several labels in {}, but an image can have only one class; --no-labels imports them without classes, and naming the column with --label-column leaves them out",
+            listed(&listing.of_classes)
+        );
+    }
+    let names = scan
+        .images
+        .iter()
+        .zip(&meanings)
+        .filter(|(_, meaning)| has_several(meaning));
+    findings.warnings.add_all(
+        "images with several labels, which are left out",
+        names.map(|(image, _)| &image.name),
+    );
     let count = doubts::about_count(classes.len(), meanings.iter().flatten().count())
         .filter(|_| is_whole)
         .map(|why| (why, !from_folders));
     match count.or_else(|| doubts::about_cells(&classes).filter(|_| !from_folders)) {
         Some((why, true)) if !is_decided => {
-            bail!("{why}; choose other classes with {option}, or confirm these with it")
+            bail!(
+                "{why}; choose other classes with {option}, or confirm these with it; --no-labels imports images without classes"
+            )
         }
         Some((why, _)) => findings
             .warnings

@@ -35,6 +35,8 @@ pub(crate) enum Place {
     Within(Arc<Blob>, u64, Option<u32>),
     /// A compressed member of a zip file, with its checksum.
     Deflated(Arc<Blob>, Range<u64>, u32),
+    /// The bytes that follow the header at this offset of a zip file. Only that header tells its own length.
+    AfterHeader(Arc<Blob>, u64),
     /// A dry run has passed over it.
     Unread,
 }
@@ -87,8 +89,25 @@ impl Blob {
                 io::copy(&mut stream.by_ref().take(start), &mut io::sink())?;
                 stream.read_exact(&mut part).map(|()| part)
             }
+            Place::AfterHeader(outer, header) => outer.after_header(*header, range),
             Place::Unread => Err(io::Error::other("a dry run does not read it")),
         }
+    }
+
+    /// The start of a member usually comes in the same read as its header.
+    fn after_header(&self, header: u64, range: Range<u64>) -> io::Result<Vec<u8>> {
+        const FIXED: u64 = 30;
+        let ahead = if range.start == 0 { range.end + 256 } else { 0 };
+        let read = self.part(header..(header + FIXED + ahead).min(self.bytes))?;
+        let Some(&[b'P', b'K', 3, 4, .., a, b, c, d]) = read.get(..FIXED as usize) else {
+            return Err(io::Error::other("its header in the zip file is damaged"));
+        };
+        let length = FIXED + u64::from(u16::from_le_bytes([a, b])) + u64::from(u16::from_le_bytes([c, d]));
+        let known = read.get((length + range.start) as usize..(length + range.end) as usize);
+        known.map_or_else(
+            || self.part(header + length + range.start..header + length + range.end),
+            |known| Ok(known.into()),
+        )
     }
 
     /// Reads from start to end. A checksum is verified at the end.
@@ -125,7 +144,9 @@ impl Blob {
     pub(crate) fn is_remote(&self) -> bool {
         match &self.place {
             Place::Object(..) => true,
-            Place::Within(outer, ..) | Place::Deflated(outer, ..) => outer.is_remote(),
+            Place::Within(outer, ..) | Place::AfterHeader(outer, _) | Place::Deflated(outer, ..) => {
+                outer.is_remote()
+            }
             _ => false,
         }
     }
@@ -205,6 +226,14 @@ impl Seek for Reader {
 }
 
 impl Reader {
+    /// The same reader, for a part of the blob.
+    pub(crate) fn in_blocks(self, most: u64) -> Reader {
+        Reader {
+            block: self.block.min(most),
+            ..self
+        }
+    }
+
     /// The same reader, for a few bytes.
     pub(crate) fn in_small_blocks(self) -> Reader {
         Reader {

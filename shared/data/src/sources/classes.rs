@@ -1,6 +1,8 @@
 //! The names of classes.
 
+use super::note::listed;
 use anyhow::ensure;
+use std::collections::HashSet;
 
 /// Maximum length of a class name, in bytes.
 const CLASS_BYTES_MAX: usize = 1024;
@@ -14,6 +16,26 @@ pub(crate) fn check_class(name: &str) -> anyhow::Result<()> {
         name.len()
     );
     Ok(())
+}
+
+/// The classes as `--class-order` has them. It may name more.
+pub(crate) fn ordered<'a>(mut classes: Vec<&'a str>, order: &'a [String]) -> anyhow::Result<Vec<&'a str>> {
+    if order.is_empty() {
+        return Ok(classes);
+    }
+    if order == ["alphabetical"] {
+        classes.sort_unstable();
+        return Ok(classes);
+    }
+    let order = Vec::from_iter(order.iter().map(|class| class.trim()));
+    let named = HashSet::<&str>::from_iter(order.iter().copied());
+    ensure!(
+        named.len() == order.len() && !named.contains(""),
+        "--class-order has an empty or a repeated name"
+    );
+    classes.retain(|class| !named.contains(class));
+    ensure!(classes.is_empty(), "--class-order lacks {}", listed(classes));
+    Ok(order)
 }
 
 /// The name of each label from 0 to the largest.

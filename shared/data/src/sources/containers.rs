@@ -4,6 +4,7 @@
 //! in place. The others cannot be read in a random order, so their images pass through a [`Spool`].
 
 mod parquet;
+pub(crate) mod shards;
 mod spool;
 mod tar;
 mod zip;
@@ -31,6 +32,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 const DEPTH_MAX: usize = 2;
 /// Members up to this size are kept in memory, which spares a request for each label of a shard.
 const SMALL_BYTES_MAX: u64 = 32;
+/// The same for texts in a store.
+const TEXT_BYTES_MAX: u64 = 4096;
 
 /// A file in an archive: its path, and its bytes or why it is left out.
 type Member = (Vec<u8>, Result<Blob, &'static str>);
@@ -46,6 +49,8 @@ struct Opener<'a> {
     budget: Arc<Budget>,
     options: &'a Options,
     stopped: AtomicBool,
+    /// The number of images to read from each tar file of which only a sample is wanted.
+    sampled: BTreeMap<String, usize>,
 }
 
 /// The source's budget, as one container draws on it.
@@ -84,6 +89,10 @@ pub(crate) fn open(
         budget: scan.budget.clone(),
         options,
         stopped: AtomicBool::new(false),
+        sampled: options
+            .sample
+            .map(|wanted| shards::sample(scan, wanted, findings))
+            .unwrap_or_default(),
     };
     let mut tables = Vec::new();
     for depth in 0..DEPTH_MAX {
@@ -276,12 +285,20 @@ impl Opener<'_> {
             [b'P', b'A', b'R', b'1', ..] => {
                 return Ok(Contents::Rows(parquet::rows(&seekable()?, self, room)?));
             }
+            _ if start.get(257..262) == Some(b"ustar") && self.sampled.contains_key(&container.name) => {
+                tar::unpacked(container.blob.reader().in_blocks(1 << 20), self, room)
+            }
             _ if start.get(257..262) == Some(b"ustar") => tar::in_place(&seekable()?, self, room),
             [b'P', b'K', 3 | 5, 4 | 6, ..] if !unread::is_known(&container.name) => {
                 zip::members(&seekable()?, self, room)
             }
             [0x1f, 0x8b, ..] => tar::unpacked(flate2::read::MultiGzDecoder::new(packed()), self, room),
-            [0x28, 0xb5, 0x2f, 0xfd, ..] => tar::unpacked(zstd::Decoder::new(packed())?, self, room),
+            // `pzstd` starts with a frame that is to be skipped, and `zstd --long=31` needs the largest window.
+            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+                let mut stream = zstd::Decoder::new(packed())?;
+                stream.window_log_max(31)?;
+                tar::unpacked(stream, self, room)
+            }
             _ if ends_in(&container.name, &["tar"]) && start.len() == 512 => {
                 tar::in_place(&seekable()?, self, room)
             }

@@ -78,6 +78,7 @@ pub(crate) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
         skipped: Vec::new(),
         findings,
         groups: Vec::new(),
+        are_numbered: false,
         store: None,
         candidates,
         // The smallest block has a side of 8 pixels.

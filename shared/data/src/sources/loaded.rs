@@ -3,7 +3,7 @@
 use super::source::Shape;
 use crate::dataset::pixels::Image;
 use crate::files::image_file;
-use imgcalc_shared::fit::Fit;
+use imgcalc_shared::fit::Geometry;
 use imgcalc_shared::format::Size;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,6 +28,7 @@ pub(crate) enum Remark {
     Stretched,
     Cropped,
     Padded,
+    Clipped,
 }
 
 /// Names of the images with each remark.
@@ -38,7 +39,10 @@ impl Remark {
     pub(crate) fn what(self) -> &'static str {
         match self {
             Remark::OneColour => "images that are entirely or almost entirely one colour",
-            Remark::FewBits => "16-bit images that use only 8, 10 or 12 bits, and were read as such",
+            Remark::FewBits => {
+                "16-bit images that use only 8, 10 or 12 bits, each read with a scale of its own"
+            }
+            Remark::Clipped => "16-bit images with levels above the white, which all become white",
             Remark::Stretched => {
                 "images whose proportions change by a factor of 1.5 or more (--fit crop or --fit pad keeps them)"
             }
@@ -54,11 +58,15 @@ impl Loaded {
         let decoded = image_file::decode_fitted(&file, Some(shape.size), shape.fit, Some(shape.channels))?;
         let source_size = decoded.source_size;
         let mut remarks = remarks(&decoded.picture.samples, shape.channels);
-        remarks.extend(decoded.few_bits.then_some(Remark::FewBits));
+        let levels = decoded.brightest.zip(shape.fit.white());
+        remarks.extend(match levels {
+            Some((brightest, white)) => (brightest > white.get()).then_some(Remark::Clipped),
+            None => decoded.few_bits.then_some(Remark::FewBits),
+        });
         remarks.extend(distortion(source_size, shape));
-        // The readers of a pixel object stretch its files.
+        // The readers of a pixel object stretch its files, and know no white.
         let is_whole = shape.fit.is_whole(source_size, shape.size);
-        let image = if is_whole {
+        let image = if is_whole && levels.is_none() {
             Image::smaller(file, decoded)
         } else {
             Image::Pixels(decoded.picture.samples)
@@ -83,12 +91,12 @@ impl Loaded {
 
 /// What happens to an image of this size, if its proportions are far from those of the dataset.
 pub(crate) fn distortion(own: Size, shape: Shape) -> Option<Remark> {
-    let (remark, size) = match shape.fit {
-        Fit::Stretch => (Remark::Stretched, shape.size),
-        Fit::Model(_) => return None,
-        Fit::Inset(inner) => (Remark::Stretched, inner),
-        Fit::Crop => (Remark::Cropped, shape.size),
-        Fit::Pad => (Remark::Padded, shape.size),
+    let (remark, size) = match shape.fit.geometry() {
+        Geometry::Stretch => (Remark::Stretched, shape.size),
+        Geometry::Model(_) => return None,
+        Geometry::Inset(inner) => (Remark::Stretched, inner),
+        Geometry::Crop => (Remark::Cropped, shape.size),
+        Geometry::Pad => (Remark::Padded, shape.size),
     };
     let [one, other] =
         [(own.width, size.height), (own.height, size.width)].map(|(a, b)| f64::from(a) * f64::from(b));

@@ -4,6 +4,7 @@ use super::split::Split;
 use imgcalc_shared::dataset::{Manifest, UNLABELLED};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Default)]
@@ -26,6 +27,11 @@ pub struct Options {
     /// Maximum number of images to import. It applies separately to the source's own
     /// validation and test images.
     pub limit: Option<u32>,
+    /// Makes this the import of a sample of about this many images from each split. Only a part of large shards is read, and the
+    /// import is not repeated while the source is unchanged.
+    pub sample: Option<u32>,
+    /// The level of 16-bit images that becomes white. By default the brightest image decides.
+    pub white: Option<NonZeroU16>,
     /// Names for classes that are numbers, lowest label first. Defaults to the labels as digits.
     pub classes: Vec<String>,
     /// File name prefix of the IDX dataset to import, if a folder holds several.
@@ -46,6 +52,7 @@ impl Options {
         Options {
             size: Some(dataset.size),
             fit: Some(dataset.fit),
+            white: None,
             grey: Some(dataset.channels == 1),
             split: Split {
                 train: 100,
@@ -64,8 +71,10 @@ impl Options {
 
 /// Where the classes, splits and groups of a source are. Whatever is not given is worked out from the source. A column is named by
 /// its heading, or by its number from 1.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Labels {
+    /// The classes in the order of their labels, or only the word `alphabetical`.
+    pub order: Vec<String>,
     /// The tables or COCO files to read, in the source or on this machine.
     pub files: Vec<PathBuf>,
     pub file_column: Option<String>,

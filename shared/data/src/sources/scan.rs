@@ -64,6 +64,7 @@ pub(crate) struct Scan {
     pub(crate) containers: Vec<Entry>,
     /// Paths of all other files.
     pub(crate) others: Vec<String>,
+    pub(crate) other_files: Vec<Entry>,
     /// Names of the topmost folders without images.
     pub(crate) empty: Vec<String>,
     /// Files and links that cannot be used, with the reasons.
@@ -127,12 +128,20 @@ impl Scan {
             self.texts.push(entry);
         } else if !may_be_image(&entry) {
             self.others.push(entry.path().into());
+            self.other_files.push(entry);
         } else if entry.blob.bytes == 0 {
             self.skip(entry.name, "it is empty");
         } else {
             self.images.push(entry);
         }
         Ok(())
+    }
+
+    /// Sets the budget by the size of the containers alone.
+    pub(crate) fn allow_for_containers(&mut self) {
+        self.budget = Arc::new(Budget::new(
+            self.containers.iter().map(|file| file.blob.bytes).sum(),
+        ));
     }
 
     pub(crate) fn skip(&mut self, name: String, reason: impl Into<String>) {

@@ -22,6 +22,8 @@ const REQUESTS: usize = 32;
 
 pub(crate) struct Source {
     pub(crate) classes: Vec<String>,
+    /// Whether the source or the user has numbered the classes, so that those without images keep their places.
+    pub(crate) are_numbered: bool,
     /// Images that were left out before anything was decoded.
     pub(crate) skipped: Vec<Skipped>,
     pub(crate) findings: Findings,
@@ -125,6 +127,7 @@ impl Source {
     ) -> Source {
         Source {
             classes,
+            are_numbered: false,
             skipped,
             findings: Findings::default(),
             groups: Vec::new(),
@@ -147,9 +150,10 @@ impl Source {
         crate::dataset::columns::check(&options.columns, size, channels)?;
         let has_border = |own: &Size| *own != size && own.height <= size.height && own.width <= size.width;
         let border = self.pixels.own_size().filter(has_border).map(Fit::Inset);
+        let fit = options.fit.or(border).unwrap_or_default();
         Ok(Shape {
             size,
-            fit: options.fit.or(border).unwrap_or_default(),
+            fit: fit.with_white(options.white.or(fit.white())),
             channels,
         })
     }

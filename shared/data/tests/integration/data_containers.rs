@@ -43,7 +43,8 @@ fn pack(folder: &TempDir, out: &Path) {
 /// A file as the Hub publishes it, with an image for each label.
 fn parquet(path: &Path, labels: &[i64]) {
     let schema = "message m { optional group image { optional binary bytes; optional binary path (STRING); } required int64 label; }";
-    let features = r#"{"info": {"features": {"label": {"names": ["zebra", "ant"], "_type": "ClassLabel"}}}}"#;
+    let features =
+        r#"{"info": {"features": {"label": {"names": ["zebra", "ant", "owl"], "_type": "ClassLabel"}}}}"#;
     let properties = WriterProperties::builder()
         .set_compression(parquet::basic::Compression::SNAPPY)
         .set_key_value_metadata(Some(vec![KeyValue::new(
@@ -224,7 +225,7 @@ fn parquet_files_give_splits_and_the_names_of_classes() {
         (&*found.classes(), found.splits()),
         ("zebra ant ant zebra ant zebra ant", [5, 2, 0])
     );
-    assert_eq!(found.manifest.classes, ["zebra", "ant"]);
+    assert_eq!(found.manifest.classes, ["zebra", "ant", "owl"]);
     assert_eq!(found.manifest.skipped_count, 3, "{}", found.said);
     parquet(&folder.path().join("small/train-00000-of-00001.parquet"), &[0]);
     assert_eq!(

@@ -49,7 +49,15 @@ fn summary(source: &Path) -> (String, [u32; 3], Vec<String>) {
 fn folders_are_imported_as_found_in_practice() {
     for (folders, classes, splits, notes) in [
         ("10 cat, 10 dog", "cat dog", [16, 4, 0], &[][..]),
-        ("5 10, 5 9, 5 007", "007 9 10", [12, 3, 0], &[]),
+        (
+            "5 10, 5 9, 5 007",
+            "007 9 10",
+            [12, 3, 0],
+            &[
+                "numbers that get another label (--class-order 0,1,2,… keeps them): 7 is 0, 9 is 1, 10 is 2",
+                "classes with other labels than in torchvision's ImageFolder (--class-order alphabetical gives those): 9, 10",
+            ],
+        ),
         (
             "10 train/cat, 10 train/dog, 3 val/cat, 3 val/dog, 2 test/cat, 2 test/dog",
             "cat dog",

@@ -29,6 +29,7 @@ fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> 
         mean: [0.0; 3],
         std: [1.0; 3],
         threshold: 0.5,
+        white: None,
         whole: None,
     };
     let source = SourceFacts {

@@ -133,7 +133,13 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts) -> ModelSetup {
     } else {
         match_labels(facts, classes)
     };
-    let (model, block) = on_images(facts.model.clone(), dataset.source.size);
+    let (model, block) = on_images(
+        Model {
+            white: dataset.source.white,
+            ..facts.model.clone()
+        },
+        dataset.source.size,
+    );
     ModelSetup {
         model,
         names: facts.names.iter().map(|name| short_name(name).into()).collect(),

@@ -47,6 +47,11 @@ const FLAGS: [(&[&str], [Part; 2]); 3] = [
 const GROUPS: [&str; 10] = [
     "group", "patient", "subject", "lesion", "case", "study", "person", "video", "slide", "scene",
 ];
+/// Words in the headings of measurements, and in those of numbers that are only names.
+const MEASURES: [&str; 8] = [
+    "age", "score", "price", "weight", "count", "angle", "year", "rating",
+];
+const CODES: [&str; 6] = ["id", "code", "class", "label", "category", "index"];
 /// How programs write a missing value.
 const MISSING: [&str; 8] = ["", "NA", "N/A", "#N/A", "NaN", "nan", "NULL", "null"];
 
@@ -100,7 +105,16 @@ impl Columns {
                 false,
             ),
             Some(columns) if !columns.is_empty() => (Ok(columns), true),
-            Some(_) => classes(table, free, known, findings),
+            Some(_) => match classes(table, free, known, findings) {
+                (Ok(found), _) if found.len() == 1 && is_measurement(cells, found[0]) => {
+                    let why = "looks like a measurement, and there is no regression; if its values are classes, say so with --label-column";
+                    (
+                        Err(format!("{} in {} {why}", cells.title(found[0]), table.name)),
+                        false,
+                    )
+                }
+                other => other,
+            },
         };
         Ok(Columns {
             classes,
@@ -267,7 +281,9 @@ fn classes(
     let by_heading = |heading: &&str| free.iter().copied().find(|&column| cells.key(column) == *heading);
     let has_names = |column: &usize| cells.class_names.get(*column).is_some_and(Option::is_some);
     let headed = Vec::from_iter(CLASSES.iter().filter_map(by_heading));
-    if let Some(&first) = headed.iter().find(|column| has_names(column)).or(headed.first()) {
+    if let Some(&first) = headed.iter().find(|column| has_names(column)).or(headed.first())
+        && !is_one_hot(table, &free, first)
+    {
         for &other in headed.iter().filter(|&&other| !are_alike(cells, first, other)) {
             let what = format!(
                 "the classes are from {}, but other columns give other classes; choose with --label-column",
@@ -326,6 +342,46 @@ fn classes(
         _ => choose(&all),
     };
     (found, false)
+}
+
+/// Whether a column such as `target` is only one of those that mark each image's class.
+fn is_one_hot(table: &Table, free: &[usize], column: usize) -> bool {
+    let cells = &table.cells;
+    let are_flags = |&&column: &&usize| cells.column(column).all(|cell| flag(cell).is_some());
+    let flags = Vec::from_iter(free.iter().filter(are_flags).copied());
+    let marks = cells.rows.iter().map(|row| {
+        flags
+            .iter()
+            .filter(|&&column| row.get(column).and_then(flag) == Some(true))
+            .count()
+    });
+    // Roboflow writes such tables under this name.
+    flags.contains(&column)
+        && (table.name.ends_with("_classes.csv")
+            || flags.len() > 2
+                && marks.clone().all(|count| count <= 1)
+                && 4 * marks.sum::<usize>() >= 3 * cells.rows.len())
+}
+
+/// Whether a column has fractions, or many whole numbers that are not called classes and do not count up from 0 or 1.
+fn is_measurement(cells: &Cells, column: usize) -> bool {
+    let values = HashSet::<&str>::from_iter(cells.column(column).filter(|cell| !MISSING.contains(cell)));
+    let Ok(numbers) = values
+        .iter()
+        .map(|value| value.replace(',', ".").parse())
+        .collect::<Result<Vec<f64>, _>>()
+    else {
+        return false;
+    };
+    let heading = words(cells.headings.get(column).map_or("", String::as_str));
+    let has = |known: &[&str]| heading.iter().any(|word| known.contains(&&**word));
+    let are_called_classes = heading.is_empty()
+        || has(&CODES)
+        || is_class_heading(&cells.key(column))
+        || cells.class_names.get(column).is_some_and(Option::is_some);
+    let count_up = numbers.iter().any(|&number| number == 0.0 || number == 1.0);
+    numbers.len() > 5 && numbers.iter().any(|number| number.fract() != 0.0)
+        || numbers.len() > 11 && !are_called_classes && (has(&MEASURES) || !count_up)
 }
 
 /// Whether two columns divide the rows in the same way, as the number and the name of a class do.

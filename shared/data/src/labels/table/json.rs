@@ -7,6 +7,7 @@ use crate::sources::text::count;
 use anyhow::{Context, ensure};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 /// The memory of a parsed key or value, without its text.
@@ -54,8 +55,38 @@ pub(super) fn memory(text: &str) -> u64 {
     VALUE_BYTES * (count(text, b",:") + 3 * count(text, b"[{"))
 }
 
+/// Python writes `NaN` and `Infinity`, which JSON does not have. They become empty cells.
+pub(super) fn without_nan(text: &str) -> Cow<'_, str> {
+    if !text.contains("NaN") && !text.contains("Infinity") {
+        return text.into();
+    }
+    let mut valid = String::with_capacity(text.len());
+    let mut is_quoted = false;
+    for piece in text.split_inclusive('"') {
+        if is_quoted {
+            valid.push_str(piece);
+        } else {
+            valid.push_str(
+                &piece
+                    .replace("-Infinity", "null")
+                    .replace("Infinity", "null")
+                    .replace("NaN", "null"),
+            );
+        }
+        let backslashes = piece
+            .bytes()
+            .rev()
+            .skip(1)
+            .take_while(|&byte| byte == b'\\')
+            .count();
+        is_quoted ^= backslashes % 2 == 0;
+    }
+    valid.into()
+}
+
 /// `None` if the file holds something other than a table.
 pub(super) fn cells(name: &str, text: &str, budget: &Budget) -> anyhow::Result<Option<Cells>> {
+    let text = &without_nan(text);
     let mut records = Records::default();
     let mut values = serde_json::Deserializer::from_str(text)
         .into_iter::<&RawValue>()

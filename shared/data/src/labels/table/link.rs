@@ -110,7 +110,17 @@ pub(super) fn link(
 }
 
 fn candidate(cells: &Cells, column: usize, index: &Index<'_>, scope: Scope<'_>) -> Option<Candidate> {
-    let images = Vec::from_iter(cells.rows.iter().map(|row| find(row, column, index, scope)));
+    let in_scope = |scope| Vec::from_iter(cells.rows.iter().map(|row| find(row, column, index, scope)));
+    let mut images = in_scope(scope);
+    // If all the clear names are in one split, so are those that another split has too.
+    let mut parts = images.iter().filter_map(|found| Some(index.part(found.image()?)));
+    if images.iter().any(|found| matches!(found, Match::Ambiguous(_)))
+        && let Some(part @ Some(_)) = parts.next()
+        && parts.all(|other| other == part)
+        && HashSet::<&str>::from_iter(cells.column(column)).len() == cells.rows.len()
+    {
+        images = in_scope(Scope { part, ..scope });
+    }
     let mut named = cells
         .column(column)
         .zip(&images)

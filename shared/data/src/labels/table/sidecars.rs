@@ -151,7 +151,9 @@ fn record(files: &[(String, Entry)], budget: &Budget) -> anyhow::Result<Map<Stri
             continue;
         }
         budget.take_memory(&file.name, json::memory(&text))?;
-        match serde_json::from_str(&text).with_context(|| format!("{} is not valid JSON", file.name))? {
+        match serde_json::from_str(&json::without_nan(&text))
+            .with_context(|| format!("{} is not valid JSON", file.name))?
+        {
             Value::Object(fields) => record.extend(fields),
             other => drop(record.insert(field.clone(), other)),
         }

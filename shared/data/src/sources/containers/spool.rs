@@ -38,7 +38,7 @@ impl Spool {
     }
 
     /// Appends the next `bytes` bytes of a stream.
-    pub(super) fn keep(&self, from: &mut dyn Read, bytes: u64) -> anyhow::Result<Blob> {
+    pub(crate) fn keep(&self, from: &mut dyn Read, bytes: u64) -> anyhow::Result<Blob> {
         let failed = || {
             format!(
                 "a temporary file in {} cannot be written",

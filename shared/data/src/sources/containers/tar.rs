@@ -1,6 +1,6 @@
 //! Lists tar files, which include WebDataset's shards.
 
-use super::{Member, Opener, Room, SMALL_BYTES_MAX};
+use super::{Member, Opener, Room, SMALL_BYTES_MAX, TEXT_BYTES_MAX, shards};
 use crate::files::image_file;
 use crate::sources::blob::{Blob, Place};
 use crate::sources::names::ends_in;
@@ -29,6 +29,15 @@ pub(super) fn in_place(
             start.saturating_add(bytes) <= archive.bytes,
             "it is truncated; download it again"
         );
+        if archive.is_remote()
+            && bytes <= TEXT_BYTES_MAX
+            && ends_in(
+                &String::from_utf8_lossy(&entry.path_bytes()),
+                &["json", "cls", "cls.txt"],
+            )
+        {
+            return opener.spool.keep(entry, bytes);
+        }
         Ok(Blob::within(archive, start, bytes))
     })
 }
@@ -56,6 +65,9 @@ pub(super) fn unpacked(
             bytes,
         })
     })?;
+    if opener.sampled.contains_key(room.name) {
+        return Ok(members);
+    }
     // The checksum of the compressed stream comes last.
     let mut rest = tar.into_inner().inner.take(HEADERS_BYTES_MAX);
     io::copy(&mut rest, &mut io::sink()).context("it is damaged or truncated")?;
@@ -69,7 +81,8 @@ fn members<R: Read>(
     room: Room<'_>,
     mut blob: impl FnMut(&mut Entry<'_, R>) -> anyhow::Result<Blob>,
 ) -> anyhow::Result<Vec<Member>> {
-    let mut members = Vec::new();
+    let mut members: Vec<Member> = Vec::new();
+    let mut wanted = opener.sampled.get(room.name).copied();
     for count in 0.. {
         opener.go_on(count)?;
         left.set(HEADERS_BYTES_MAX);
@@ -81,6 +94,17 @@ fn members<R: Read>(
         left.set(u64::MAX);
         if kind.is_dir() || kind.is_pax_global_extensions() || path.ends_with(b"/") {
             continue;
+        }
+        if let Some(wanted) = &mut wanted {
+            let name = String::from_utf8_lossy(&path);
+            let continues = members.last().is_some_and(|(before, _)| {
+                shards::key(&String::from_utf8_lossy(before)) == shards::key(&name)
+            });
+            let is_image = ends_in(&name, &image_file::EXTENSIONS);
+            if *wanted == 0 && (is_image || !continues) {
+                break;
+            }
+            *wanted -= usize::from(is_image);
         }
         let found = if !kind.is_file() && !kind.is_contiguous() {
             Err("it is a link or a special file in an archive")

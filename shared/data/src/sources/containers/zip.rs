@@ -11,12 +11,12 @@ pub(super) fn members(
     opener: &Opener<'_>,
     room: Room<'_>,
 ) -> anyhow::Result<Vec<Member>> {
-    let mut zip =
-        ZipArchive::new(archive.reader()).context("it is damaged or truncated; download it again")?;
+    let zip = ZipArchive::new(archive.reader().in_blocks(256 << 10))
+        .context("it is damaged or truncated; download it again")?;
     let (mut members, mut packed_bytes) = (Vec::new(), 0_u64);
     for number in 0..zip.len() {
         opener.go_on(zip.len())?;
-        let entry = zip.by_index_raw(number).context("it is damaged")?;
+        let entry = zip.by_index_data(number).context("it is damaged")?;
         // macOS writes UTF-8 without saying so.
         let path = match str::from_utf8(entry.name_raw()) {
             Ok(path) => path.to_string(),
@@ -30,7 +30,7 @@ pub(super) fn members(
             !entry.encrypted(),
             "it needs a password; unpack it and import the folder"
         );
-        let start = entry.data_start().context("it is damaged")?;
+        let start = entry.header_start();
         let end = start.saturating_add(entry.compressed_size());
         // Members that share their bytes could make a small file look endless.
         packed_bytes = packed_bytes.saturating_add(entry.compressed_size());
@@ -38,13 +38,14 @@ pub(super) fn members(
             end.max(packed_bytes) <= archive.bytes,
             "its members overlap or are truncated"
         );
+        let packed = Arc::new(Blob {
+            place: Place::AfterHeader(archive.clone(), start),
+            bytes: end - start,
+        });
         let (place, bytes) = match entry.compression() {
-            CompressionMethod::STORE => (
-                Place::Within(archive.clone(), start, Some(entry.crc32())),
-                end - start,
-            ),
+            CompressionMethod::STORE => (Place::Within(packed, 0, Some(entry.crc32())), end - start),
             CompressionMethod::DEFLATE => (
-                Place::Deflated(archive.clone(), start..end, entry.crc32()),
+                Place::Deflated(packed, 0..end - start, entry.crc32()),
                 entry.size(),
             ),
             _ => bail!("it is compressed with another method than Deflate; unpack it and import the folder"),

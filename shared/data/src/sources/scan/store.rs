@@ -14,15 +14,12 @@ pub(super) fn list(url: &str) -> anyhow::Result<Scan> {
     let halves = url.rsplit_once('/');
     let file = halves.filter(|(folder, file)| !folder.ends_with('/') && ends_in(file, &super::CONTAINERS));
     let base = Base::open_existing(file.map_or(url, |(folder, _)| folder))?;
-    let mut objects = base.list_versions("")?;
-    if let Some((_, file)) = file {
-        let file = percent_encoding::percent_decode_str(file).decode_utf8_lossy();
+    let name = percent_encoding::percent_decode_str(file.map_or("", |(_, file)| file)).decode_utf8_lossy();
+    let objects = match file.map(|_| base.version(&name)).transpose()?.flatten() {
+        Some(version) if version.length > 0 => vec![(name.into_owned(), version)],
         // Spark and Dask write folders that are named like files.
-        objects.retain(|(key, _)| {
-            key.strip_prefix(&*file)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        });
-    }
+        _ => base.list_versions(&name)?,
+    };
     ensure!(!objects.is_empty(), "the store holds no object there");
     let store = Arc::new(Store {
         base,

@@ -77,7 +77,7 @@ impl Contents {
                 Key::Content
                 | Key::Record
                 | Key::Guard
-                | Key::FormatName(_)
+                | Key::About(_)
                 | Key::Import(_)
                 | Key::Columns(..)
                 | Key::Script(_)

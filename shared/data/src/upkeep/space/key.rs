@@ -25,8 +25,8 @@ pub(super) enum Key<'k> {
     /// See [`record::GUARD`].
     Guard,
     Manifest(Digest),
-    /// The format that a build stands for in this dataset.
-    FormatName(Digest),
+    /// The format that a build stands for in this dataset, or the source that it was imported from.
+    About(Digest),
     /// Pixels, labels or kept files of datasets.
     Content,
     /// A record of an import, with the folder of that import.
@@ -65,7 +65,7 @@ impl Key<'_> {
             Key::ModelName
         } else if folder == WEIGHTS_NAMES {
             Key::WeightsName
-        } else if below(LEASES) || record::parse_key(key).is_some() {
+        } else if below(LEASES) || below(record::CONVERSIONS) || record::parse_key(key).is_some() {
             Key::Record
         } else if key == record::GUARD {
             Key::Guard
@@ -78,7 +78,7 @@ impl Key<'_> {
         } else if below(SCRATCH) {
             Key::Scratch
         } else if let Some(digest) = named_format::dataset_of(key) {
-            Key::FormatName(digest)
+            Key::About(digest)
         } else if let Some(digest) = digest(parent, manifest_key) {
             Key::Manifest(digest)
         } else if let Some(digest) = digest(name, script_key).or_else(|| digest(name, model_key)) {
@@ -116,10 +116,7 @@ mod tests {
             (format!("{SCRIPT_NAMES}/mine"), Key::ScriptName),
             (format!("{WEIGHTS_NAMES}/mine"), Key::WeightsName),
             (manifest_key(&digest), Key::Manifest(digest)),
-            (
-                format!("datasets/{digest}/formats/manifest"),
-                Key::FormatName(digest),
-            ),
+            (format!("datasets/{digest}/formats/manifest"), Key::About(digest)),
             (format!("{}/{digest}", import::CONTENT), Key::Content),
             (format!("{record}/rg-00001"), Key::Import(&record)),
             (column::key(&digest, format, 3), Key::Columns(digest, format)),

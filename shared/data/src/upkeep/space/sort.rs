@@ -170,7 +170,7 @@ impl<'a> Sorter<'a> {
                 }
                 _ => What::Names,
             },
-            Key::FormatName(digest) | Key::Manifest(digest) => match self.name(&digest) {
+            Key::About(digest) | Key::Manifest(digest) => match self.name(&digest) {
                 Some(name) => What::Dataset { name },
                 None => unused(Unused::Datasets),
             },

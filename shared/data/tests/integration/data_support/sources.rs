@@ -64,6 +64,8 @@ pub fn options(source: &Path, words: &str) -> Options {
             "group-column" => labels.group_column = text,
             "class-level" => labels.class_level = value.parse().ok(),
             "box-format" => labels.corner_boxes = Some(value == "xyxy"),
+            "class-order" => labels.order = list,
+            "white" => options.white = value.parse().ok(),
             "classes" => options.classes = list,
             "fit" => options.fit = value.parse().ok(),
             "seed" => options.seed = value.parse().unwrap(),

@@ -1,0 +1,279 @@
+//! `imgcalc convert`: stores a whole source in the way that a build recommends.
+
+use crate::amendment::{HowArgs, amend};
+use crate::data::progress::Display;
+use crate::data::source::SourceArgs;
+use crate::output::{self, Output};
+use anyhow::{Context, ensure};
+use imgcalc_client::target::Target;
+use imgcalc_client::units;
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::Base;
+use imgcalc_data::convert::{Conversion, Recipe, Request, Tally, check_apart};
+use imgcalc_planning::build::Amendment;
+use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_program::{note, printable, printable_path};
+use imgcalc_shared::task::{Portion, Storage};
+use serde_json::json;
+use std::num::NonZeroU8;
+use tokio::task::block_in_place;
+
+/// Maximum number of skipped images that the text names. The JSON names all.
+const SHOWN_MAX: usize = 20;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// The build whose recommendation is applied, with its size and its fit.
+    #[arg(long, value_name = "BUILD")]
+    like: String,
+    /// Where the result goes: a folder or an s3://, gs:// or az:// URL. For ordinary files it must be new; for a format it is a base.
+    #[arg(long, value_name = "PLACE")]
+    out: String,
+    /// Use this instead of the recommendation: a format, or files such as webp-75.
+    #[arg(long = "as", value_name = "STORAGE", value_parser = storage)]
+    storage: Option<Storage>,
+    /// The name of the dataset, for a format [default: that of the build].
+    #[arg(long)]
+    name: Option<String>,
+    /// Do only share I of N, counted from 0. For a format, run all shares, and then all again [default: with --to, the group's
+    /// workers do the work; otherwise all is done here].
+    #[arg(long, value_name = "I/N")]
+    part: Option<Portion>,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let mut view = target.view(Some(&arguments.like)).await?;
+    let request = block_in_place(|| arguments.request(&view))?;
+    let storage = request.recipe.storage;
+    let name = request.name.clone();
+    let out = block_in_place(|| Base::open(&arguments.out))?;
+    let conversion = block_in_place(|| Conversion::open(out.clone(), request, &Display::new()))?;
+    conversion
+        .warnings()
+        .iter()
+        .for_each(|warning| note!("warning: {}", printable(warning)));
+    for &step in conversion.steps() {
+        let left = || block_in_place(|| conversion.left(step));
+        if target.is_local() || arguments.part.is_some() {
+            let work = || conversion.work(step, arguments.part.unwrap_or(Portion::WHOLE), &Display::new());
+            block_in_place(work)?;
+        } else if let [all, missing] = left()?
+            && missing > 0
+        {
+            let tasks = u8::try_from(all)
+                .ok()
+                .and_then(NonZeroU8::new)
+                .unwrap_or(NonZeroU8::MAX);
+            let amendment = Amendment::Convert {
+                out: out.url().into(),
+                request: block_in_place(|| conversion.hand_out())?,
+                step,
+                tasks,
+            };
+            let after = amend(
+                target.source().await?,
+                &view,
+                &amendment,
+                "convert",
+                &HowArgs::waiting(1),
+                target,
+            )
+            .await?;
+            view = *after.context("stopped waiting; the same command continues")?;
+        }
+        if let [all, left] = left()?
+            && left > 0
+        {
+            let id = &view.id;
+            ensure!(
+                arguments.part.is_some(),
+                "{left} of {all} units are not done; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again. With --part 0/1 they are done here"
+            );
+            let next = if conversion.steps().last() == Some(&step) {
+                "the last to end completes the result"
+            } else {
+                "once all have ended, run them all again to mix the images"
+            };
+            return arguments
+                .output
+                .print(&json!({"complete": false, "step": step, "left": left}), |_| {
+                    format!("This part is done. The others have {left} of {all} units left; {next}.")
+                });
+        }
+    }
+    let new = block_in_place(|| conversion.finish())?;
+    let value = json!({"complete": true, "storage": storage, "out": out.url(), "name": storage.format().map(|_| &name), "new": new, "earlier": conversion.earlier, "changed": conversion.changed});
+    arguments
+        .output
+        .print(&value, |_| summary(storage, &out, &new, &conversion))?;
+    ensure!(
+        new.images + conversion.earlier.images > 0,
+        "there is no usable image"
+    );
+    if storage.format().is_some() {
+        block_in_place(|| conversion.name_format(&view.build.name))?;
+        note!(
+            "train on them with imgcalc.Loader({:?}, {name:?}, format={:?}, batch_size=256)",
+            out.url(),
+            view.build.name
+        );
+    }
+    Ok(())
+}
+
+impl Args {
+    fn request(&self, view: &BuildView) -> anyhow::Result<Request> {
+        let build = &view.build;
+        let mut options = self.source.options(String::new());
+        ensure!(
+            options.fit.is_none() && options.white.is_none() && options.labels.order.is_empty(),
+            "the fit, the white and the order of the classes are those of the build, so leave their options out"
+        );
+        let is_url = options.source.to_string_lossy().contains("://");
+        let source = if is_url {
+            options.source.clone()
+        } else {
+            options
+                .source
+                .canonicalize()
+                .with_context(|| format!("cannot read {}", printable_path(&options.source)))?
+        };
+        let source = source
+            .to_str()
+            .context("the path of the source is not UTF-8")?
+            .trim_end_matches('/');
+        check_apart(
+            source,
+            &imgcalc_program::arguments::base(&self.out, "".as_ref())
+                .map_err(anyhow::Error::msg)?
+                .to_string(),
+        )?;
+        // Workers have other working directories.
+        options
+            .labels
+            .files
+            .iter_mut()
+            .for_each(|file| *file = file.canonicalize().unwrap_or(file.clone()));
+        let storage = self.storage.map_or_else(|| recommended(view), Ok)?;
+        Ok(Request {
+            source: source.into(),
+            name: self.name.clone().unwrap_or(build.name.clone()),
+            recipe: Recipe::new(
+                &Base::open_existing(&build.base)?,
+                &build.dataset,
+                build.model.as_ref().map(|setup| &setup.model),
+                storage,
+            )?,
+            labels: options.labels,
+            classes: options.classes,
+            prefix: options.prefix,
+        })
+    }
+}
+
+fn storage(text: &str) -> anyhow::Result<Storage> {
+    Ok(if text.starts_with(|first: char| first.is_ascii_digit()) {
+        Storage::Format(text.parse()?)
+    } else {
+        Storage::Files(text.parse().map_err(anyhow::Error::msg)?)
+    })
+}
+
+fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
+    let id = &view.id;
+    let found = view.plan().answer(&view.build).confirmation.with_context(|| {
+        format!("{id} has confirmed nothing yet; run `imgcalc confirm {id}`, or choose with --as")
+    })?;
+    ensure!(
+        found.winner != Winner::Reference,
+        "{id} has not shown that anything holds its margin, so keep your files; to convert all the same, add --as {}",
+        found.featured().name
+    );
+    Ok(found.used().name)
+}
+
+fn summary(storage: Storage, out: &Base, new: &Tally, conversion: &Conversion) -> String {
+    let line = |tally: &Tally| {
+        format!(
+            "{} images, from {} to {}",
+            units::grouped(tally.images),
+            units::bytes(tally.source_bytes as f64),
+            units::bytes(tally.bytes as f64)
+        )
+    };
+    let mut facts = vec![
+        ("stored as", storage.to_string()),
+        ("in", out.url().into()),
+        ("converted", line(new)),
+    ];
+    facts.extend((conversion.earlier.images > 0).then(|| ("by earlier runs", line(&conversion.earlier))));
+    facts.push(("skipped", new.skipped.len().to_string()));
+    facts.extend(
+        new.skipped
+            .iter()
+            .take(SHOWN_MAX)
+            .map(|one| ("", printable(format!("{}: {}", one.name, one.reason)))),
+    );
+    facts.extend(
+        (new.skipped.len() > SHOWN_MAX).then(|| ("", "the same command with --json lists all".into())),
+    );
+    let changed = |first: &String| {
+        format!(
+            "{} files, such as {}; the dataset keeps their old images. For the new ones, use another --name",
+            conversion.changed.len(),
+            printable(first)
+        )
+    };
+    facts.extend(
+        conversion
+            .changed
+            .first()
+            .map(|first| ("changed", changed(first))),
+    );
+    output::facts(facts).to_string()
+}
+
+/// The commands that act on a confirmation; empty if it says to keep the files. `source` is as a shell takes it.
+pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, target: &Target) -> String {
+    let guess = found
+        .best_guess
+        .map(|guess| guess.name)
+        .filter(|_| found.winner == Winner::Reference);
+    if found.winner == Winner::Reference && guess.is_none() {
+        return String::new();
+    }
+    let storage = guess.unwrap_or(found.used().name);
+    let heading = if guess.is_some() {
+        "To act on the best guess"
+    } else {
+        "Next"
+    };
+    let chosen = |option: &str| guess.map_or(String::new(), |guess| format!(" --{option} {guess}"));
+    let id = &view.id;
+    let flag = target.flag();
+    let store = match storage.format().filter(|_| view.build.net.detector().is_some()) {
+        Some(format) => format!("{} {format} {flag}", crate::data::command_to_store(&view.build)),
+        None => {
+            let is_unlabelled = found.model.as_ref().is_some_and(|model| !model.labelled)
+                && storage.format().is_some()
+                && !source.contains(" --");
+            let labels = if is_unlabelled { " --no-labels" } else { "" };
+            format!(
+                "imgcalc convert {source}{labels} --like {id}{} --out {}-converted {flag}",
+                chosen("as"),
+                view.build.name
+            )
+        }
+    };
+    match storage.format() {
+        Some(_) => format!(
+            "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
+            chosen("format")
+        ),
+        None => format!("{heading}, convert all images:\n  {store}"),
+    }
+}

@@ -1,0 +1,291 @@
+//! Makes the parts of a dataset, each from one range of hashes in all pieces, and then the dataset.
+
+use super::Conversion;
+use super::pieces::{self, RANGES, Sample};
+use super::state::Tally;
+use crate::dataset::commit::{Change, Wrote, until_committed};
+use crate::dataset::{self, CONTENT, Snapshot, pixels};
+use crate::sources::blob::Blob;
+use crate::sources::containers::Spool;
+use crate::sources::names::{in_order, is_number};
+use crate::sources::source::readers;
+use anyhow::{Context, bail, ensure};
+use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::column::{self, Header};
+use imgcalc_codec::sealed::Fields;
+use imgcalc_shared::dataset::{
+    CLASSES_MAX, Manifest, ObjectRef, ROW_GROUP_IMAGES, Skipped, Splits, seal_image_names,
+};
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::task::ConvertStep;
+use rayon::prelude::*;
+use std::collections::{BTreeSet, HashMap};
+
+/// A part has up to this many images, or more if a request for a piece would otherwise bring fewer than [`PER_REQUEST`].
+const PART_IMAGES: usize = 32_768;
+const PER_REQUEST: usize = 32;
+/// Maximum number of row groups whose values are in memory.
+const GROUPS_AT_ONCE: usize = 8;
+
+/// A part, unless it has no images, and what it has added.
+type Mixed = (Option<Manifest>, Tally);
+
+pub(super) struct Mixer<'a> {
+    conversion: &'a Conversion,
+    codebook: &'a Codebook,
+    pub(super) parts: usize,
+    /// Of all units.
+    read: Tally,
+    starts: Vec<Vec<u64>>,
+    classes: Vec<String>,
+}
+
+/// An image whose small file is in a temporary file.
+struct Image {
+    split: u8,
+    hash: u64,
+    name: String,
+    label: u16,
+    digest: Digest,
+    file: Blob,
+}
+
+impl<'a> Mixer<'a> {
+    pub(super) fn new(conversion: &'a Conversion) -> anyhow::Result<Mixer<'a>> {
+        let Conversion {
+            state, request, plan, ..
+        } = conversion;
+        let (all, starts) = state.units(plan.units())?;
+        let classes = match state.round {
+            0 => classes(&request.recipe.like.classes, &all.classes),
+            _ => dataset::load_by_name(&state.out, &request.name)?.classes,
+        };
+        ensure!(
+            classes.len() <= CLASSES_MAX,
+            "the source has {} classes, but at most {CLASSES_MAX} are allowed",
+            classes.len()
+        );
+        Ok(Mixer {
+            conversion,
+            codebook: conversion
+                .converter
+                .codebook()
+                .context("only columns are mixed")?,
+            parts: (all.tally.images as usize)
+                .div_ceil(PART_IMAGES.max(PER_REQUEST * starts.len()))
+                .min(RANGES),
+            read: all.tally,
+            starts,
+            classes,
+        })
+    }
+
+    pub(super) fn mix(&self, part: usize) -> anyhow::Result<()> {
+        let state = &self.conversion.state;
+        let mut tally = Tally::default();
+        let images = self.gather(part, &mut tally)?;
+        let manifest = (!images.is_empty())
+            .then(|| self.manifest(&images, tally.source_bytes))
+            .transpose()?;
+        if let Some(manifest) = &manifest {
+            for groups in Vec::from_iter(0..manifest.images.len() as u32).chunks(GROUPS_AT_ONCE) {
+                tally.bytes += groups
+                    .par_iter()
+                    .map(|&group| self.write_group(manifest, group, &images))
+                    .sum::<anyhow::Result<u64>>()?;
+            }
+        }
+        state.note(ConvertStep::Mix, part, &(manifest, tally))
+    }
+
+    /// The images of a part, in their order.
+    fn gather(&self, part: usize, tally: &mut Tally) -> anyhow::Result<Vec<Image>> {
+        let out = &self.conversion.state.out;
+        let labels = HashMap::<&str, u16>::from_iter(self.classes.iter().map(String::as_str).zip(0..));
+        let [from, to] = [part, part + 1].map(|part| part * RANGES / self.parts);
+        let threads = readers(out.folder().is_none())?;
+        let spool = Spool::new(None, false);
+        let mut images = Vec::new();
+        for units in Vec::from_iter(0..self.starts.len()).chunks(threads.current_num_threads()) {
+            let read = |&unit: &usize| {
+                out.get_range(
+                    &pieces::key(self.conversion, unit),
+                    self.starts[unit][from]..self.starts[unit][to],
+                )
+            };
+            for bytes in threads.install(|| units.par_iter().map(read).collect::<Result<Vec<_>, _>>())? {
+                let mut fields = Fields(&bytes);
+                while !fields.0.is_empty() {
+                    let advice = || {
+                        format!(
+                            "a piece is damaged; delete {} in {}, and run the same command again",
+                            self.conversion.state.working(""),
+                            out.url()
+                        )
+                    };
+                    let Sample {
+                        hash,
+                        source_bytes,
+                        split,
+                        name,
+                        class,
+                        file,
+                    } = Sample::take(&mut fields).with_context(advice)?;
+                    let Some(&label) = labels.get(class) else {
+                        tally.skipped.push(Skipped {
+                            name: name.into(),
+                            reason: format!(
+                                "the dataset has no class {class:?}; to add one, convert to another --name"
+                            ),
+                        });
+                        continue;
+                    };
+                    tally.images += 1;
+                    tally.source_bytes += source_bytes;
+                    images.push(Image {
+                        split,
+                        hash,
+                        name: name.into(),
+                        label,
+                        digest: Digest::of(file),
+                        file: spool.keep(&mut &*file, file.len() as u64)?,
+                    });
+                }
+            }
+        }
+        images.sort_by_key(|image| (image.split, image.hash));
+        Ok(images)
+    }
+
+    fn manifest(&self, images: &[Image], source_bytes: u64) -> anyhow::Result<Manifest> {
+        let Conversion { state, request, .. } = self.conversion;
+        let like = &request.recipe.like;
+        let row_group = pixels::images_max(like.size, like.channels).min(ROW_GROUP_IMAGES as usize);
+        // No pixels are stored. The names and values of a row group give it its identity.
+        let absent = |images: &[Image]| {
+            let digest = Digest::of_value(&Vec::from_iter(
+                images.iter().map(|image| (image.hash, image.digest)),
+            ));
+            ObjectRef {
+                key: format!("{CONTENT}/{digest}"),
+                bytes: 0,
+                digest,
+            }
+        };
+        let [train, validation, test] =
+            [0, 1, 2].map(|split| images.iter().filter(|image| image.split == split).count() as u32);
+        let manifest = Manifest {
+            name: request.name.clone(),
+            classes: self.classes.clone(),
+            splits: Splits {
+                train,
+                validation,
+                test,
+            },
+            row_group: row_group as u32,
+            images: images.chunks(row_group).map(absent).collect(),
+            labels: state.out.put_content(
+                CONTENT,
+                Vec::from_iter(images.iter().flat_map(|image| image.label.to_le_bytes())),
+            )?,
+            names: Some(state.out.put_content(
+                CONTENT,
+                seal_image_names(&Vec::from_iter(images.iter().map(|image| &*image.name))),
+            )?),
+            source_bytes,
+            ..like.clone()
+        };
+        Ok(Manifest {
+            digest: manifest.computed_digest(),
+            ..manifest
+        })
+    }
+
+    /// Returns the length of its columns.
+    fn write_group(&self, manifest: &Manifest, group: u32, images: &[Image]) -> anyhow::Result<u64> {
+        let format = self.codebook.format();
+        let range = manifest.row_group_images(group);
+        let values = |image: &Image| Ok(self.codebook.read(&image.file.part(0..image.file.bytes)?)?);
+        let values: anyhow::Result<Vec<_>> = images[range.start as usize..range.end as usize]
+            .iter()
+            .map(values)
+            .collect();
+        let object = column::write(&Header::of(manifest, format, &range), &values?)?;
+        Ok(self
+            .conversion
+            .state
+            .out
+            .put(&column::key_of(manifest, format, &range), object)?
+            .bytes)
+    }
+
+    /// Makes all parts visible at once.
+    pub(super) fn publish(self) -> anyhow::Result<Tally> {
+        let Conversion { state, request, .. } = self.conversion;
+        let out = &state.out;
+        let mut tally = Tally {
+            skipped: self.read.skipped,
+            ..Tally::default()
+        };
+        let mut parts = Vec::new();
+        for part in 0..self.parts {
+            let (manifest, own): Mixed = state.note_of(ConvertStep::Mix, part)?;
+            parts.extend(manifest);
+            tally.add(own);
+        }
+        let first = match (state.round, parts.first()) {
+            (0, Some(first)) => first.digest,
+            (0, None) => {
+                state.abandon()?;
+                bail!(
+                    "there is no usable image{}",
+                    tally
+                        .skipped
+                        .first()
+                        .map_or(String::new(), |one| format!("; {}: {}", one.name, one.reason))
+                );
+            }
+            _ => dataset::load_by_name(out, &request.name)?.digest,
+        };
+        let formats = [self.codebook.format()];
+        let published = until_committed(|| {
+            let dataset = Snapshot::at(out, &request.name, first)?;
+            let mut record = dataset.record.clone();
+            record.formats.extend(formats);
+            for part in &parts {
+                record.add(part.digest);
+            }
+            dataset.publish(
+                out,
+                Change {
+                    record,
+                    parts: &parts,
+                    formats: &formats,
+                    wrote: Wrote::Copy,
+                },
+                None,
+            )
+        });
+        if published.as_ref().is_err_and(dataset::is_damage) {
+            // `gc` may have taken columns. The next run mixes them again.
+            state.delete(&state.working(&ConvertStep::Mix.to_string()))?;
+        }
+        published?;
+        Ok(tally)
+    }
+}
+
+/// The classes of the build keep their numbers, unless the source shares none with it, or all are numbers themselves.
+fn classes(of_build: &[String], found: &BTreeSet<String>) -> Vec<String> {
+    let known = if of_build.iter().any(|class| found.contains(class)) {
+        of_build
+    } else {
+        &[]
+    };
+    let mut all = in_order(known.iter().chain(found).map(String::as_str).collect());
+    if all.len() == known.len() || !all.iter().all(|class| is_number(class)) {
+        let places = HashMap::<&str, usize>::from_iter(known.iter().map(String::as_str).zip(0..));
+        all.sort_by_key(|class| places.get(class).copied().unwrap_or(usize::MAX));
+    }
+    all.into_iter().map(String::from).collect()
+}

@@ -1,0 +1,196 @@
+//! From a source's file to what was confirmed, with the code that the confirmation used.
+
+use crate::files::for_model::{self, Coder, Original, codebook_images};
+use crate::files::{avif, baseline, image_file};
+use crate::sources::source::{Part, Shape, Source};
+use crate::{Base, dataset};
+use anyhow::{Error, bail, ensure};
+use imgcalc_codec::codebook::Codebook;
+use imgcalc_codec::{Layout, Picture};
+use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::model::Model;
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use serde::{Deserialize, Serialize};
+
+/// The codebook of the pieces is fitted to images with about this many pixels together, and to at most this many images.
+const FITTED_PIXELS: u32 = 64 * 224 * 224;
+const FITTED_MAX: u32 = 256;
+
+/// All that a conversion needs of a build.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Recipe {
+    pub storage: Storage,
+    /// The dataset of the build, with the shape of the stored images.
+    pub(super) like: Manifest,
+    model: Option<Model>,
+    /// For the pieces; empty for ordinary files.
+    codebook: Vec<u8>,
+}
+
+pub(super) struct Converter {
+    coder: Coder,
+    model: Option<Model>,
+    shape: Shape,
+}
+
+impl Recipe {
+    /// `base` and `dataset` are those of the build.
+    pub fn new(
+        base: &Base,
+        dataset: &Digest,
+        model: Option<&Model>,
+        storage: Storage,
+    ) -> anyhow::Result<Recipe> {
+        let mut like = dataset::load_manifest(base, dataset)?;
+        ensure!(
+            like.annotations.is_none(),
+            "a conversion does not carry boxes along; use `imgcalc data import --columns` and `imgcalc data drop-pixels`"
+        );
+        let codebook = match (storage.format(), model) {
+            (None, _) => None,
+            (Some(format), Some(model)) => {
+                let files = dataset::load_originals(
+                    base,
+                    &like,
+                    0..codebook_images(model, like.splits.train.min(FITTED_MAX)),
+                )?;
+                let sample: anyhow::Result<Vec<_>> =
+                    files.iter().map(|file| Original::decode(file, model)).collect();
+                let codebook = for_model::codebook(format, model, &sample?)?;
+                like.size = model.stored_size();
+                like.channels = model.channels;
+                like.fit = codebook.image_fit();
+                Some(codebook)
+            }
+            (Some(format), None) => {
+                let count = (FITTED_PIXELS / like.size.height / like.size.width)
+                    .clamp(1, FITTED_MAX)
+                    .min(like.splits.train);
+                Some(Codebook::of_pictures(
+                    Layout::new(format.family(), like.size, like.channels)?,
+                    format,
+                    &dataset::load_pictures(base, &like, 0..count)?,
+                )?)
+            }
+        };
+        let like = Manifest {
+            images: Vec::new(),
+            originals: Vec::new(),
+            jpeg_files: None,
+            groups: None,
+            skipped: Vec::new(),
+            skipped_count: 0,
+            notes: Vec::new(),
+            ..like
+        };
+        Ok(Recipe {
+            storage,
+            like,
+            model: model.cloned(),
+            codebook: codebook.map_or(Vec::new(), |codebook| codebook.to_bytes()),
+        })
+    }
+
+    /// Differs if images would be converted differently.
+    pub(super) fn identity(&self) -> Digest {
+        Digest::of_value(&(
+            self.storage,
+            self.like.size,
+            self.like.fit,
+            self.like.channels,
+            &self.model,
+        ))
+    }
+}
+
+impl Converter {
+    pub(super) fn new(recipe: &Recipe) -> anyhow::Result<Converter> {
+        let coder = match recipe.storage {
+            Storage::Format(_) => Coder::Format(Codebook::from_bytes(&recipe.codebook)?.into()),
+            Storage::Files(Files::Encoded(encoding)) => {
+                extension(encoding)?;
+                ensure!(
+                    !encoding.codec.is_avif() || avif::is_available(),
+                    "AVIF cannot be written, because libavif is missing; `pip install pillow` brings it"
+                );
+                Coder::Files(encoding)
+            }
+            Storage::Files(_) => bail!("{} stands for the source's own files", recipe.storage),
+        };
+        let Manifest {
+            size, fit, channels, ..
+        } = recipe.like;
+        Ok(Converter {
+            coder,
+            model: recipe.model.clone(),
+            shape: Shape { size, fit, channels },
+        })
+    }
+
+    pub(super) fn codebook(&self) -> Option<&Codebook> {
+        if let Coder::Format(codebook) = &self.coder {
+            Some(codebook)
+        } else {
+            None
+        }
+    }
+
+    fn encoding(&self) -> anyhow::Result<Encoding> {
+        let Coder::Files(encoding) = self.coder else {
+            bail!("a format has no ordinary files")
+        };
+        Ok(encoding)
+    }
+
+    pub(super) fn extension(&self) -> anyhow::Result<&'static str> {
+        extension(self.encoding()?)
+    }
+
+    /// The ordinary file for a file of the source.
+    pub(super) fn file(&self, file: &[u8]) -> anyhow::Result<Vec<u8>> {
+        match &self.model {
+            Some(model) => self.coder.write(&original(file, model)?),
+            None => Ok(baseline::encode(&[self.fitted(file)?], self.encoding()?)?.concat()),
+        }
+    }
+
+    /// What a format stores of an image.
+    pub(super) fn picture(&self, source: &Source, part: Part, index: u32) -> anyhow::Result<Picture> {
+        match (source.pixels.file(part, index), &self.model) {
+            (Some(file), Some(model)) => Ok(original(&file, model)?.in_format().clone()),
+            (Some(file), None) => self.fitted(&file),
+            (None, _) => source
+                .pixels
+                .load(part, index, self.shape)
+                .and_then(|loaded| loaded.image.picture(self.shape.size, self.shape.channels))
+                .map_err(Error::msg),
+        }
+    }
+
+    fn fitted(&self, file: &[u8]) -> anyhow::Result<Picture> {
+        let Shape { size, fit, channels } = self.shape;
+        Ok(image_file::decode_fitted(file, Some(size), fit, Some(channels))
+            .map_err(Error::msg)?
+            .picture)
+    }
+}
+
+/// libjpeg would fill the missing part of a picture with grey.
+fn original(file: &[u8], model: &Model) -> anyhow::Result<Original> {
+    ensure!(
+        !file.starts_with(&[0xff, 0xd8]) || image_file::jpeg(file.into()).is_some(),
+        "it is truncated: it has no end marker"
+    );
+    Original::decode(file, model)
+}
+
+fn extension(encoding: Encoding) -> anyhow::Result<&'static str> {
+    Ok(match encoding.codec {
+        Codec::Jpeg(_) | Codec::Jpeg444(_) => "jpg",
+        Codec::Webp(_) | Codec::WebpSharp(_) => "webp",
+        Codec::Avif(_) | Codec::Avif444(_) => "avif",
+        Codec::Png => "png",
+        other => bail!("{other} is only measured; JPEG, WebP, AVIF and PNG files can be written"),
+    })
+}

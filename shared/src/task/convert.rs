@@ -1,0 +1,115 @@
+//! A portion of a conversion. What it has done is noted with the result, so the ledger keeps nothing of it.
+
+use super::kind::{Facts, Kind};
+use super::{Guess, Outcome, Start};
+use crate::format::Size;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::num::NonZeroU32;
+use std::str::FromStr;
+
+/// See the module documentation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ConvertTask {
+    /// The URL of the result.
+    pub out: String,
+    /// The key of the request there.
+    pub request: String,
+    /// What is to be done.
+    pub step: ConvertStep,
+    /// How much of it.
+    pub portion: Portion,
+}
+
+/// The steps of a conversion, in their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ConvertStep {
+    /// Reads and encodes the source.
+    Read,
+    /// Shuffles the encoded images into columns.
+    Mix,
+}
+
+/// One of several equal shares, written `3/8`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Portion {
+    /// From 0.
+    pub index: u32,
+    /// The number of shares.
+    pub count: NonZeroU32,
+}
+
+impl Portion {
+    /// Everything.
+    pub const WHOLE: Portion = Portion {
+        index: 0,
+        count: NonZeroU32::MIN,
+    };
+
+    /// Its share of the numbers below `all`.
+    pub fn of(self, all: usize) -> impl Iterator<Item = usize> {
+        (self.index as usize..all).step_by(self.count.get() as usize)
+    }
+}
+
+impl FromStr for Portion {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Portion, Self::Err> {
+        let portion = text.split_once('/').and_then(|(index, count)| {
+            Some(Portion {
+                index: index.parse().ok()?,
+                count: count.parse().ok()?,
+            })
+        });
+        portion
+            .filter(|portion| portion.index < portion.count.get())
+            .ok_or("write I/N, where I is from 0 to N − 1, such as 0/8")
+    }
+}
+
+impl Kind for ConvertTask {
+    fn facts(&self) -> Facts<'_> {
+        Facts {
+            dataset: None,
+            family: None,
+            hardware: None,
+            start: Start::Scratch,
+            has_checkpoints: false,
+        }
+    }
+
+    fn cost(&self, _: Size) -> f64 {
+        1.0
+    }
+
+    fn accepts(&self, outcome: &Outcome) -> bool {
+        *outcome == Outcome::Converted
+    }
+
+    fn guess(&self, _: &Guess) -> Outcome {
+        Outcome::Converted
+    }
+}
+
+impl fmt::Display for ConvertStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            ConvertStep::Read => "read",
+            ConvertStep::Mix => "mix",
+        })
+    }
+}
+
+impl fmt::Display for ConvertTask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} part {}/{} of a conversion",
+            self.step, self.portion.index, self.portion.count
+        )
+    }
+}
