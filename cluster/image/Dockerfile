@@ -17,7 +17,7 @@ COPY --from=rust:1.95-slim-bookworm /usr/local/cargo /usr/local/cargo
 COPY --from=rust:1.95-slim-bookworm /usr/local/rustup /usr/local/rustup
 ENV PATH=/usr/local/cargo/bin:$PATH CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup
 # hadolint ignore=DL3008
-RUN apt-get update && apt-get install --yes --no-install-recommends g++ make
+RUN apt-get update && apt-get install --yes --no-install-recommends g++ make nasm
 # The programs look for libtorch in the folder where they were linked with it. The last stage has it in the same place.
 ENV IMGCALC_TORCH=/usr/local/lib/python3.11/site-packages/torch
 WORKDIR /source

@@ -19,7 +19,7 @@ NO_SINGLE_IMAGES = (
 )
 
 
-class Images(Dataset[Any]):
+class Images(Dataset[Any]):  # type: ignore[misc]
     """The `dataset` of a loader. Its `__getitems__` serves only the `DataLoader` from :meth:`Loader.dataloader`."""
 
     def __init__(self, loader: Loader, keys: Sequence[str] | None = None) -> None:
@@ -57,7 +57,7 @@ class Images(Dataset[Any]):
         return Images, (self.loader, self._keys)
 
 
-class Order(Sampler[int]):
+class Order(Sampler[int]):  # type: ignore[misc]
     """Counts through an epoch, which the loader has shuffled."""
 
     def __init__(self, images: Images) -> None:
