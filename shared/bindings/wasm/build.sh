@@ -20,7 +20,8 @@ profile=${2:-wasm}
 export CARGO_PROFILE_DEV_OPT_LEVEL=0
 # A folder of its own, because the toolchain may be another one.
 built=$root/target/wasm-build
-cargo build --quiet --locked --manifest-path "$here/Cargo.toml" --profile "$profile" --target $target --target-dir "$built"
+cargo build --config profile.dev.package.imgcalc-codec.opt-level=2 --quiet --locked \
+    --manifest-path "$here/Cargo.toml" --profile "$profile" --target $target --target-dir "$built"
 [ "$profile" != dev ] || profile=debug
 mkdir -p "$1"
 cp "$here/index.js" "$here/index.d.ts" "$here/package.json" "$here/README.md" "$1"
