@@ -125,6 +125,16 @@ fn ordinary_files_keep_their_names_and_are_those_that_a_build_measures() {
         .filter(|&key| key != 7)
         .flat_map(|key| ["webp", "cls"].map(|end| format!("{key:07}.{end}")));
     assert_eq!(Vec::from_iter(names), Vec::from_iter(expected));
+    std::fs::copy(
+        sandbox.path("shards/train-0001.tar"),
+        sandbox.path("shards/train-0000.tar.gz"),
+    )
+    .unwrap();
+    assert!(
+        run(&sandbox, "convert shards --like small --as webp-75 --out tars")
+            .refused()
+            .contains("the same tar file")
+    );
 }
 
 #[test]

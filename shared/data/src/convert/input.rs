@@ -8,7 +8,7 @@ use crate::sources::containers::{self, Rows, Spool, shards};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Part, Source};
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use imgcalc_shared::dataset::Skipped;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,6 +63,12 @@ impl Input {
             shards::take(&mut scan)
         };
         let has_shards = !shards.is_empty();
+        let mut results = BTreeMap::new();
+        for Entry { name, .. } in shards.iter().filter(|_| !has_columns) {
+            if let Some(other) = results.insert(shards::as_tar(name), name) {
+                bail!("{other} and {name} would become the same tar file; rename one, or move it away");
+            }
+        }
         let mut things = BTreeMap::from_iter(
             shards
                 .into_iter()
