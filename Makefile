@@ -106,11 +106,11 @@ bench-cluster: setup
 bench-codec bench-engine bench-log bench-plan: setup
 bench-ledger bench-papers bench-serve bench-storage bench-web: build
 bench-ledger bench-serve: set-up-fashion-mnist
-bench-papers: set-up-fashion-mnist
+bench-papers: python-release set-up-fashion-mnist set-up-coco set-up-pretrained set-up-pytorch-cpu
 bench-ledger: set-up-etcd
 # The section `hyper` trains nothing, unless it records its grid.
 bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
-bench-serve: set-up-servers set-up-pretrained set-up-pytorch-cpu
+bench-serve: set-up-servers
 bench-convert: build set-up-seaweedfs set-up-pretrained set-up-pytorch-cpu
 bench-jpeg: set-up-turbo
 bench-design: find-for-bench
@@ -142,7 +142,7 @@ bench-segments:
 $(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
-$(addprefix set-up-,dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
+$(addprefix set-up-,coco dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
 	@cluster/setup/python.sh $*
 
 $(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu seaweedfs): set-up-%:

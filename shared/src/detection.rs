@@ -3,10 +3,13 @@
 //! All positions are shares of an image's width and height. They therefore hold for the image at any size, and for the
 //! planes of every format.
 
+mod anchors;
 mod mask;
+mod placed;
 mod precision;
 pub mod rules;
 
+pub use anchors::{Anchors, BoxStatistics};
 pub use mask::{MASK_SIDE, Mask};
 pub use precision::{Bootstrap, DETECTIONS_MAX, MeanPrecision, RESAMPLES, bootstrap, mean_precision};
 

@@ -15,6 +15,7 @@
 //! The package of a model is the user's own file with that entry appended. A host decodes and preprocesses the images for it.
 
 mod detector;
+mod ensemble;
 mod graph;
 mod hex;
 mod net;
@@ -106,6 +107,8 @@ pub enum InputType {
     Int16,
     /// Every runtime has it.
     Float32,
+    /// The levels of a picture minus 128, as 16-bit integers. The net takes ordinary image files, and its format means nothing.
+    Pixels,
 }
 
 impl Default for Variant {
@@ -125,6 +128,7 @@ impl Variant {
 }
 
 /// A net that reads only the first anti-diagonals. Clients send these first, and the rest only if its answer is uncertain.
+/// Its own package may name a first net too, which then answers before it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct First {
@@ -187,12 +191,21 @@ pub type Values<'a> = &'a dyn Fn(&str) -> Option<(Vec<i64>, Vec<f32>)>;
 impl Package {
     /// Shape of the integers of one image.
     pub fn shape(&self) -> InputShape {
-        let plane = self.format.plane(self.size);
+        let plane = if self.reads_pixels() {
+            self.size
+        } else {
+            self.format.plane(self.size)
+        };
         InputShape {
             channels: self.channels,
             height: plane.height as u16,
             width: plane.width as u16,
         }
+    }
+
+    /// Whether its net was trained on ordinary image files.
+    pub fn reads_pixels(&self) -> bool {
+        self.variant.input == InputType::Pixels
     }
 
     /// Whether its net gives a vector for each image.
@@ -210,6 +223,9 @@ impl Package {
                 "it is for images of {height}x{width} with {} channels; the limits are {SIDE_MAX}x{SIDE_MAX} and 1 or 3 channels",
                 self.channels
             ));
+        }
+        if self.reads_pixels() && self.model.is_none() && self.first.is_none() {
+            return Ok(());
         }
         feasibility(self.format.family(), self.size).map_err(|error| error.to_string())?;
         if let Some(model) = &self.model {
@@ -252,6 +268,11 @@ impl Package {
         heads: Option<&DetectorHeads>,
     ) -> Result<Vec<u8>, String> {
         Ok(seal::file(self, net::graph(self, input, body, heads)?))
+    }
+
+    /// The file of a classifier whose logits are the mean of these packages'. They must all fit this description.
+    pub fn ensemble(&self, members: &[&[u8]]) -> Result<Vec<u8>, String> {
+        Ok(seal::file(self, ensemble::graph(self, members)?))
     }
 
     /// The package of a model, from its file.

@@ -236,12 +236,17 @@ impl Task {
                 || matches!(input, Input::Format(format) if format.has_positions())
         };
         match self {
-            Task::Train(task) => is_revised(task.input),
+            Task::Train(task) => {
+                is_revised(task.input)
+                    || task.net.has_anchors()
+                    || task.net.detector().is_some() && !task.mix.is_empty()
+            }
             Task::ProfileFiles(task) => is_revised(task.files.input()),
-            Task::Evaluate(task) => is_revised(task.input) || task.groups.is_some(),
+            Task::Evaluate(task) => is_revised(task.input) || task.groups.is_some() || task.net.has_anchors(),
             Task::Score(task) => is_revised(task.input) || task.counts_scored_images,
             Task::Table(task) => task.steps == 0,
             Task::Convert(_) | Task::Model(_) => true,
+            Task::ProfileAlternating(task) if task.net.has_anchors() => true,
             Task::Sizes(SizesTask { storages, .. })
             | Task::ProfileAlternating(AlternatingTask { storages, .. }) => {
                 storages.iter().any(|storage| is_revised(storage.input()))
@@ -249,11 +254,9 @@ impl Task {
             Task::Columns(ColumnsTask { formats, .. }) | Task::ProfileAccess(AccessTask { formats, .. }) => {
                 formats.iter().any(|format| format.has_positions())
             }
-            Task::ProfileExecute(_)
-            | Task::ProfileTraining(_)
-            | Task::Proxies(_)
-            | Task::Supernet(_)
-            | Task::Embed(_) => false,
+            Task::ProfileExecute(task) => task.net.has_anchors(),
+            Task::ProfileTraining(task) => task.net.has_anchors(),
+            Task::Proxies(_) | Task::Supernet(_) | Task::Embed(_) => false,
         }
     }
 

@@ -39,6 +39,14 @@ impl Builds {
         Ok(builds)
     }
 
+    /// For a dataset that `imgcalc find` imports.
+    pub fn without_import(root: &Path, dataset: &str) -> Builds {
+        Builds {
+            root: root.into(),
+            dataset: dataset.into(),
+        }
+    }
+
     /// Name of the dataset in the base.
     pub fn dataset(&self) -> &str {
         &self.dataset

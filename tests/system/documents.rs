@@ -141,6 +141,19 @@ fn every_path_that_a_page_names_exists() {
 }
 
 #[test]
+fn the_tables_of_benchmarks_are_those_of_their_results() {
+    let folder = root().join("docs/benchmarks");
+    for file in imgcalc_tests::sandbox::files(&folder.join("results")) {
+        let page =
+            std::fs::read_to_string(folder.join(file.file_name().unwrap()).with_extension("md")).unwrap();
+        assert_eq!(
+            page,
+            imgcalc_bench::Results::read(&file).unwrap().on_page(page.clone())
+        );
+    }
+}
+
+#[test]
 fn every_link_leads_somewhere() {
     let pages = pages();
     for page in &pages {

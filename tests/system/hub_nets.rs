@@ -144,7 +144,7 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
             .refused()
             .contains("[1, 2, 3, 4, 5, 6, 7]")
     );
-    let deployed = with(&["--lose=40%"]).json();
+    let deployed = with(&["--lose=40%", "--steps=4x2"]).json();
     assert_eq!(
         deployed["incremental"]["first"]["package"]["format"], "1x1-b8-k4-q50",
         "{deployed}"

@@ -183,7 +183,7 @@ fn the_first_net_answers_if_the_second_step_would_be_late() -> anyhow::Result<()
     );
     let printed = classify(&stalling_at_second_step(&address)?, "2s");
     assert!(
-        printed.stderr.contains("1 of 1 answers are from the first net"),
+        printed.stderr.contains("1 of 1 answers are from an early step"),
         "{printed:?}"
     );
     let late = &printed.json()[0];
@@ -365,6 +365,7 @@ fn a_deployed_net_is_as_accurate_as_measured() {
         "--format",
         LARGE,
         "--incremental",
+        "--first-keep=3",
         "--lose",
         "50%",
         "--out",

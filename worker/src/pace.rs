@@ -31,6 +31,8 @@ pub struct Args {
 /// The seconds that a training takes per image.
 pub fn measure(args: &Args) -> anyhow::Result<f64> {
     let net: Net = serde_json::from_str(&args.net).context("the net")?;
+    // Images for detection may be large.
+    let batch = if net.detector().is_some() { 4 } else { BATCH };
     let net = match &args.base {
         Some(base) => definition::of(&Base::open(base)?, &net)?,
         None => (&net).into(),
@@ -46,9 +48,9 @@ pub fn measure(args: &Args) -> anyhow::Result<f64> {
         shape,
         args.classes,
         Precision::F32,
-        BATCH,
+        batch,
         (1, 5),
         Duration::from_secs(2),
     )?;
-    Ok(times.iter().min().context("no step was timed")?.as_secs_f64() / f64::from(BATCH))
+    Ok(times.iter().min().context("no step was timed")?.as_secs_f64() / f64::from(batch))
 }

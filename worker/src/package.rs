@@ -12,10 +12,12 @@ use imgcalc_codec::{Layout, Picture};
 use imgcalc_data::{Base, dataset};
 use imgcalc_host::runtime::Runtime;
 use imgcalc_program::note;
-use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order};
 use imgcalc_shared::package::{Hex, Package, Precision};
+use imgcalc_shared::task::{Files, Storage};
 use net::LoadedNet;
+use std::collections::HashMap;
 use std::path::PathBuf;
 use timing::{Sent, Timed};
 
@@ -67,15 +69,22 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
         .inspect_err(|why| note!("the package is neither checked nor timed: {why}"))
         .ok();
     let (mut packages, mut timed) = (Vec::new(), Vec::new());
+    let mut made = HashMap::new();
     for ordered in &order.nets {
         let mut net = LoadedNet::new(&images, ordered)?;
-        net.package.codebook = Some(images.codebook(&net.package)?);
-        let sent = Sent::encoded(&images.sample, &net.package)?;
+        let sent = match ordered.storage {
+            Storage::Files(files) => images.sent(files)?,
+            Storage::Format(_) => {
+                net.package.codebook = Some(images.codebook(&net.package)?);
+                Sent::encoded(&images.sample, &net.package)?
+            }
+        };
         let mut each = Vec::new();
-        for (&precision, bytes) in order
-            .precisions
-            .iter()
-            .zip(net.files(&order.precisions, &images.sample)?)
+        for (&precision, bytes) in
+            order
+                .precisions
+                .iter()
+                .zip(net.files(&order.precisions, &images.sample, &mut made)?)
         {
             let file = args
                 .file
@@ -93,24 +102,38 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
             let logit_difference = compared
                 .map(|served| net.compare(served, &images.sample))
                 .transpose()?;
+            let mut judge = |subset: Subset| {
+                if subset.total() == 0 {
+                    return Ok(None);
+                }
+                let what = if ordered.weights.len() > 1 {
+                    "ensemble"
+                } else {
+                    "net"
+                };
+                let numbers = if is_float { "" } else { " in int8" };
+                note!(
+                    "running the {what} for {}{numbers} on {} images",
+                    ordered.storage,
+                    subset.total()
+                );
+                net.answers(served.as_mut(), &images, subset).map(Some)
+            };
+            let validated = if order.precisions.last() == Some(&precision) {
+                judge(order.validation)?
+            } else {
+                None
+            };
             let judged = match &ordered.answers {
                 Some(answers) if is_float => Some((answers.clone(), Vec::new())),
-                _ if order.images.total() == 0 => None,
-                _ => {
-                    let numbers = if is_float { "" } else { " in int8" };
-                    note!(
-                        "running the net for {}{numbers} on {} images",
-                        net.package.format,
-                        order.images.total()
-                    );
-                    Some(net.answers(served.as_mut(), &images, order.images)?)
-                }
+                _ => judge(order.images)?,
             };
             let (answers, confidences) = judged.unzip();
             each.push(Measured {
                 file,
                 answers,
                 confidences: confidences.unwrap_or_default(),
+                validated,
                 logit_difference,
                 cost: sent.cost()?,
             });
@@ -143,20 +166,19 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
 
 /// The last net for whole images, in each precision, and files to time it on.
 fn on_reference(order: &Order, images: &Images) -> anyhow::Result<(Vec<Vec<u8>>, Sent)> {
-    let net = LoadedNet::new(images, &order.nets[0])?.on_pixels()?;
-    let count = images.sample.len().min(timing::SENT_IMAGES) as u32;
-    let (files, _) = files::made(&images.base, &images.manifest, order.reference, count)?;
+    let net = LoadedNet::new(images, &order.nets[0])?.on_pixels(images.manifest.size)?;
     // The time does not depend on the calibration.
     Ok((
-        net.files(&order.precisions, &images.sample[..1])?,
-        Sent::Files(order.reference, files),
+        net.files(&order.precisions, &images.sample[..1], &mut HashMap::new())?,
+        images.sent(order.reference)?,
     ))
 }
 
 impl Images {
     fn open(url: &str, package: &Package) -> anyhow::Result<Images> {
-        let (base, size) = (Base::open_existing(url)?, package.size);
+        let base = Base::open_existing(url)?;
         let manifest = dataset::load_manifest(&base, &package.dataset)?;
+        let size = manifest.size;
         let fitting = SAMPLE_VALUES / (u64::from(size.height * size.width) * u64::from(package.channels));
         let count = SAMPLE_IMAGES.min(fitting as u32).min(manifest.splits.train);
         let sample = dataset::load_pictures(&base, &manifest, 0..count)?;
@@ -165,6 +187,13 @@ impl Images {
             manifest,
             sample,
         })
+    }
+
+    fn sent(&self, kind: Files) -> anyhow::Result<Sent> {
+        let count = self.sample.len().min(timing::SENT_IMAGES) as u32;
+        Ok(Sent::Files(
+            files::made(&self.base, &self.manifest, kind, count)?.0,
+        ))
     }
 
     fn codebook(&self, package: &Package) -> anyhow::Result<Hex> {

@@ -20,7 +20,7 @@ mod steady;
 mod steps;
 pub(crate) mod stored;
 mod supernet;
-mod train;
+pub(crate) mod train;
 
 use bytes::Bytes;
 use imgcalc_data::{Base, dataset};

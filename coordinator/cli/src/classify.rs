@@ -1,35 +1,35 @@
 //! `imgcalc classify`: asks a host to classify images. Sends them in the net's format, and sends high frequencies only if
 //! the host needs them.
 
+mod net;
+
 use super::output::{self, Output};
 use anyhow::{Context, anyhow, bail, ensure};
+use futures::StreamExt;
 use imgcalc_client::units::percent;
-use imgcalc_codec::prepare;
 use imgcalc_data::{image_file, local_files};
 use imgcalc_program::{note, printable, printable_path};
+use imgcalc_proto::inference::RepositoryIndexRequest;
 use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServiceClient;
-use imgcalc_proto::inference::infer_parameter::ParameterChoice;
-use imgcalc_proto::inference::{
-    InferParameter, InputTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
-    RepositoryIndexRequest, RequestedOutput, TensorContents,
-};
 use imgcalc_proto::security::{Bearer, Line, Token};
 use imgcalc_shared::dataset::Truth;
-use imgcalc_shared::envelope;
-use imgcalc_shared::package::Package;
+use net::{Image, Net};
+use std::sync::Arc;
+
 use serde::Serialize;
-use std::ops::Range;
+
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
-use tokio::time::timeout;
+
 use tonic::Code;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 
 /// Maximum number of images in one request. Encoding them together takes fewer bytes.
 const BATCH: usize = 64;
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-const OTHER_VERSION: &str = "cannot read the host's response; do the versions differ?";
+/// Number of batches that are under way at a time, so that the host has work while the next frequencies travel.
+const IN_FLIGHT: usize = 3;
 /// Maximum size of the certificate file, in bytes.
 const CA_BYTES_MAX: u64 = 1 << 20;
 
@@ -44,10 +44,13 @@ pub(super) struct Args {
     /// Name of the net [default: the only one that the host serves].
     #[arg(long, value_name = "NAME")]
     model: Option<String>,
-    /// Latency budget for every 64 images, for example 50ms. If an incremental net cannot finish its second step in
-    /// time, the first net's answers are used.
+    /// Latency budget for every 64 images, for example 50ms. If an incremental net cannot finish its steps in
+    /// time, the latest answers are used.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     timeout: Option<Duration>,
+    /// Send the next frequencies of all images while a step runs. That saves a round trip, and costs bytes.
+    #[arg(long)]
+    prefetch: bool,
     /// File containing a token that the host accepts.
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -96,34 +99,22 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
         Some(model) => model.clone(),
         None => only_model(&mut client, &arguments.host).await?,
     };
-    let mut net = Net::of(client, model).await?;
+    let net = Arc::new(Net::of(client, model, arguments.prefetch).await?);
     ensure!(
         !net.package.embeds(),
         "{0} gives vectors, not classes; post a file to /v2/models/{0}/classify to get one",
         printable(&net.package.name)
     );
     let mut all = Vec::new();
-    for files in arguments.files.chunks(BATCH) {
-        let read = |path: &PathBuf| {
-            let values = image_file::read(path).and_then(|file| prepare::values(&file, &net.package));
-            let values = values.map_err(|why| note!("error: {} cannot be used: {why}", printable_path(path)));
-            Some((path.clone(), values.ok()?))
-        };
-        let read = block_in_place(|| files.iter().filter_map(read).unzip());
-        let (files, values): (Vec<PathBuf>, Vec<Vec<i16>>) = read;
-        if files.is_empty() {
-            continue;
-        }
-        let due = arguments
-            .timeout
-            .and_then(|timeout| Instant::now().checked_add(timeout));
-        let found = net.classify(&values, due).await?;
-        all.extend(
-            files
-                .into_iter()
-                .zip(found)
-                .map(|(file, found)| Classified { file, found }),
-        );
+    // With a latency budget, batches must not wait for each other.
+    let at_once = if arguments.timeout.is_some() { 1 } else { IN_FLIGHT };
+    let batches = arguments
+        .files
+        .chunks(BATCH)
+        .map(|files| tokio::spawn(classify(Arc::clone(&net), files.to_vec(), arguments.timeout)));
+    let mut batches = futures::stream::iter(batches).buffered(at_once);
+    while let Some(batch) = batches.next().await {
+        all.extend(batch??);
     }
     arguments.output.print(&all, |all| {
         let boxes = if net.package.variant.finds == Truth::Classes {
@@ -139,13 +130,40 @@ pub(super) async fn run(arguments: Args) -> anyhow::Result<()> {
     let unsure = all.iter().filter(|one| !one.found.is_final).count();
     if unsure > 0 {
         note!(
-            "{unsure} of {} answers are from the first net although it was unsure: the second step did not fit into --timeout",
+            "{unsure} of {} answers are from an early step although it was unsure: the next one did not fit into --timeout",
             all.len()
         );
     }
     let (failed, given) = (arguments.files.len() - all.len(), arguments.files.len());
     ensure!(failed == 0, "{failed} of {given} files could not be used");
     Ok(())
+}
+
+async fn classify(
+    net: Arc<Net>,
+    files: Vec<PathBuf>,
+    timeout: Option<Duration>,
+) -> anyhow::Result<Vec<Classified>> {
+    let read = |path: PathBuf| {
+        let image = image_file::read(&path).and_then(|file| Image::of(file, &net.package));
+        let image = image
+            .map_err(|why| note!("error: {} cannot be used: {why}", printable_path(&path)))
+            .ok()?;
+        Some((path, image))
+    };
+    let (files, images): (Vec<PathBuf>, Vec<Image>) =
+        block_in_place(|| files.into_iter().filter_map(read).unzip());
+    let found = net
+        .classify(
+            &images,
+            timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
+        )
+        .await?;
+    Ok(files
+        .into_iter()
+        .zip(found)
+        .map(|(file, found)| Classified { file, found })
+        .collect())
 }
 
 impl Classified {
@@ -220,180 +238,4 @@ async fn only_model(client: &mut Client, host: &str) -> anyhow::Result<String> {
         [only] => Ok(only.clone()),
         _ => bail!("{host} serves {}; choose one with --model", names.join(", ")),
     }
-}
-
-/// A net that the host serves.
-struct Net {
-    client: Client,
-    package: Package,
-}
-
-/// The host's response to one batch.
-enum Reply {
-    Answer {
-        images: Vec<Found>,
-        /// The id under which the host keeps the values of images whose class is not final.
-        doubts: Option<InferParameter>,
-    },
-    /// The host needs all anti-diagonals.
-    SendAll,
-    /// There was no answer in time.
-    Late,
-}
-
-impl Net {
-    async fn of(mut client: Client, name: String) -> anyhow::Result<Net> {
-        let request = ModelMetadataRequest {
-            name,
-            ..ModelMetadataRequest::default()
-        };
-        let metadata = client.model_metadata(request).await.map_err(refused)?;
-        let package = match envelope::parse_intact(metadata.into_inner().package.as_bytes()) {
-            Err(error) if error.is_newer() => bail!("the host's package cannot be read: {error}"),
-            package => package.context(OTHER_VERSION)?,
-        };
-        Ok(Net { client, package })
-    }
-
-    /// Classifies images, given their values. The answers are needed by `due`.
-    async fn classify(&mut self, images: &[Vec<i16>], due: Option<Instant>) -> anyhow::Result<Vec<Found>> {
-        const LATE: &str =
-            "the host did not answer within --timeout; allow more time, or try again when it is less busy";
-        let keep = self.package.format.keep();
-        let mut found = vec![Found::default(); images.len()];
-        let mut left: Vec<usize> = (0..images.len()).collect();
-        let (mut from, mut doubts) = (0, None);
-        if let Some(first) = self.package.first.as_ref().map(|first| first.keep) {
-            match self.ask(images, &left, 0..first, None, due).await? {
-                Reply::Answer { images, doubts: id } => (found, from, doubts) = (images, first, id),
-                Reply::SendAll => {}
-                Reply::Late => bail!(LATE),
-            }
-            left.retain(|&at| !found[at].is_final);
-        }
-        if left.is_empty() {
-            return Ok(found);
-        }
-        let mut reply = self.ask(images, &left, from..keep, doubts, due).await?;
-        if let Reply::SendAll = reply {
-            reply = self.ask(images, &left, 0..keep, None, due).await?;
-        }
-        match reply {
-            Reply::Answer { images, .. } => left
-                .into_iter()
-                .zip(images)
-                .for_each(|(at, last)| found[at] = last),
-            Reply::SendAll => bail!(OTHER_VERSION),
-            // The first net's answers stand, if there are any.
-            Reply::Late => ensure!(from > 0, LATE),
-        }
-        Ok(found)
-    }
-
-    /// Sends these anti-diagonals of the selected images.
-    async fn ask(
-        &mut self,
-        images: &[Vec<i16>],
-        selected: &[usize],
-        diagonals: Range<u16>,
-        doubts: Option<InferParameter>,
-        due: Option<Instant>,
-    ) -> anyhow::Result<Reply> {
-        let selected: Vec<&[i16]> = selected.iter().map(|&at| images[at].as_slice()).collect();
-        let mut request = ModelInferRequest {
-            model_name: self.package.name.clone(),
-            inputs: vec![InputTensor {
-                name: "image".into(),
-                datatype: "BYTES".into(),
-                shape: vec![1],
-                contents: Some(TensorContents {
-                    bytes_contents: vec![prepare::batch(&selected, &self.package, diagonals)?],
-                }),
-                ..InputTensor::default()
-            }],
-            parameters: doubts.into_iter().map(|id| ("doubts".into(), id)).collect(),
-            ..ModelInferRequest::default()
-        };
-        if self.package.variant.finds != Truth::Classes {
-            // Masks are large, and are not shown.
-            let output = |name: &str| RequestedOutput {
-                name: name.into(),
-                ..RequestedOutput::default()
-            };
-            request.outputs = ["class", "confidence", "boxes"].map(output).into();
-        }
-        let time_left = due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()));
-        // Without a budget, the time is too long to be sent.
-        if let Ok(us) = time_left.as_micros().try_into() {
-            let parameter_choice = Some(ParameterChoice::Int64Param(us));
-            request
-                .parameters
-                .insert("timeout".into(), InferParameter { parameter_choice });
-        }
-        match timeout(time_left, self.client.model_infer(request)).await {
-            Ok(Ok(answer)) => read_answer(answer.into_inner(), selected.len()).context(OTHER_VERSION),
-            Ok(Err(status)) if status.code() == Code::FailedPrecondition => Ok(Reply::SendAll),
-            Ok(Err(status)) if due.is_none() || status.code() != Code::DeadlineExceeded => {
-                Err(refused(status))
-            }
-            Ok(Err(_)) | Err(_) => Ok(Reply::Late),
-        }
-    }
-}
-
-/// Reads an answer for this number of images.
-fn read_answer(mut answer: ModelInferResponse, count: usize) -> Option<Reply> {
-    let output = |name: &str| {
-        let at = answer.outputs.iter().position(|output| output.name == name)?;
-        answer.raw_output_contents.get(at).map(Vec::as_slice)
-    };
-    let floats = |name| {
-        Some(Vec::from_iter(
-            output(name)?
-                .as_chunks()
-                .0
-                .iter()
-                .copied()
-                .map(f32::from_le_bytes),
-        ))
-    };
-    // Only a first net says whether it is sure.
-    let (mut texts, sure, boxes) = (
-        output("class")?,
-        output("sure").unwrap_or_default(),
-        floats("boxes"),
-    );
-    let mut labels = Vec::new();
-    for (at, confidence) in floats("confidence")?.into_iter().enumerate() {
-        // Each string starts with a four-byte length.
-        let (length, rest) = texts.split_first_chunk()?;
-        let (class, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-        texts = rest;
-        labels.push(Label {
-            class: String::from_utf8(class.to_vec()).ok()?,
-            confidence,
-            edges: boxes
-                .as_ref()
-                .and_then(|boxes| boxes.as_chunks().0.get(at).copied()),
-        });
-    }
-    let image = |(at, labels): (usize, &[Label])| Found {
-        best: boxes.is_none().then(|| labels[0].clone()),
-        objects: boxes.is_some().then(|| {
-            labels
-                .iter()
-                .filter(|label| label.confidence > 0.0)
-                .cloned()
-                .collect()
-        }),
-        is_final: sure.get(at) != Some(&0),
-    };
-    let images = Vec::from_iter(
-        labels
-            .chunks((labels.len() / count).max(1))
-            .enumerate()
-            .map(image),
-    );
-    let doubts = answer.parameters.remove("doubts");
-    (images.len() == count).then_some(Reply::Answer { images, doubts })
 }

@@ -274,6 +274,11 @@ pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, t
             "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
             chosen("format")
         ),
+        None if view.build.net.detector().is_some()
+            && !storage.input().codec().is_some_and(|codec| codec.is_avif()) =>
+        {
+            format!("{heading}, package the net:\n  imgcalc deploy {id} --files {storage} {flag}")
+        }
         None => format!("{heading}, convert all images:\n  {store}"),
     }
 }

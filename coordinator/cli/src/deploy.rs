@@ -1,14 +1,15 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
-mod first;
+mod early;
 mod levers;
 mod model;
 mod net;
+mod publish;
 mod shown;
 
 use super::output::Output;
 use super::worker_program;
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use imgcalc_client::limits::LimitArgs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
@@ -16,14 +17,17 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, Subset};
-use imgcalc_shared::format::Format;
-use imgcalc_shared::package::order::{Delivery, Measured, Order, OrderedNet};
-use imgcalc_shared::package::{First, InputType, Package, Precision, Variant};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::{Format, Sampling, Size};
+use imgcalc_shared::package::order::{Delivery, Order, OrderedNet};
+use imgcalc_shared::package::{InputType, Package, Precision, Variant};
+use imgcalc_shared::task::{Files, Storage};
 use imgcalc_shared::training::Net;
 use levers::{Levers, Standard};
 use net::TrainedNet;
-use shown::{File, Incremental, Shown};
+use shown::Shown;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
@@ -37,16 +41,24 @@ pub(super) struct Args {
     /// one within the limits; with --min-accuracy, the fastest one].
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy"])]
     format: Option<Format>,
+    /// Deploy a net for ordinary files instead, such as jpeg-source or jpeg444-90/2. The build must have a confirmation.
+    #[arg(long, conflicts_with_all = ["format", "time", "space", "energy", "min_accuracy", "all_images", "first_keep", "steps", "input_type"])]
+    files: Option<Files>,
     #[command(flatten)]
     limits: LimitArgs,
     /// Train on all training images of the dataset, even if the build used only some.
     #[arg(long)]
     all_images: bool,
-    /// Also deploy a net for a smaller format, which answers first. Clients send the remaining values of the larger
-    /// format only for images that the first net is unsure about.
+    /// Let nets on smaller pictures answer first, in as many steps as pay. Clients send more of an image only while the nets are unsure.
     #[arg(long)]
     incremental: bool,
-    /// The keep of that smaller format [default: the one that is expected to save the most time].
+    /// The most time that all steps together may take for one image on one thread here, for example 5ms.
+    #[arg(long, value_name = "TIME", requires = "incremental", value_parser = humantime::parse_duration)]
+    latency: Option<Duration>,
+    /// Use exactly these early steps. 2x3,4 is an ensemble of three nets on keep 2, and then one net on keep 4.
+    #[arg(long, value_name = "KEEP[xNETS],…", value_delimiter = ',', requires = "incremental", conflicts_with_all = ["first_keep", "latency"])]
+    steps: Vec<early::NamedStep>,
+    /// Try only one early step, with this keep.
     #[arg(long, value_name = "N", requires = "incremental")]
     first_keep: Option<u16>,
     /// The numbers that the net computes with. int8 is faster on a CPU, and is calibrated on training images.
@@ -85,7 +97,7 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     if let Some(setup) = &before.build.model {
         return block_in_place(|| model::deploy(&arguments, &before, setup));
     }
-    let (format, confirmation) = arguments.choose(&before)?;
+    let (storage, confirmation) = arguments.choose(&before)?;
     let build = &before.build;
     let manifest = block_in_place(|| {
         let base = Base::open_existing(&build.base)?;
@@ -99,37 +111,67 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
         Ok(manifest)
     })?;
-    let confirmed = confirmation
-        .as_ref()
-        .and_then(|found| arguments.confirmed(&before, found, format, &manifest));
+    let confirmed = confirmation.as_ref().and_then(|found| {
+        // Files that were no finalist are trained like the reference.
+        let reference = || {
+            arguments
+                .files
+                .and(arguments.confirmed(&before, found, found.reference.name, &manifest))
+        };
+        arguments
+            .confirmed(&before, found, storage, &manifest)
+            .or_else(reference)
+    });
     let confirmation = confirmation.filter(|_| confirmed.is_some());
     let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
-    arguments.check(&before, format, &manifest, &standard)?;
-    let small = arguments.first_format(&before, format)?;
+    arguments.check(&before, storage, &manifest, &standard)?;
+    let mut steps = arguments.early_steps(build, storage)?;
     if manifest.splits.test == 0 && confirmed.is_none() {
         note!(
             "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
             manifest.name
         );
     }
-    let (after, last) = match confirmed {
+    let (after, original) = match confirmed {
         Some(net) => (before.clone(), net),
-        None => arguments.train(&before, format, &manifest, target).await?,
+        None => {
+            arguments
+                .train(
+                    &before,
+                    storage.format().context("the reference has no net")?,
+                    &manifest,
+                    target,
+                )
+                .await?
+        }
     };
-    let mut nets = vec![arguments.ordered(&after, &manifest, &last, "")?];
-    if let Some(small) = small {
-        note!("trying {small} as the first format");
-        let (after, first) = arguments.train(&after, small, &manifest, target).await?;
-        nets.push(arguments.ordered(&after, &manifest, &first, "-first")?);
+    original.check_weights(&after)?;
+    let is_choice = arguments.steps.is_empty() && steps.len() > 1 || arguments.latency.is_some();
+    let is_tested = original.storage == storage;
+    if !is_tested {
+        steps.insert(0, (storage, 1));
     }
+    let mut trained = arguments.repeat(&after, &original, &steps, target).await?;
+    if is_tested {
+        trained.insert(0, original);
+    }
+    let nets = trained
+        .iter()
+        .map(|net| arguments.ordered(&after, &manifest, net))
+        .collect::<anyhow::Result<_>>()?;
     let order = Order {
+        validation: if is_choice {
+            standard.validation
+        } else {
+            Subset::first(0, 0, 0)
+        },
         base: build.base.clone(),
         nets,
         precisions: match arguments.precision {
             PrecisionArg::Float32 => vec![Precision::Float32],
             PrecisionArg::Int8 => vec![Precision::Float32, Precision::Int8],
         },
-        images: if arguments.has_levers() {
+        images: if arguments.has_levers() || !is_tested {
             standard.images
         } else {
             Subset::first(0, 0, 0)
@@ -141,10 +183,11 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let file = scratch.path().join("order.json");
     local_files::write(&file, &serde_json::to_vec(&order)?)?;
     let delivery: Delivery = block_in_place(|| worker_program::ask("package", [], &file))?;
-    let levers = Levers::judge(&order, &delivery, &standard)?;
+    let steps = levers::steps(&order, &delivery, &standard, arguments.latency)?;
+    let levers = Levers::judge(&order, &delivery, &standard, &steps, !arguments.steps.is_empty())?;
     if arguments.incremental && levers.cascade.is_none() {
         note!(
-            "writing only one package: a smaller format would save too little, or lose more than --lose allows"
+            "writing only one package: an earlier step would save too little, or not fit into --lose or --latency"
         );
     }
 
@@ -152,25 +195,16 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .out
         .clone()
         .unwrap_or_else(|| format!("{}.onnx", build.name).into());
-    let chosen = |net: usize| &delivery.packages[net][order.precisions.len() - 1];
-    let mut incremental = None;
-    if let Some(effect) = levers.cascade {
-        let first = publish(chosen(1), None, &standard, &out.with_extension("first.onnx"))?;
-        incremental = Some(Incremental { first, effect });
-    }
-    let link = incremental.as_ref().map(|Incremental { first, effect }| First {
-        model: first.package.name.clone(),
-        keep: first.package.format.keep(),
-        threshold: effect.threshold,
-    });
+    let (file, incremental) = publish::all(&order, &delivery, &levers, &standard, &out)?;
+    let last = trained.swap_remove(levers.last);
     let shown = Shown {
-        last: publish(chosen(0), link, &standard, &out)?,
+        last: file,
         measure: last.measure,
         guessing: last.guessing,
         beats_guessing: last.beats_guessing,
         train_images: last.train_images,
         train_images_available: manifest.splits.train,
-        logit_difference: delivery.packages[0][0].logit_difference,
+        logit_difference: delivery.packages[levers.last][0].logit_difference,
         incremental,
         levers,
     };
@@ -183,18 +217,23 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     if arguments.has_levers() && confirmation.is_none() {
         note!(
-            "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {format} --trainings 0`"
+            "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {storage} --trainings 0`"
         );
     }
     let quoted = |path: &Path| imgcalc_cluster::quoted(&path.to_string_lossy());
-    let first = shown
+    let early: String = shown
         .incremental
-        .map(|both| format!(" {}", quoted(&both.first.file)));
-    note!(
-        "serve it: imgcalc host {}{}",
-        quoted(&out),
-        first.unwrap_or_default()
-    );
+        .iter()
+        .flat_map(|all| all.steps.iter().rev())
+        .map(|step| format!(" {}", quoted(&step.file)))
+        .collect();
+    note!("serve it: imgcalc host {}{early}", quoted(&out));
+    if let Some(all) = shown.incremental.filter(|_| arguments.files.is_some()) {
+        note!(
+            "with ordinary files, your program takes the steps: it asks the next model while the confidence is below {}",
+            all.effect.threshold
+        );
+    }
     Ok(())
 }
 
@@ -208,11 +247,13 @@ impl Args {
     fn check(
         &self,
         view: &BuildView,
-        format: Format,
+        storage: Storage,
         manifest: &Manifest,
         standard: &Standard,
     ) -> anyhow::Result<()> {
-        if let Some(why) = view.build.unfit(&self.amendment(view, format, manifest)) {
+        if let Some(format) = storage.format()
+            && let Some(why) = view.build.unfit(&self.amendment(view, format, manifest))
+        {
             bail!("{why}");
         }
         ensure!(
@@ -223,7 +264,7 @@ impl Args {
             standard.check_provable(&manifest.name)?;
         } else {
             ensure!(
-                self.lose.is_none(),
+                self.lose.is_none() || self.files.is_some(),
                 "--lose needs --incremental or --precision int8; `imgcalc confirm --lose` limits the loss of the format alone"
             );
         }
@@ -239,20 +280,35 @@ impl Args {
         Ok(())
     }
 
-    /// `suffix` is added to the name of the build.
     fn ordered(
         &self,
         view: &BuildView,
         manifest: &Manifest,
         trained: &TrainedNet,
-        suffix: &str,
     ) -> anyhow::Result<OrderedNet> {
         trained.check_weights(view)?;
         let build = &view.build;
+        let format = trained.storage.format();
+        let shape = early::shape(build, trained.storage);
+        let size = if format.is_some() {
+            build.size
+        } else {
+            Size {
+                height: shape.height.into(),
+                width: shape.width.into(),
+            }
+        };
+        let fit = match manifest.fit {
+            Fit::Inset(inner) => Fit::Inset(Size {
+                height: (inner.height * size.height).div_ceil(build.size.height),
+                width: (inner.width * size.width).div_ceil(build.size.width),
+            }),
+            fit => fit,
+        };
         let package = Package {
-            name: format!("{}{suffix}", build.name),
-            format: trained.format,
-            size: build.size,
+            name: build.name.clone(),
+            format: format.unwrap_or(Format::new(Sampling::Full, 8, 8, 1)?),
+            size,
             channels: build.channels,
             classes: manifest.classes.clone(),
             accuracy: trained.accuracy,
@@ -261,12 +317,13 @@ impl Args {
             task: trained.task,
             first: None,
             codebook: None,
-            fit: manifest.fit,
+            fit,
             model: None,
             variant: Variant {
                 finds: trained.net.truth(),
                 precision: Precision::Float32,
                 input: match self.input_type {
+                    _ if format.is_none() => InputType::Pixels,
                     InputTypeArg::Int16 => InputType::Int16,
                     InputTypeArg::Float32 => InputType::Float32,
                 },
@@ -274,51 +331,10 @@ impl Args {
         };
         Ok(OrderedNet {
             package,
+            storage: trained.storage,
             net: trained.net.clone(),
             weights: trained.weights.clone(),
             answers: trained.answers.clone(),
         })
-    }
-}
-
-/// Completes the description of a package, and writes it and its codebook to their places.
-fn publish(
-    measured: &Measured,
-    first: Option<First>,
-    standard: &Standard,
-    out: &Path,
-) -> anyhow::Result<File> {
-    let draft = std::fs::read(&measured.file)?;
-    let mut package = Package {
-        first,
-        ..Package::open(&draft)?
-    };
-    if let Some(answers) = &measured.answers {
-        (package.accuracy, package.images) = (standard.accuracy(answers), standard.images.total());
-    }
-    let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
-    write(package, &bytes, out)
-}
-
-fn write(mut package: Package, bytes: &[u8], out: &Path) -> anyhow::Result<File> {
-    local_files::write_keeping(out, bytes)?;
-    let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
-    if let Some((beside, codebook)) = beside.as_ref().zip(package.codebook.take()) {
-        local_files::write_keeping(beside, &codebook.0)?;
-    }
-    Ok(File {
-        file: out.into(),
-        bytes: bytes.len() as u64,
-        package,
-        codebook: beside,
-    })
-}
-
-/// The file for the codebook of a package: `net.codebook` for `net.onnx`.
-fn codebook_of(package: &Path) -> PathBuf {
-    if package.extension().is_some_and(|extension| extension == "onnx") {
-        package.with_extension("codebook")
-    } else {
-        package.with_added_extension("codebook")
     }
 }

@@ -1,6 +1,7 @@
 //! `imgcalc find`: from a folder of images to a confirmed recommendation. It imports the images, writes a spec for a design or a model,
 //! and builds that. Every step continues or is cheap when it is run again.
 
+mod detector;
 mod duration;
 mod model;
 mod net;
@@ -47,7 +48,7 @@ pub(super) struct Args {
     /// Test this model as it is, without training or labels: an ONNX file, a name on the Hugging Face Hub, or a folder of timm or transformers.
     #[arg(long, conflicts_with_all = ["net", "weights", "epochs", "fit"])]
     model: Option<PathBuf>,
-    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224;
+    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224, or more for small objects;
     /// with --model, the model's].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     size: Option<Size>,
@@ -56,7 +57,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
     /// The net: a name from `imgcalc nets`; a model on the Hugging Face Hub such as timm/mobilenetv4_conv_small.e2400_r224_in1k, or
-    /// its folder; or JSON with the fields that a net has in a spec.
+    /// its folder; or JSON with the fields that a net has in a spec. For images with boxes, it is the backbone of a Faster R-CNN.
     #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = Named::parse)]
     net: Named,
     /// Maximum loss of accuracy against your images; 1% is one percentage point. For a model without labels, the share of
@@ -130,12 +131,30 @@ impl Args {
         options.sample = Some(self.limit.unwrap_or(2 * LIMIT));
         let mut found = survey(&base, &options)?;
         options.limit = self.sample(&mut found);
-        let size = self.size.unwrap_or_else(|| usual_size(found.size));
+        let usual = found
+            .boxes
+            .map_or(usual_size(found.size), |boxes| detector::size(found.size, boxes));
+        let size = self.size.unwrap_or(usual);
+        let mut net = self.net.clone();
+        if let Some(boxes) = found.boxes {
+            net = detector::around(&net, boxes)?;
+            let pixels =
+                boxes.anchors.sizes[0] * f64::from(size.height).sqrt() * f64::from(size.width).sqrt();
+            note!(
+                "the images have boxes, so the net is {}, and accuracy means mAP@50",
+                net.in_spec().name()
+            );
+            if pixels < detector::OBJECT_PIXELS / 2.0 {
+                note!(
+                    "warning: small objects get only {pixels:.0} pixels a side, and will be found poorly; raise --size, or cut the images into tiles"
+                );
+            }
+        }
         let (workers, threads) = self.workers()?;
         let mut recipe = Recipe {
             name,
             base: base.url().into(),
-            net: self.net.in_spec(),
+            net: net.in_spec(),
             weights: None,
             script_rate: None,
             epochs: self.epochs,
@@ -146,7 +165,7 @@ impl Args {
         };
         // What is wrong with the options is said before anything is downloaded.
         recipe.file(&expected(&found, size, 3))?;
-        let channels = self.net.add(&base, self.weights.as_deref(), size, &mut recipe)?;
+        let channels = net.add(&base, self.weights.as_deref(), size, &mut recipe)?;
         let channels = channels.unwrap_or(if found.grey { 1 } else { 3 });
         let seconds = duration::seconds(&recipe, &expected(&found, size, channels))?;
         let Size { height, width } = size;
@@ -155,7 +174,7 @@ impl Args {
             units::time_left(seconds)
         );
         if seconds > PATIENCE {
-            note!("{}", self.net.how_to_save_time());
+            note!("{}", net.how_to_save_time());
         }
         if !avif::is_available() {
             note!("AVIF will not be compared, because libavif is missing; `pip install pillow` brings it");
@@ -170,11 +189,7 @@ impl Args {
         let imported = import::with_progress(&base, &options)?.imported;
         note!("{}", import::text(&imported, base.url()));
         let manifest = &imported.manifest;
-        ensure!(
-            manifest.truth() == Truth::Classes,
-            "the images have boxes, but `imgcalc find` is for classes; they are imported, so write a spec for a detector and \
-             run `imgcalc build`"
-        );
+
         let facts = DatasetFacts {
             labels: dataset::load_labels(&base, manifest)?,
             has_avif: avif::is_available(),
@@ -283,7 +298,12 @@ fn expected(found: &Survey, size: Size, channels: u16) -> DatasetFacts {
         has_jpeg_files: false,
         source: Default::default(),
         has_avif: avif::is_available(),
-        truth: Truth::Classes,
+        // Whether there are masks too is checked after the import.
+        truth: if found.boxes.is_some() {
+            Truth::Masks
+        } else {
+            Truth::Classes
+        },
         labels: Vec::new(),
     }
 }

@@ -77,6 +77,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
                 Amendment::Budget(_)
                 | Amendment::Slots { .. }
                 | Amendment::Deploy { .. }
+                | Amendment::Repeat { .. }
                 | Amendment::Columns { .. }
                 | Amendment::Convert { .. }
                 | Amendment::Confirm(_) => None,

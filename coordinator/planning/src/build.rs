@@ -150,6 +150,7 @@ impl Build {
             .as_ref()
             .is_some_and(|request| request.terms.is_some())
             || self.design.as_ref().is_some_and(|design| design.is_revised)
+            || self.net.has_anchors()
             || self
                 .baselines
                 .iter()
@@ -280,6 +281,7 @@ impl Build {
             Amendment::Refine { .. }
             | Amendment::Slots { .. }
             | Amendment::Deploy { .. }
+            | Amendment::Repeat { .. }
             | Amendment::Columns { .. }
             | Amendment::Convert { .. }
             | Amendment::Confirm(_) => budget,

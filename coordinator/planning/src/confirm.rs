@@ -17,6 +17,7 @@
 //! - [`levers`]: the same check for quantisation and incremental inference.
 
 mod binomial;
+pub mod cascade;
 pub mod curve;
 pub mod field;
 mod groups;

@@ -240,6 +240,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let confirm = confirm::plan(&mut draft, profiled && refused.is_none());
     if refused.is_none() {
         columns::plan(&mut draft);
+        complete &= deploy::repeat(&mut draft);
     }
     let (mut tasks, findings) = draft.finish();
     // Only now, so that lost weights change neither the choice of tasks nor the findings.

@@ -2,6 +2,8 @@
 const MEMORY_BYTES_MAX = 64 << 20;
 
 let compiled, idle;
+/** For each encoded file, the size that its image had. The host needs it to place boxes. */
+const sourceSizes = new WeakMap();
 
 export async function encode(image, { format, size, channels = 3, fit = "stretch" }) {
     const { height, width } = typeof size === "number" ? { height: size, width: size } : (size ?? {});
@@ -51,7 +53,8 @@ async function run(image, settings, call) {
     if (!isEncoded) {
         throw new Error(`the image cannot be encoded: ${new TextDecoder().decode(result)}`);
     }
-    return result;
+    sourceSizes.set(result, `${codec.source_size() >>> 16}x${codec.source_size() & 0xffff}`);
+  return result;
 }
 
 function load() {
@@ -99,17 +102,17 @@ export class Host {
 
     async #classify(image) {
         this.#packages ??= this.#load();
-        const [last, first] = await this.#packages;
-        if (first) {
-            const answer = await this.#infer(first, image);
-            if (answer.confidence >= last.first.threshold) {
-                return answer;
-            }
-        }
-        return this.#infer(last, image);
+        const steps = await this.#packages;
+    for (let at = 1; at < steps.length; at++) {
+      const answer = await this.#infer(steps[at - 1], image);
+      if (answer.confidence >= steps[at].first.threshold) {
+        return answer;
+      }
+    }
+    return this.#infer(steps.at(-1), image);
     }
 
-    /** The package that gives the final answer, and the one that answers first, if there is one. */
+    /** The packages in the order in which they answer. A host may serve only the later ones. */
     async #load() {
         let model = this.#model;
         if (!model) {
@@ -121,14 +124,26 @@ export class Host {
             model = models[0].name;
         }
         const load = async (name) => (await this.#ask(path(name))).package;
-        const last = await load(model);
-        return last.first ? [last, await load(last.first.model)] : [last];
+        const steps = [await load(model)];
+    while (steps[0].first?.keep < (steps[1]?.first.keep ?? Infinity)) {
+      const earlier = await load(steps[0].first.model).catch(() => undefined);
+      if (!earlier) {
+        break;
+      }
+      steps.unshift(earlier);
+    }
+    return steps;
     }
 
     async #infer(net, image) {
+    const route = `${path(net.name)}/classify`;
+    if (net.variant?.input === "pixels" && image instanceof Blob) {
+      return this.#ask(route, { method: "POST", body: image });
+    }
         const codebook = net.codebook && Uint8Array.from(net.codebook.match(/../g), (digits) => parseInt(digits, 16));
         const body = await (codebook ? encodeSmall(image, codebook) : encode(image, net));
-        return this.#ask(`${path(net.name)}/classify`, { method: "POST", body });
+        const detects = ["boxes", "masks"].includes(net.variant?.finds);
+    return this.#ask(detects ? `${route}?size=${sourceSizes.get(body)}` : route, { method: "POST", body });
     }
 
     async #ask(path, request) {

@@ -107,14 +107,29 @@ impl Batch<'_> {
 
     /// All values of each image. `known` holds the values of the anti-diagonals below `from`, one image after the other.
     pub fn complete(&self, known: &[i16]) -> Result<Vec<Vec<i16>>, EncodedError> {
-        let (images, before) = (usize::from(self.images), self.layout.values(self.from));
-        let (expected, found) = (images * before, known.len());
-        if expected != found {
-            return Err(CodecError::Count { expected, found }.into());
+        self.complete_some(known, &(0..self.images.into()).collect::<Vec<usize>>())
+    }
+
+    /// Like [`Batch::complete`], for the images at these places. `known` has only theirs.
+    pub fn complete_some(&self, known: &[i16], images: &[usize]) -> Result<Vec<Vec<i16>>, EncodedError> {
+        let before = self.layout.values(self.from);
+        let expected = images.len() * before;
+        if expected != known.len() {
+            return Err(CodecError::Count {
+                expected,
+                found: known.len(),
+            }
+            .into());
         }
         let sent = self.values()?;
-        let after = sent.len() / images;
-        let image = |at: usize| [&known[at * before..][..before], &sent[at * after..][..after]].concat();
-        Ok((0..images).map(image).collect())
+        let each: Vec<&[i16]> = sent.chunks(sent.len() / usize::from(self.images)).collect();
+        let image = |(nth, &at): (usize, &usize)| {
+            let rest = each.get(at).ok_or(CodecError::Count {
+                expected: at + 1,
+                found: each.len(),
+            })?;
+            Ok([&known[nth * before..][..before], rest].concat())
+        };
+        images.iter().enumerate().map(image).collect()
     }
 }

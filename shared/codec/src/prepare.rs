@@ -4,6 +4,7 @@
 use crate::codebook::{self, Codebook};
 use crate::encoded::{self, EncodedError, Head};
 use crate::{Layout, Transform, batch, image_file};
+use imgcalc_shared::format::Size;
 use imgcalc_shared::package::Package;
 use std::cell::RefCell;
 use std::ops::Range;
@@ -11,9 +12,16 @@ use std::ops::Range;
 /// The stored integers of an image, in storage order. Accepts every image file that can be imported, and `.ic` files in the
 /// package's format or written with its codebook. The error explains why a file cannot be used.
 pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
+    values_and_size(file, package).map(|(values, _)| values)
+}
+
+/// Like [`values`], with the size that the image had. An `.ic` file has the package's.
+pub fn values_and_size(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), String> {
     let (format, size, channels) = (package.format, package.size, package.channels);
     if codebook::is_small(file) {
-        return read_small(file, package).map_err(|error| error.to_string());
+        return read_small(file, package)
+            .map(|values| (values, size))
+            .map_err(|error| error.to_string());
     }
     if encoded::is_encoded(file) {
         let file = Head::open(file).map_err(|error| error.to_string())?;
@@ -24,12 +32,17 @@ pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
                 file.size.height, file.size.width, file.format, size.height, size.width
             ));
         }
-        return file.values().map_err(|error| error.to_string());
+        return file
+            .values()
+            .map(|values| (values, size))
+            .map_err(|error| error.to_string());
     }
-    let picture = image_file::decode_fitted(file, Some(size), package.fit, Some(channels))?.picture;
+    let decoded = image_file::decode_fitted(file, Some(size), package.fit, Some(channels))?;
     let transform = Transform::new(format.family(), size, channels);
-    let values = transform.and_then(|mut transform| transform.values(&picture, format));
-    values.map_err(|error| error.to_string())
+    let values = transform.and_then(|mut transform| transform.values(&decoded.picture, format));
+    values
+        .map(|values| (values, decoded.source_size))
+        .map_err(|error| error.to_string())
 }
 
 /// Opening a codebook takes longer than reading a file, so each thread keeps its latest one.

@@ -81,6 +81,7 @@ impl Heads {
 /// The layers from the image to the feature map, and the number of its channels.
 pub(super) fn features(detector: &Detector, channels: u16) -> Result<(Vec<Layer>, u32), NetError> {
     within("proposals", detector.proposals, Detector::PROPOSALS)?;
+    detector.anchors.unwrap_or_default().check()?;
     let mut layers = match detector.backbone {
         Backbone::SmallResnet { .. } => super::layers(&detector.backbone.net(), channels, 1)?,
         Backbone::Resnet18 {} => resnet::first_stages(false, RESNET_STAGES, channels.into()),

@@ -39,32 +39,37 @@ pub(super) fn graph(
     let (mut writer, sides) = (Writer::new("input", &|_| None), sides(package));
     let pictures = writer.input("planes", sides, input);
     writer.graph.add_as("pictures", "Identity", &[&pictures], &[]);
-    let kind = match package.variant.input {
-        InputType::Int16 => INT16,
-        InputType::Float32 => FLOAT,
-    };
-    let before = writer
-        .graph
-        .finish(vec![ValueInfo::of_images("planes", kind, &sides)], Vec::new());
+
+    let before = writer.graph.finish(vec![planes(package)], Vec::new());
     let body = Contents::decode(&Model::graph_of(body)?[..]).map_err(|error| error.to_string())?;
     let classes = package.classes.len() as i64;
     let after = match heads {
         Some(heads) => heads.graph(classes)?,
-        None => {
-            let mut graph = Builder::new("output");
-            graph.add_as(
-                "probabilities",
-                "Softmax",
-                &["logits"],
-                &[Attribute::int("axis", 1)],
-            );
-            let outputs =
-                ["logits", "probabilities"].map(|name| ValueInfo::of_images(name, FLOAT, &[classes]));
-            graph.finish(Vec::new(), outputs.into())
-        }
+        None => classified(classes),
     };
     // Encoded messages that follow each other are read as one, with their lists joined.
     Ok([before, body.encode_to_vec(), after].concat())
+}
+
+pub(super) fn planes(package: &Package) -> ValueInfo {
+    let kind = match package.variant.input {
+        InputType::Int16 | InputType::Pixels => INT16,
+        InputType::Float32 => FLOAT,
+    };
+    ValueInfo::of_images("planes", kind, &sides(package))
+}
+
+/// The encoded graph from `logits` to a classifier's outputs.
+pub(super) fn classified(classes: i64) -> Vec<u8> {
+    let mut graph = Builder::new("output");
+    graph.add_as(
+        "probabilities",
+        "Softmax",
+        &["logits"],
+        &[Attribute::int("axis", 1)],
+    );
+    let outputs = ["logits", "probabilities"].map(|name| ValueInfo::of_images(name, FLOAT, &[classes]));
+    graph.finish(Vec::new(), outputs.into())
 }
 
 /// The result of an operation.

@@ -2,7 +2,7 @@
 
 use super::{Package, Precision};
 use crate::dataset::{ObjectRef, Subset};
-use crate::task::{Answers, Files};
+use crate::task::{Answers, Files, Storage};
 use crate::training::Net;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -12,12 +12,14 @@ use std::path::PathBuf;
 pub struct Order {
     /// Where the dataset and the weights are.
     pub base: String,
-    /// The last net, and perhaps one that answers first.
+    /// The net that was asked for, and then the candidates for earlier steps, the smallest pictures first.
     pub nets: Vec<OrderedNet>,
     /// Every net is packaged in each of these.
     pub precisions: Vec<Precision>,
     /// The images for which answers are wanted.
     pub images: Subset,
+    /// The images on which steps are chosen; empty if there is no choice.
+    pub validation: Subset,
     /// The files on which the last net is timed for comparison.
     pub reference: Files,
 }
@@ -29,8 +31,10 @@ pub struct OrderedNet {
     pub package: Package,
     /// Its architecture.
     pub net: Net,
-    /// The result of its training.
-    pub weights: ObjectRef,
+    /// What it was trained on.
+    pub storage: Storage,
+    /// The result of its training, or one for each net of an ensemble.
+    pub weights: Vec<ObjectRef>,
     /// Its answers in floats, if they are already known.
     pub answers: Option<Answers>,
 }
@@ -53,6 +57,8 @@ pub struct Measured {
     pub answers: Option<Answers>,
     /// A classifier's highest probability for each image, in the order of the answers. Empty if those were known.
     pub confidences: Vec<f32>,
+    /// The same two for the order's validation images, in its last precision only.
+    pub validated: Option<(Answers, Vec<f32>)>,
     /// The largest difference between a classifier's logits in floats and the engine's, on a few images.
     pub logit_difference: Option<f32>,
     /// In batches.
@@ -66,4 +72,6 @@ pub struct Cost {
     pub bytes: f64,
     /// Decoding and the net, in each round. All packages take turns within a round. Empty without ONNX Runtime.
     pub times_us: Vec<f64>,
+    /// The same for an image that comes alone.
+    pub alone_us: Vec<f64>,
 }

@@ -2,6 +2,7 @@
 
 use super::{Augment, Net};
 use crate::dataset::Truth;
+use crate::detection::Anchors;
 use crate::field::{FieldError, ensure};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
@@ -15,6 +16,9 @@ pub struct Detector {
     /// Number of boxes that are examined in every image. It is fixed, so the time does not depend on the image.
     #[serde(default = "default_proposals")]
     pub proposals: u16,
+    /// The boxes that proposals start from; `None` for the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchors: Option<Anchors>,
 }
 
 /// A classifier whose first layers a detector uses.
@@ -73,6 +77,11 @@ impl Net {
             Net::FasterRcnn(detector) | Net::MaskRcnn(detector) => Some(detector),
             _ => None,
         }
+    }
+
+    /// Whether it is a detector with anchors of its own, which release e82cca72 cannot read.
+    pub fn has_anchors(&self) -> bool {
+        self.detector().is_some_and(|detector| detector.anchors.is_some())
     }
 
     /// What the net predicts.

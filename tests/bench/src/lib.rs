@@ -14,6 +14,7 @@ mod clock;
 mod figures;
 mod machine;
 mod peer;
+mod results;
 mod run;
 mod table;
 
@@ -22,6 +23,7 @@ pub use anyhow;
 pub use clock::{timed, timed_again, wall};
 pub use figures::{Figures, median, quantile};
 pub use peer::{Cut, Peer, number_in};
+pub use results::{Results, Run};
 pub use run::{Bench, Section, run};
 pub use table::{Table, mebibytes, ratio, short};
 
@@ -31,7 +33,7 @@ use std::str::FromStr;
 
 /// Environment variables that change what benchmarks do. A results file lists those that were set.
 const SETTINGS: [&str; 9] = [
-    "QUICK", "PHOTOS", "COCO", "NETS", "THREADS", "ROUNDS", "KILLS", "SEEDS", "RECORD",
+    "QUICK", "PHOTOS", "BOXES", "NETS", "THREADS", "ROUNDS", "KILLS", "SEEDS", "RECORD",
 ];
 
 /// The root of the repository.

@@ -53,7 +53,14 @@ pub fn commit() -> String {
     let commit = printed("git", &["rev-parse", "--short", "HEAD"]);
     let changes = printed(
         "git",
-        &["status", "--porcelain", "--untracked-files=no", "--", ":!*.md"],
+        &[
+            "status",
+            "--porcelain",
+            "--untracked-files=no",
+            "--",
+            ":!*.md",
+            ":!docs/benchmarks",
+        ],
     );
     match changes.is_empty() {
         true => format!("commit {commit}"),

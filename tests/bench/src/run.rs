@@ -1,12 +1,11 @@
 //! One run of a benchmark: the chosen sections, and the file that collects their tables.
 //!
-//! The file is `docs/benchmarks/NAME.md`. Its conclusion and its headings are written by hand. A run replaces what is
-//! below the headings of its sections. If there is no such file, or the run is quick, or the machine is busy, the tables go
-//! to `target/bench/NAME.md` instead. The latest run of each section is also kept in `target/bench/NAME.json`.
+//! The results go to `docs/benchmarks/results/NAME.json`, and from there to the pages. If the run is quick, the machine is busy or
+//! the tree has changes, they go only to `target/bench/NAME.json`.
 
-use crate::{SETTINGS, Table, machine, root, setting};
+use crate::{Results, Run, SETTINGS, Table, machine, root, setting};
 use anyhow::Context;
-use serde_json::{Map, Value, json};
+
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -24,6 +23,7 @@ pub struct Bench {
     pub folder: PathBuf,
     name: String,
     results: PathBuf,
+    is_published: bool,
     /// Date, commit and machine.
     made: String,
     notes: String,
@@ -84,12 +84,14 @@ impl Bench {
         let folder = folder.canonicalize()?;
         let quick = setting("QUICK").is_some_and(|value| value == "1");
         let busy = machine::busy();
-        let page = root().canonicalize()?.join(format!("docs/benchmarks/{name}.md"));
-        let is_published = !quick && busy <= BUSY_MAX && page.exists();
+        let commit = machine::commit();
+        let is_published = !quick && busy <= BUSY_MAX && !commit.ends_with("changes");
         let results = if is_published {
-            page
+            root()
+                .canonicalize()?
+                .join(format!("docs/benchmarks/results/{name}.json"))
         } else {
-            folder.with_extension("md")
+            folder.with_extension("json")
         };
         if busy > BUSY_MAX {
             eprintln!(
@@ -97,18 +99,13 @@ impl Bench {
                 100.0 * busy
             );
         }
-        let made = format!(
-            "{}, {}; {}, {:.0} % busy with other work",
-            machine::date(),
-            machine::commit(),
-            machine::described(),
-            100.0 * busy
-        );
+        let made = format!("{}, {commit}; {}", machine::date(), machine::described());
         Ok(Bench {
             quick,
             folder,
             name,
             results,
+            is_published,
             made,
             notes: String::new(),
             began: Instant::now(),
@@ -136,7 +133,7 @@ impl Bench {
         let set = SETTINGS.iter().filter_map(|name| Some((name, setting(name)?)));
         for (name, mut value) in set {
             // The results are published, and the rest of a path means nothing on another machine.
-            if matches!(*name, "PHOTOS" | "COCO") {
+            if matches!(*name, "PHOTOS" | "BOXES") {
                 let folders = value
                     .split(' ')
                     .filter_map(|path| Path::new(path).file_name()?.to_str());
@@ -147,72 +144,29 @@ impl Bench {
         if is_one_of_many {
             command += &format!(" SECTIONS={section}");
         }
-        let mut chapter = format!("\n`{command}`: {}.{}\n", self.made, self.notes);
-        for table in tables {
-            chapter += &format!("\n{table}");
+        let run = Run {
+            command,
+            made: self.made.clone(),
+            notes: self.notes.trim().into(),
+            tables: tables.into(),
+        };
+        println!("\n## {section}\n{run}");
+        let mut results = Results::read(&self.results)?;
+        results.0.insert(section.into(), run);
+        std::fs::write(&self.results, serde_json::to_string_pretty(&results)? + "\n")?;
+        if self.is_published {
+            let page = root().join(format!("docs/benchmarks/{}.md", self.name));
+            let old = std::fs::read_to_string(&page).unwrap_or_else(|_| format!("# {}\n", self.name));
+            std::fs::write(&page, results.on_page(old))
+                .with_context(|| format!("cannot write {}", page.display()))?;
         }
-        println!("\n## {section}\n{chapter}");
-        let value = json!({
-            "command": command,
-            "machine": self.made,
-            "notes": self.notes.trim(),
-            "tables": Vec::from_iter(tables.iter().map(Table::value)),
-        });
-        write_section(&self.folder.with_extension("json"), section, value)?;
-        let old = std::fs::read_to_string(&self.results).unwrap_or_else(|_| format!("# {}\n", self.name));
-        std::fs::write(
-            &self.results,
-            with_chapter(&old, is_one_of_many.then_some(section), &chapter),
-        )
-        .with_context(|| format!("cannot write {}", self.results.display()))
+        Ok(())
     }
-}
-
-/// Writes one section to a JSON file that maps the names of sections to their results, and keeps the others.
-fn write_section(path: &Path, name: &str, section: Value) -> anyhow::Result<()> {
-    let old = std::fs::read(path).unwrap_or_default();
-    let mut sections: Map<String, Value> = serde_json::from_slice(&old).unwrap_or_default();
-    sections.insert(name.into(), section);
-    std::fs::write(path, format!("{:#}\n", Value::Object(sections)))
-        .with_context(|| format!("cannot write {}", path.display()))
-}
-
-/// Replaces the text of the chapter whose command names this section, or appends a chapter. A benchmark with a single
-/// section has a single chapter.
-fn with_chapter(file: &str, section: Option<&str>, text: &str) -> String {
-    const HEAD: &str = "\n## ";
-    let mut chapters: Vec<String> = file.split(HEAD).map(String::from).collect();
-    let is_it = |old: &&mut String| section.is_none_or(|name| old.contains(&format!("SECTIONS={name}`:")));
-    match chapters.iter_mut().skip(1).find(is_it) {
-        Some(old) => *old = format!("{}\n{text}", old.lines().next().unwrap_or_default()),
-        None => chapters.push(format!("{}\n{text}", section.unwrap_or("Results"))),
-    }
-    chapters.join(HEAD)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_chapter_replaces_only_the_text_of_its_section() {
-        let text = |section: &str, figure: u8| format!("\n`make SECTIONS={section}`: {figure}\n");
-        let page = |read: u8| {
-            format!(
-                "# Speed\n\n## Reading\n{}\n## write\n{}",
-                text("read", read),
-                text("write", 2)
-            )
-        };
-        let file = format!("# Speed\n\n## Reading\n{}", text("read", 1));
-        let file = with_chapter(&file, Some("write"), &text("write", 2));
-        assert_eq!(file, page(1));
-        assert_eq!(with_chapter(&file, Some("read"), &text("read", 3)), page(3));
-        assert_eq!(
-            with_chapter("# A\n\n## B\n\none\n", None, "\ntwo\n"),
-            "# A\n\n## B\n\ntwo\n"
-        );
-    }
 
     #[test]
     fn without_a_name_all_sections_are_run_and_an_unknown_name_is_refused() {

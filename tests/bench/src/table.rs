@@ -1,10 +1,10 @@
 //! Tables in Markdown.
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A header and rows. The first column labels each row.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Table {
     title: String,
     head: Vec<String>,
@@ -36,18 +36,6 @@ impl Table {
     /// Appends a row of figures, formatted by [`short`].
     pub fn figures(&mut self, what: impl Into<String>, figures: &[f64]) {
         self.row(what, figures.iter().copied().map(short));
-    }
-
-    /// The table as JSON. A cell becomes a number if it is one, and null if it is a dash.
-    pub(crate) fn value(&self) -> Value {
-        let cell = |text: &String| match text.parse::<f64>() {
-            Ok(number) if number.is_finite() => json!(number),
-            _ if text == "–" => Value::Null,
-            _ => json!(text),
-        };
-        let row =
-            |row: &Vec<String>| json!({ "name": row[0], "cells": Vec::from_iter(row[1..].iter().map(cell)) });
-        json!({ "title": self.title, "head": self.head, "rows": Vec::from_iter(self.rows.iter().map(row)) })
     }
 }
 
@@ -96,9 +84,5 @@ mod tests {
         table.row("two", ["1"]);
         let text = "Speeds\n\n| | ours | theirs |\n|---|---:|---:|\n| one | 1234 | 10.0 |\n| two | 1 | – |\n";
         assert_eq!(table.to_string(), text);
-        assert_eq!(
-            table.value()["rows"][1],
-            json!({ "name": "two", "cells": [1.0, null] })
-        );
     }
 }

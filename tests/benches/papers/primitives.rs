@@ -2,7 +2,7 @@
 
 use crate::training;
 use anyhow::Context;
-use imgcalc_bench::{Bench, Table, setting, short};
+use imgcalc_bench::{Bench, Table, short};
 use imgcalc_planning::sensitivity::{Estimate, SensitivityFacts};
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
@@ -13,14 +13,7 @@ struct Answer {
 }
 
 pub fn run(bench: &Bench, builds: &mut Builds) -> anyhow::Result<Vec<Table>> {
-    let space = match setting("PHOTOS") {
-        // Photographs are larger and have channels to compare, so they get fewer levels of everything else.
-        Some(_) => {
-            "blocks = [8, 16]\nkeeps = { list = [2, 4, 8] }\nquants = [2, 20, 100]\n\
-             channel_keeps = [[100, 100, 100], [100, 0, 0], [0, 100, 0], [0, 0, 100]]"
-        }
-        None => "blocks = [8, 16, 32]\nkeeps = { list = [2, 4, 8, 16, 32] }\nquants = [2, 20, 50, 100]",
-    };
+    let space = "blocks = [8, 16, 32]\nkeeps = { list = [2, 4, 8, 16, 32] }\nquants = [2, 20, 50, 100]";
     let text = format!(
         "method = \"sensitivity\"\n[space]\npreset = \"sigmod24\"\n{space}\n[sensitivity]\ntrainings = {}\n{}\n\
          [baselines]\nfiles = [\"jpeg-75\"]\n",

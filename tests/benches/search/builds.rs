@@ -1,5 +1,6 @@
 //! Builds over a small space of formats, and their results.
 
+use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_shared::format::Format;
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
@@ -25,6 +26,7 @@ pub struct Found {
     pub candidates: Vec<Candidate>,
     /// In epochs on full-size images, as `imgcalc plan` counts them.
     pub planned_cost: f64,
+    pub embedding: Option<EmbeddingFacts>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -48,6 +50,7 @@ pub struct Candidate {
 #[derive(Deserialize)]
 struct Status {
     chain: Vec<Training>,
+    embedding: Option<EmbeddingFacts>,
 }
 
 #[derive(Deserialize)]
@@ -60,6 +63,7 @@ fn found(builds: &Builds, name: &str, spec: &str) -> anyhow::Result<Found> {
     let (build, status) = builds.status::<Status>(name, spec)?;
     Ok(Found {
         trained: status.chain,
+        embedding: status.embedding,
         candidates: builds.json(&["explore", &build, "--all", "--json"])?,
         planned_cost: builds
             .json::<Priced>(&["plan", &builds.spec(name).display().to_string(), "--json"])?

@@ -1,4 +1,4 @@
-//! Compares the formats that the design and the chain find with those that brute force finds.
+//! Compares the formats that the design, the chain and the embedding find with those that brute force finds.
 //!
 //! All 36 formats of a small space are trained from scratch; their mean accuracy over the seeds, on test
 //! images, is the ground truth. For each of 12 time budgets, a search chooses a format. Its regret is how far its
@@ -20,12 +20,10 @@ const SIZE: Size = Size {
 };
 const BRUTE: &str = "epochs = 8\ntest_images = 3000\nstrategy = \"scratch\"\n[buckets]\ncount = 1\nsampled = 1\nformats_per_bucket = 1000";
 const CHAIN: &str = "epochs = 8\ntest_images = 3000\nepochs_transfer = 4\n[buckets]\ncount = 12\nsampled = 4\nformats_per_bucket = 2";
-/// Name, epochs of the shared net, and images for calibration.
-const DESIGNS: [(&str, u32, u32); 3] = [
-    ("design", 40, 256),
-    ("design, half the cost", 17, 256),
-    ("design, without calibration", 40, 0),
-];
+const DESIGN: &str =
+    "epochs = 40\n[design]\nblock = 8\nsizes = [100]\nfactors = []\nrivals = false\ncalibration = 256";
+/// It trains no net with labels.
+const EMBEDDING: &str = "epochs = 8\n[buckets]\ncount = 12\n[embedding]\nsteps = 300\nverify = false";
 
 /// The results of brute force.
 struct Truth {
@@ -63,6 +61,15 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     let mut table = Table::new(title, head);
     let mut row = |name: &str, runs: &[Found], cost: fn(&Found) -> f64| {
         let estimate = |found: &Found, format: Format| {
+            if let Some(embedding) = &found.embedding {
+                return Some(
+                    embedding
+                        .steps
+                        .iter()
+                        .find(|step| step.format == format)?
+                        .agreement,
+                );
+            }
             found.candidates.iter().find(|one| one.format == format)?.accuracy
         };
         let values = runs.iter().map(|found| {
@@ -75,14 +82,16 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
         let cost = runs.iter().map(cost).sum::<f64>() / runs.len() as f64;
         table.row(name, truth.cells(values.collect(), cost));
     };
-    for (name, epochs, calibration) in DESIGNS {
-        let rest = format!(
-            "epochs = {epochs}\n[design]\nblock = 8\nsizes = [100]\nfactors = []\nrivals = false\ncalibration = {calibration}"
-        );
-        row(name, &each("design", "method = \"design\"", &rest)?, |found| {
-            found.planned_cost
-        });
-    }
+    row(
+        "design",
+        &each("design", "method = \"design\"", DESIGN)?,
+        |found| found.planned_cost,
+    );
+    row(
+        "embedding, without labels",
+        &each("embedding", "method = \"embedding\"", EMBEDDING)?,
+        |found| found.planned_cost,
+    );
     row("chain", &each("chain", "", CHAIN)?, trained_cost);
     row(
         "brute force with one seed, by validation accuracy",

@@ -3,15 +3,12 @@
 //! All servers run the same untrained net with ONNX Runtime in one thread. The processes of a server share one processor, and the
 //! clients have another one. Each round measures every server, and ratios are medians over the rounds, so other work on
 //! the machine affects all servers alike.
-//!
-//! The section `levers` trains on the dataset in `PHOTOS=folder`, which takes about half an hour on two cores.
 
-mod levers;
 mod load;
 mod net;
 mod open_loop;
 mod rates;
-mod sent;
+
 mod server;
 
 use anyhow::{Context, ensure};
@@ -27,14 +24,12 @@ use std::process::Command;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-const SECTIONS: [Section<Shared>; 5] = [
+const SECTIONS: [Section<Shared>; 3] = [
     ("latency", |bench, shared| {
         shared.pinned(|| latency(bench, shared))
     }),
     ("rate", rate),
     ("files", files),
-    ("sent", sent::sent),
-    ("levers", levers::levers),
 ];
 
 /// Side length of the images in pixels: Fashion-MNIST is scaled as in the demo.

@@ -20,7 +20,7 @@ use imgcalc_shared::detection::rules::{
     SCORE_MIN,
 };
 use imgcalc_shared::detection::{
-    DETECTIONS_MAX, Detected, Detection, EXAMPLE_DETECTIONS_MAX, EXAMPLES, Edges, MASK_SIDE, Mask,
+    Anchors, DETECTIONS_MAX, Detected, Detection, EXAMPLE_DETECTIONS_MAX, EXAMPLES, Edges, MASK_SIDE, Mask,
     mean_precision,
 };
 use imgcalc_shared::net::Heads;
@@ -38,6 +38,7 @@ pub(crate) struct Detector {
     masks: Option<Graph>,
     /// Boxes per image that the box head reads.
     proposals: usize,
+    anchors: Anchors,
 }
 
 /// The result of the first stage for a batch.
@@ -62,6 +63,7 @@ impl Detector {
             boxes: Graph::new(&heads.boxes, views),
             masks: (!heads.masks.is_empty()).then(|| Graph::new(&heads.masks, views)),
             proposals: settings.proposals.into(),
+            anchors: settings.anchors.unwrap_or_default(),
         }))
     }
 
@@ -119,10 +121,19 @@ impl Detector {
         Ok(counts.iter().enumerate().map(of_image).collect())
     }
 
+    /// The box head's logits for the proposals of all images.
+    pub(crate) fn logits(&self, features: &Tensor) -> Result<Tensor, EngineError> {
+        let mut proposals = self.propose(features, self.proposals)?.boxes;
+        proposals
+            .iter_mut()
+            .for_each(|boxes| boxes.resize(self.proposals, Edges::WHOLE));
+        Ok(self.classify(features, &proposals.concat())?.1)
+    }
+
     /// Proposes at most `wanted` boxes for each image.
     fn propose(&self, features: &Tensor, wanted: usize) -> Result<Proposed, EngineError> {
         let (_, _, rows, columns) = features.size4()?;
-        let anchors = boxes::anchors(rows as usize, columns as usize);
+        let anchors = boxes::anchors(&self.anchors, rows as usize, columns as usize);
         let outputs = self.proposer.forward(features, Pass::Evaluate)?;
         let outputs = outputs.f_permute([0, 2, 3, 1])?.f_reshape([-1, 5])?;
         let of_image = |outputs: &[f32]| {

@@ -59,7 +59,11 @@ impl Predictor {
             layers,
             values: &|name| values.get(name).cloned(),
             features: [channels, rows, columns],
-            anchors: detector::anchors(rows as usize, columns as usize),
+            anchors: detector::anchors(
+                &settings.anchors.unwrap_or_default(),
+                rows as usize,
+                columns as usize,
+            ),
             proposals: settings.proposals.into(),
         };
         package

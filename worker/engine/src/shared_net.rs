@@ -7,7 +7,8 @@ pub use table::TableLearner;
 use crate::data::{Blocks, Input, Planes, Standardisation};
 use crate::evaluate::{ALL, for_each_batch};
 use crate::net::{Definition, Network, Pass};
-use crate::{EngineError, device, weights};
+use crate::{EngineError, detector, device, weights};
+use imgcalc_shared::detection::Detection;
 use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{InputShape, Representation};
 use tch::{Device, Kind, Tensor};
@@ -89,6 +90,11 @@ impl SharedNet {
         // Other buffers have no momentum.
         let found = means.f_where_self(&momentum.f_gt(1e-4)?, &before)?;
         Ok(self.network.statistics.f_copy_(&found)?)
+    }
+
+    /// The objects that a detector finds in each image.
+    pub fn detect(&self, planes: &Planes) -> Result<Vec<Vec<Detection>>, EngineError> {
+        detector::detect(&self.network, &self.input(planes.blocks())?, planes)
     }
 
     /// For each image, whether the net finds its class, and the probability that it gives that class.

@@ -3,7 +3,7 @@
 mod objects;
 mod outputs;
 
-pub use outputs::Array;
+pub use outputs::{Array, softmax};
 
 use crate::net::Prediction;
 use anyhow::{Context, bail, ensure};

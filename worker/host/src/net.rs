@@ -1,10 +1,13 @@
 //! The net of one package in ONNX Runtime: from the planes of a batch to predictions.
 
 use crate::model::ModelSession;
+use crate::runtime::Device;
 use anyhow::{Context, bail, ensure};
 use imgcalc_codec::{Layout, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package};
 use ort::session::{Session, SessionOutputs};
@@ -12,11 +15,15 @@ use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
 
 /// Larger batches gain nothing on a CPU.
 pub const BATCH_MAX: usize = 32;
+/// On a CPU, a batch runs in parts of about this many values, whose activations stay in the cache.
+const CACHED_VALUES: usize = 1 << 17;
 
 #[derive(Debug)]
 pub struct Net {
     body: Body,
     pub package: Package,
+    /// The most images that a graph gets at once.
+    batch: usize,
 }
 
 #[derive(Debug)]
@@ -63,6 +70,16 @@ impl Prediction {
         }
     }
 
+    /// Moves a detector's objects back to the image of the size `original`. Those in the padding are dropped.
+    pub fn undo(&mut self, fit: Fit, original: Size, fitted: Size) {
+        if let Prediction::Objects(all) = self {
+            *all = all
+                .iter()
+                .filter_map(|one| one.before(fit, original, fitted))
+                .collect();
+        }
+    }
+
     /// A classifier's most probable class, with its probability.
     pub fn best(&self) -> Option<(u16, f32)> {
         (0..=u16::MAX)
@@ -72,8 +89,13 @@ impl Prediction {
 }
 
 impl Net {
-    pub(crate) fn new(session: Session, package: Package) -> Net {
+    pub(crate) fn new(session: Session, package: Package, device: Device) -> Net {
         Net {
+            batch: if device == Device::Cpu {
+                CACHED_VALUES.div_ceil(package.shape().values())
+            } else {
+                BATCH_MAX
+            },
             body: Body::Graph(session),
             package,
         }
@@ -81,6 +103,7 @@ impl Net {
 
     pub(crate) fn of_model(session: ModelSession, model: Model, package: Package) -> Net {
         Net {
+            batch: BATCH_MAX,
             body: Body::Model((session, model).into()),
             package,
         }
@@ -91,6 +114,14 @@ impl Net {
         if let Body::Model(own) = &mut self.body {
             return by_model(&mut own.0, &own.1, &self.package, planes);
         }
+        let mut all = Vec::new();
+        for planes in planes.chunks(self.batch * self.package.shape().values()) {
+            all.extend(self.by_graph(planes)?);
+        }
+        Ok(all)
+    }
+
+    fn by_graph(&mut self, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
         let (finds, classes) = (self.package.variant.finds, self.package.classes.len());
         let images = planes.len() / self.package.shape().values();
         let outputs = self.run(planes)?;
@@ -125,7 +156,7 @@ impl Net {
             shape.width.into(),
         ];
         Ok(match self.package.variant.input {
-            InputType::Int16 => {
+            InputType::Int16 | InputType::Pixels => {
                 session.run(ort::inputs!["planes" => TensorRef::from_array_view((sides, planes))?])
             }
             InputType::Float32 => {
@@ -157,6 +188,9 @@ fn by_model(
         if let Prediction::Objects(objects) = prediction {
             objects.retain(|one| f64::from(one.score) >= model.threshold);
             objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
+        }
+        if model.reading().frame.is_fixed() {
+            prediction.undo(Fit::Model(model.reading()), package.size, model.size);
         }
     }
     Ok(predictions)

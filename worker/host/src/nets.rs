@@ -3,6 +3,7 @@
 use crate::engine::Served;
 use crate::runtime::Runtime;
 use anyhow::ensure;
+use imgcalc_shared::package::First;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -51,6 +52,16 @@ fn by_name(files: &[File]) -> anyhow::Result<ByName> {
     }
     for (name, net) in &nets {
         if let Some(first) = &net.package.first {
+            // The loss has been tested without the earliest steps too.
+            if is_early(name, nets.values()) {
+                if !nets.contains_key(&first.model) {
+                    tracing::warn!(
+                        "{name} answers without the step before it; add the package of {} to save more time",
+                        first.model
+                    );
+                }
+                continue;
+            }
             ensure!(
                 nets.contains_key(&first.model),
                 "{name} needs {}, whose net answers first; start the host with both packages (`imgcalc deploy` wrote \
@@ -60,6 +71,17 @@ fn by_name(files: &[File]) -> anyhow::Result<ByName> {
         }
     }
     Ok(nets)
+}
+
+/// Whether this net answers before one of the others, or did so in an earlier deployment with more steps.
+fn is_early<'a>(name: &str, all: impl Iterator<Item = &'a Arc<Served>>) -> bool {
+    let mut ends = all.filter_map(|served| name.strip_prefix(&served.package.first.as_ref()?.model));
+    ends.any(|end| {
+        end.is_empty()
+            || end
+                .strip_prefix('-')
+                .is_some_and(|number| number.parse::<u16>().is_ok())
+    })
 }
 
 impl Nets {
@@ -82,6 +104,20 @@ impl Nets {
         served.get(name).cloned()
     }
 
+    /// The link to the early step of a net that reads this keep.
+    pub fn step(&self, last: &Served, keep: u16) -> Option<First> {
+        let mut link = last.package.first.clone()?;
+        while link.keep > keep {
+            link = self
+                .get(&link.model)?
+                .package
+                .first
+                .clone()
+                .filter(|earlier| earlier.keep < link.keep)?;
+        }
+        (link.keep == keep).then_some(link)
+    }
+
     /// All nets, sorted by name.
     pub fn all(&self) -> Vec<Arc<Served>> {
         let served = self.served.read().unwrap_or_else(PoisonError::into_inner);
@@ -91,12 +127,9 @@ impl Nets {
     /// The names of the nets that clients choose from. The others are first nets, which answer before one of these.
     pub fn names(&self) -> Vec<String> {
         let all = self.all();
-        let is_first = |name: &str| {
-            let mut firsts = all.iter().filter_map(|served| served.package.first.as_ref());
-            firsts.any(|first| first.model == name)
-        };
+
         let names = all.iter().map(|served| served.package.name.clone());
-        names.filter(|name| !is_first(name)).collect()
+        names.filter(|name| !is_early(name, all.iter())).collect()
     }
 
     /// Reloads packages when their files change, until the program ends.
@@ -112,7 +145,7 @@ impl Nets {
     }
 
     /// Loads the files that have changed. The old nets stay in service until the new ones can be served together, for
-    /// example until both packages of an incremental deployment have been replaced.
+    /// example until all packages of an incremental deployment have been replaced.
     fn reload(&self, mut files: Vec<File>) -> Vec<File> {
         let mut replaced = Vec::new();
         for file in &mut files {

@@ -1,13 +1,32 @@
 //! Turns images into planes, the input of the nets.
 
 use imgcalc_codec::batch::Batch;
-use imgcalc_codec::{place, prepare};
+use imgcalc_codec::{encoded, image_file, place, prepare};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::Package;
 
-/// The planes of an image file.
-pub fn of_file(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
-    of_values(&prepare::values(file, package)?, package)
+const ONLY_FILES: &str = "this net was deployed with --files, and takes only ordinary image files";
+
+/// The planes of an image file, and the size of its image.
+pub fn of_file(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), String> {
+    if !package.reads_pixels() {
+        let (values, size) = prepare::values_and_size(file, package)?;
+        return Ok((of_values(&values, package)?, size));
+    }
+    if encoded::is_encoded(file) {
+        return Err(ONLY_FILES.into());
+    }
+    let decoded = image_file::decode_fitted(file, Some(package.size), package.fit, Some(package.channels))?;
+    let samples = &decoded.picture.samples;
+    let mut planes = Vec::with_capacity(samples.len());
+    for channel in 0..usize::from(package.channels) {
+        planes.extend(
+            samples
+                .chunks_exact(package.channels.into())
+                .map(|pixel| i16::from(pixel[channel]) - 128),
+        );
+    }
+    Ok((planes, decoded.source_size))
 }
 
 /// The planes of an image, from its values in storage order. For a model, they stay in that order until they are decoded.
@@ -24,6 +43,9 @@ pub fn of_values(values: &[i16], package: &Package) -> Result<Vec<i16>, String> 
 
 /// Refuses a batch that the net of this package cannot use.
 pub fn check(batch: &Batch<'_>, package: &Package) -> Result<(), String> {
+    if package.reads_pixels() {
+        return Err(ONLY_FILES.into());
+    }
     let found = (batch.format, batch.layout.size(), batch.layout.channels());
     let needed = (package.format, package.size, package.channels);
     let text = |(format, size, channels): (Format, Size, u16)| {

@@ -80,12 +80,16 @@ impl Runtime {
         if self.device != Device::Cpu {
             let strict = self.builder()?.with_disable_cpu_fallback();
             match strict.map_err(ort::Error::<()>::from)?.commit_from_memory(file) {
-                Ok(session) => return Ok(Net::new(session, package)),
+                Ok(session) => return Ok(Net::new(session, package, self.device)),
                 // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
                 Err(why) => tracing::warn!(package = package.name, "some operators run on the CPU: {why}"),
             }
         }
-        Ok(Net::new(self.builder()?.commit_from_memory(file)?, package))
+        Ok(Net::new(
+            self.builder()?.commit_from_memory(file)?,
+            package,
+            self.device,
+        ))
     }
 
     /// Prepares a user's ONNX file for running.

@@ -7,7 +7,7 @@
 //! Triton.
 //!
 //! Instead of files, the tensor may contain one batch of encoded images (see the codec's `batch` module). A batch in
-//! the format of the model's first net is answered by that net. The answer then also has `sure`, and the parameter
+//! the format of an early step is answered by its net. The answer then also has `sure`, and the parameter
 //! `doubts` if the net is unsure about any images; the host keeps their values for a short time. A request with the same
 //! parameter completes those images: its batch contains only their missing components. If the host has discarded the
 //! values (status 410), the client sends everything.

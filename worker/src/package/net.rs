@@ -1,20 +1,24 @@
-//! One trained net: its packages, and their answers.
+//! One trained net or ensemble: its packages, and their answers.
 
 use super::Images;
 use crate::python;
 use crate::stages::evaluate::Predictions;
+use crate::stages::train::blocks;
 use crate::stages::{definition, stored};
 use anyhow::ensure;
 use bytes::Bytes;
 use imgcalc_codec::Picture;
 use imgcalc_data::dataset;
-use imgcalc_engine::{Blocks, Definition, Planes, Predictor};
+use imgcalc_engine::{Definition, Planes, Predictor};
+use imgcalc_host::model::softmax;
 use imgcalc_host::net::{BATCH_MAX, Net, Prediction};
 use imgcalc_shared::dataset::Subset;
-use imgcalc_shared::format::{Format, Sampling};
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::package::order::OrderedNet;
-use imgcalc_shared::package::{Package, Precision};
+use imgcalc_shared::package::{InputType, Package, Precision};
 use imgcalc_shared::task::{Answers, Input};
+use std::collections::hash_map::{Entry, HashMap};
 
 /// The number of images on which a package is compared with the engine.
 const COMPARED_IMAGES: usize = 8;
@@ -25,45 +29,88 @@ const CALIBRATION_IMAGES: usize = 256;
 pub(super) struct LoadedNet {
     pub(super) package: Package,
     definition: Definition,
+    members: Vec<Member>,
+    input: Input,
+}
+
+struct Member {
+    digest: Digest,
     weights: Bytes,
     predictor: Predictor,
-    input: Input,
 }
 
 impl LoadedNet {
     pub(super) fn new(images: &Images, ordered: &OrderedNet) -> anyhow::Result<LoadedNet> {
         let package = ordered.package.clone();
         let definition = definition::of(&images.base, &ordered.net)?;
-        let weights = images.base.get_verified(&ordered.weights)?;
-        let like = Planes::new(
-            &vec![0; package.shape().values()],
-            package.shape(),
-            package.format.into(),
-        )?;
+        let input = ordered.storage.input();
+        let like = Planes::new(&vec![0; package.shape().values()], package.shape(), blocks(input))?;
+        let mut members = Vec::new();
+        for object in &ordered.weights {
+            let weights = images.base.get_verified(object)?;
+            members.push(Member {
+                predictor: Predictor::new(&definition, &weights, &like, package.classes.len() as u16)?,
+                digest: object.digest,
+                weights,
+            });
+        }
         Ok(LoadedNet {
-            predictor: Predictor::new(&definition, &weights, &like, package.classes.len() as u16)?,
-            input: Input::Format(package.format),
             package,
             definition,
-            weights,
+            members,
+            input,
         })
     }
 
-    /// The same net for the pixels of whole images. Its format then only gives the planes that size.
-    pub(super) fn on_pixels(mut self) -> anyhow::Result<LoadedNet> {
-        let block = self.package.format.block();
-        self.package.format = Format::new(Sampling::Full, block, block, 1)?;
-        self.predictor.read_pixels(self.package.shape())?;
+    /// The same net for the pixels of images of this size.
+    pub(super) fn on_pixels(mut self, size: Size) -> anyhow::Result<LoadedNet> {
+        self.package.size = size;
+        self.package.variant.input = InputType::Pixels;
+        self.members[0].predictor.read_pixels(self.package.shape())?;
         self.input = Input::Pixels;
         Ok(self)
     }
 
-    /// A package in each precision. A quantisation is calibrated on `sample`.
-    pub(super) fn files(&self, precisions: &[Precision], sample: &[Picture]) -> anyhow::Result<Vec<Vec<u8>>> {
-        let (net, shape) = (self.definition.net(), self.package.shape());
+    /// A package in each precision. A quantisation is calibrated on `sample`. `made` keeps those of single nets, which ensembles share.
+    pub(super) fn files(
+        &self,
+        precisions: &[Precision],
+        sample: &[Picture],
+        made: &mut HashMap<(Digest, Input), Vec<Vec<u8>>>,
+    ) -> anyhow::Result<Vec<Vec<u8>>> {
+        for member in &self.members {
+            if let Entry::Vacant(place) = made.entry((member.digest, self.input)) {
+                place.insert(self.files_of(member, precisions, sample)?);
+            }
+        }
+        let joined = |at: usize| {
+            let files: Vec<&[u8]> = self
+                .members
+                .iter()
+                .map(|member| &made[&(member.digest, self.input)][at][..])
+                .collect();
+            if let [only] = files[..] {
+                Ok(only.to_vec())
+            } else {
+                Package::open(files[0])?
+                    .ensemble(&files)
+                    .map_err(anyhow::Error::msg)
+            }
+        };
+        (0..precisions.len()).map(joined).collect()
+    }
+
+    fn files_of(
+        &self,
+        member: &Member,
+        precisions: &[Precision],
+        sample: &[Picture],
+    ) -> anyhow::Result<Vec<Vec<u8>>> {
+        let net = self.definition.net();
+        let shape = self.package.shape();
         let body = match self.definition.script() {
-            Some(script) => python::export(script, Some(&self.weights), shape)?,
-            None => self.predictor.body(&self.package, net)?,
+            Some(script) => python::export(script, Some(&member.weights), shape)?,
+            None => member.predictor.body(&self.package, net)?,
         };
         let file = |&precision: &Precision| {
             let mut package = self.package.clone();
@@ -72,10 +119,10 @@ impl LoadedNet {
                 Precision::Float32 => &body,
                 Precision::Int8 => {
                     let values = stored::planes(&sample[..sample.len().min(CALIBRATION_IMAGES)], self.input)?;
-                    &python::quantise(&body, &self.predictor.pictures(&self.planes(&values)?)?, shape)?
+                    &python::quantise(&body, &member.predictor.pictures(&self.planes(&values)?)?, shape)?
                 }
             };
-            Ok(self.predictor.package(&package, net, body)?)
+            Ok(member.predictor.package(&package, net, body)?)
         };
         precisions.iter().map(file).collect()
     }
@@ -83,10 +130,7 @@ impl LoadedNet {
     /// The largest difference between the logits of a package and of the engine. Fails if rounding does not explain it.
     pub(super) fn compare(&self, served: &mut Net, sample: &[Picture]) -> anyhow::Result<f32> {
         let values = stored::planes(&sample[..sample.len().min(COMPARED_IMAGES)], self.input)?;
-        let (found, expected) = (
-            served.logits(&values)?,
-            self.predictor.logits(&self.planes(&values)?)?,
-        );
+        let (found, expected) = (served.logits(&values)?, self.logits(&values)?);
         let differences = found
             .iter()
             .zip(&expected)
@@ -120,7 +164,16 @@ impl LoadedNet {
             for pictures in dataset::load_pictures(base, manifest, run)?.chunks(BATCH_MAX) {
                 let values = stored::planes(pictures, self.input)?;
                 let Some(served) = &mut served else {
-                    predictions.add(&self.predictor, &self.planes(&values)?)?;
+                    if let [only] = &self.members[..] {
+                        predictions.add(&only.predictor, &self.planes(&values)?)?;
+                    } else {
+                        let best = |logits: &[f32]| Prediction::Probabilities(softmax(logits)).best();
+                        predictions.classes.extend(
+                            self.logits(&values)?
+                                .chunks(self.package.classes.len())
+                                .filter_map(best),
+                        );
+                    }
                     continue;
                 };
                 for prediction in served.predict(&values)? {
@@ -134,12 +187,20 @@ impl LoadedNet {
         Ok(predictions.judged(base, manifest, subset)?)
     }
 
+    /// The mean of the members' logits in the engine.
+    fn logits(&self, values: &[i16]) -> anyhow::Result<Vec<f32>> {
+        let planes = self.planes(values)?;
+        let each: Vec<Vec<f32>> = self
+            .members
+            .iter()
+            .map(|member| member.predictor.logits(&planes))
+            .collect::<Result<_, _>>()?;
+        Ok((0..each[0].len())
+            .map(|at| each.iter().map(|logits| logits[at]).sum::<f32>() / each.len() as f32)
+            .collect())
+    }
+
     fn planes(&self, values: &[i16]) -> anyhow::Result<Planes> {
-        let blocks = if self.input == Input::Pixels {
-            Blocks::PIXELS
-        } else {
-            self.package.format.into()
-        };
-        Ok(Planes::new(values, self.package.shape(), blocks)?)
+        Ok(Planes::new(values, self.package.shape(), blocks(self.input))?)
     }
 }

@@ -1,14 +1,13 @@
 //! Times packages as a host runs them: from the bytes that a client sends to the answers, in batches, on one thread.
 
-use crate::stages::stored;
 use imgcalc_codec::batch::Batch;
 use imgcalc_codec::{Picture, Transform, prepare};
-use imgcalc_data::baseline;
+
 use imgcalc_host::net::{BATCH_MAX, Net};
 use imgcalc_host::planes;
 use imgcalc_shared::package::Package;
 use imgcalc_shared::package::order::Cost;
-use imgcalc_shared::task::Files;
+
 use std::time::{Duration, Instant};
 
 /// Clients send this many images together, or as many as have this many values.
@@ -23,7 +22,7 @@ const BATCH_TIME: Duration = Duration::from_millis(250);
 pub(super) enum Sent {
     /// The values of each image, for this package.
     Encoded(Box<Package>, Vec<Vec<i16>>),
-    Files(Files, Vec<Vec<u8>>),
+    Files(Vec<Vec<u8>>),
 }
 
 pub(super) struct Timed {
@@ -52,13 +51,14 @@ impl Sent {
         Ok(Cost {
             bytes: bytes as f64 / self.len() as f64,
             times_us: Vec::new(),
+            alone_us: Vec::new(),
         })
     }
 
     fn len(&self) -> usize {
         match self {
             Sent::Encoded(_, values) => values.len(),
-            Sent::Files(_, files) => files.len(),
+            Sent::Files(files) => files.len(),
         }
     }
 
@@ -69,7 +69,7 @@ impl Sent {
                 let values = Vec::from_iter(values[..images].iter().map(Vec::as_slice));
                 vec![prepare::batch(&values, package, 0..package.format.keep())?]
             }
-            Sent::Files(_, files) => files[..images].to_vec(),
+            Sent::Files(files) => files[..images].to_vec(),
         })
     }
 }
@@ -78,21 +78,19 @@ impl Timed {
     /// Chooses the size of the batches, and warms the net up.
     pub(super) fn new(net: Net, sent: Sent) -> anyhow::Result<Timed> {
         let mut timed = Timed { net, sent, batch: 1 };
-        let fitting = BATCH_TIME.div_duration_f64(timed.run()?.min(timed.run()?)) as usize;
+        let fitting = BATCH_TIME.div_duration_f64(timed.run(1)?.min(timed.run(1)?)) as usize;
         timed.batch = fitting.clamp(1, BATCH_MAX.min(timed.sent.len()));
-        timed.run()?;
+        timed.run(timed.batch)?;
         Ok(timed)
     }
 
     /// The time per image in one batch.
-    fn run(&mut self) -> anyhow::Result<Duration> {
-        let (request, package) = (self.sent.request(self.batch)?, &self.net.package);
+    fn run(&mut self, images: usize) -> anyhow::Result<Duration> {
+        let (request, package) = (self.sent.request(images)?, &self.net.package);
         let (begin, mut all) = (Instant::now(), Vec::new());
         for file in &request {
-            if let Sent::Files(files, _) = self.sent {
-                for picture in baseline::decode(file, files, package.size, package.channels)? {
-                    all.extend(stored::levels(&picture));
-                }
+            if package.reads_pixels() {
+                all.extend(planes::of_file(file, package).map_err(anyhow::Error::msg)?.0);
             } else {
                 for values in Batch::open(file)?.complete(&[])? {
                     all.extend(planes::of_values(&values, package).map_err(anyhow::Error::msg)?);
@@ -100,7 +98,7 @@ impl Timed {
             }
         }
         self.net.predict(&all)?;
-        Ok(begin.elapsed() / self.batch as u32)
+        Ok(begin.elapsed() / images as u32)
     }
 }
 
@@ -108,7 +106,8 @@ impl Timed {
 pub(super) fn in_turns(mut all: Vec<Timed>, mut costs: Vec<&mut Cost>) -> anyhow::Result<()> {
     for _ in 0..ROUNDS {
         for (timed, cost) in all.iter_mut().zip(&mut costs) {
-            cost.times_us.push(1e6 * timed.run()?.as_secs_f64());
+            cost.times_us.push(1e6 * timed.run(timed.batch)?.as_secs_f64());
+            cost.alone_us.push(1e6 * timed.run(1)?.as_secs_f64());
         }
     }
     Ok(())

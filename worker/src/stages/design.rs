@@ -7,7 +7,8 @@ use super::{Attempt, Observer, definition, sizes, stop_if_asked, stored};
 use imgcalc_codec::Picture;
 use imgcalc_data::{Base, dataset};
 use imgcalc_engine::{Planes, TableLearner};
-use imgcalc_shared::dataset::{Manifest, class_sizes};
+use imgcalc_shared::dataset::{Manifest, Truth, class_sizes};
+use imgcalc_shared::detection::{GUESSED_MAP, mean_precision};
 use imgcalc_shared::task::{Failure, Input, Outcome, ScoreTask, Scores, SharedNet, TableTask};
 use std::ops::Range;
 
@@ -32,12 +33,18 @@ pub(super) fn score(
     let weights = measure.weights(&sizes);
     let (mut right, mut confidence) = (vec![0; sizes.len()], 0.0);
     let mut file_bytes = 0;
+    let instances = dataset::load_instances(base, &images.manifest)?;
+    let mut objects = Vec::new();
     for run in images.manifest.cut(&images.validation) {
         stop_if_asked(observer)?;
         let (values, bytes) = stored::planes_and_bytes(&images.pictures(&run)?, task.input)?;
         let planes = Planes::new(&values, shape(&images.manifest, task.input)?, blocks(task.input))?;
         let labels = images.labels(&run);
         file_bytes += bytes;
+        if instances.is_some() {
+            objects.extend(net.detect(&planes)?);
+            continue;
+        }
         for ((is_right, chance), &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
             right[usize::from(label)] += u32::from(is_right);
             confidence += chance * weights[usize::from(label)];
@@ -51,7 +58,7 @@ pub(super) fn score(
     };
     let sample =
         || images.pictures(&(counted.start..counted.end.min(counted.start + images.manifest.row_group)));
-    Ok(Outcome::Score(Scores {
+    let mut scores = Scores {
         accuracy: measure.of(&right, &sizes),
         confidence: (confidence / images.validation.len() as f64).min(1.0),
         guessing: measure.guessing(&sizes),
@@ -61,7 +68,16 @@ pub(super) fn score(
             Input::Encoded(encoding) => sizes::in_files(&sample()?, encoding)?,
             Input::Pixels => sample()?[0].samples.len() as f64,
         },
-    }))
+    };
+    if let Some(instances) = instances {
+        let truth = &instances[images.validation.start as usize..images.validation.end as usize];
+        let map = mean_precision(truth, &objects, task.shared.net.truth() == Truth::Masks);
+        scores.accuracy = map.accuracy();
+        // The stricter overlap suffers sooner, and so orders candidates whose mAP@50 differs only by luck.
+        scores.confidence = 0.75 * map.accuracy() + 0.25 * map.masks_75.unwrap_or(map.boxes_75);
+        scores.guessing = GUESSED_MAP;
+    }
+    Ok(Outcome::Score(scores))
 }
 
 pub(super) fn learn(

@@ -22,7 +22,8 @@ use checkpoints::Checkpoints;
 pub(crate) use companions::Silent;
 pub use companions::accompany;
 pub use images::WINDOW_BYTES;
-pub(super) use images::{ImageCache, blocks, row_groups, shape};
+pub(crate) use images::blocks;
+pub(super) use images::{ImageCache, row_groups, shape};
 pub use retention::tidy;
 pub(super) use stream::Shared;
 

@@ -12,8 +12,8 @@ const HEADING: &str = "Labels, if the source leaves doubt (a column is a heading
 #[derive(Debug, clap::Args)]
 #[group(id = "source-arguments")]
 pub(crate) struct SourceArgs {
-    /// A folder, a zip, tar or Parquet file, or an s3://, gs:// or az:// URL. It may hold class folders, images with a table or with COCO
-    /// annotations, WebDataset shards, Parquet files from the Hugging Face Hub, or IDX files of the MNIST family.
+    /// A folder, a zip, tar or Parquet file, or an s3://, gs:// or az:// URL. It may hold class folders, images with a table or with COCO, YOLO
+    /// or VOC annotations, WebDataset shards, Parquet files from the Hugging Face Hub, or IDX files of the MNIST family.
     #[arg(value_parser = OsStringValueParser::new().try_map(place), value_hint = clap::ValueHint::Other)]
     pub(crate) source: PathBuf,
     /// What happens to an image of other proportions: stretch, crop or pad. Hosts and encoders then do the same [default: stretch;
@@ -50,6 +50,9 @@ pub(crate) struct SourceArgs {
     /// What the four numbers of a box in a COCO file are: a corner and the sides, or two corners [default: xywh].
     #[arg(long, value_parser = ["xywh", "xyxy"], help_heading = HEADING)]
     box_format: Option<String>,
+    /// Read the boxes in YOLO's or Pascal VOC's label files, even if folders or tables give each image a class.
+    #[arg(long, conflicts_with_all = ["labels", "class_level", "box_format", "no_labels", "label_column", "file_column", "split_column", "group_column"], help_heading = HEADING)]
+    boxes: bool,
     /// Names for classes that are numbers, separated by commas, lowest first.
     #[arg(long, value_name = "A,B,…", value_delimiter = ',', help_heading = HEADING)]
     classes: Vec<String>,
@@ -110,6 +113,7 @@ impl SourceArgs {
                 class_level: self.class_level,
                 none: self.no_labels,
                 order: self.class_order.clone(),
+                boxes: self.boxes,
                 corner_boxes: self.box_format.as_ref().map(|format| format == "xyxy"),
             },
             classes: self.classes.clone(),

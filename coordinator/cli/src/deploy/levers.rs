@@ -1,30 +1,35 @@
 //! What the format, incremental inference and int8 each save and lose, and whether they may be used.
 
 use super::net::confirmed_answers;
-use anyhow::ensure;
-use imgcalc_client::units::percent;
+use anyhow::{Context, ensure};
+use imgcalc_client::units::{percent, time};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset};
-use imgcalc_planning::confirm::levers::{Cascade, Check};
+use imgcalc_planning::confirm::cascade::{Candidate, Cascade, Step, WORTHWHILE, choose, mean_cost};
+use imgcalc_planning::confirm::levers::Check;
 use imgcalc_planning::confirm::paired::Score;
 use imgcalc_planning::confirm::result::Confirmation;
+use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::package::Precision;
 use imgcalc_shared::package::order::{Cost, Delivery, Order};
 use imgcalc_shared::task::{Answers, Storage};
 use imgcalc_shared::training::Measure;
 use serde::Serialize;
+use std::time::Duration;
 use tokio::task::block_in_place;
 
 const LOSE: f64 = 0.01;
-/// A second package is written only if it brings the time or the bytes down to this share.
-const WORTHWHILE: f64 = 0.9;
+/// Maximum number of images on which steps are chosen.
+const VALIDATION_IMAGES: u32 = 2000;
 
 /// What a deployment is held to.
 pub(super) struct Standard {
     /// The answers of the confirmation's reference. Without them, the deployed net in floats is the reference.
     jpeg: Option<Answers>,
     pub(super) images: Subset,
+    /// Other images, for choosing the steps.
+    pub(super) validation: Subset,
     /// The group of each answer; empty if the images have none.
     groups: Vec<u32>,
     measure: Measure,
@@ -39,6 +44,10 @@ pub(super) struct Levers {
     /// What the differences are from.
     pub(super) reference: Storage,
     pub(super) lose: f64,
+    /// What the last step reads, and its place in the order.
+    pub(super) input: Storage,
+    #[serde(skip)]
+    pub(super) last: usize,
     #[serde(skip)]
     pub(super) cascade: Option<Effect>,
 }
@@ -54,17 +63,24 @@ pub(super) struct Row {
     pub(super) time_us: Option<f64>,
     pub(super) speedup: Option<f64>,
     pub(super) speedup_same_precision: Option<f64>,
+    /// For one image that comes alone and needs all steps.
+    pub(super) latency_us: Option<f64>,
     pub(super) accuracy: Option<f64>,
     /// The accuracy minus the reference's, and the one-sided 95 % bound of that.
     pub(super) difference: Option<f64>,
     pub(super) difference_low: Option<f64>,
 }
 
-/// Two packages that answer one after the other, compared with the last one alone.
-#[derive(Clone, Copy, Serialize)]
+/// Packages that answer one after the other, compared with the last one alone.
+#[derive(Clone, Serialize)]
 pub(super) struct Effect {
+    /// The places of the early steps in the order, and the share of the images that reach each step.
+    #[serde(skip)]
+    pub(super) early: Vec<usize>,
+    #[serde(skip)]
+    pub(super) reached: Vec<f64>,
     pub(super) threshold: f32,
-    /// Share of images that the first one answers, 0 to 1.
+    /// Share of images that the early ones answer, 0 to 1.
     pub(super) sure: f64,
     accuracy: f64,
     accuracy_alone: f64,
@@ -85,6 +101,7 @@ impl Standard {
             Some((found, request)) => Standard {
                 jpeg: confirmed_answers(view, found.reference.task),
                 images: request.images,
+                validation: request.search_images,
                 groups: Vec::new(),
                 measure: request.measure,
                 lose: lose.unwrap_or(request.lose),
@@ -92,6 +109,7 @@ impl Standard {
             None => Standard {
                 jpeg: None,
                 images: Subset::first(0, 0, manifest.splits.test),
+                validation: Subset::first(0, manifest.splits.validation.min(VALIDATION_IMAGES), 0),
                 measure: view.build.scratch.measure,
                 groups: Vec::new(),
                 lose: lose.unwrap_or(LOSE),
@@ -129,19 +147,78 @@ impl Standard {
     }
 }
 
+/// The places of the steps in the order, ending with the last. They are chosen if the order has validation images.
+pub(super) fn steps(
+    order: &Order,
+    delivery: &Delivery,
+    standard: &Standard,
+    latency: Option<Duration>,
+) -> anyhow::Result<Vec<usize>> {
+    let candidates = order.nets.iter().zip(&delivery.packages).map(|(net, each)| {
+        let measured = each.last()?;
+        let (answers, confidences) = measured.validated.as_ref()?;
+        let values = net.package.shape().values();
+        Some(Candidate {
+            step: Step { answers, confidences },
+            values,
+            nets: net.weights.len(),
+            time: median(measured.cost.times_us.clone()).unwrap_or((values * net.weights.len()) as f64),
+            latency_us: median(measured.cost.alone_us.clone()).unwrap_or(f64::INFINITY),
+            bytes: measured.cost.bytes,
+        })
+    });
+    let Some(candidates) = candidates.collect::<Option<Vec<_>>>() else {
+        return Ok((1..order.nets.len()).chain([0]).collect());
+    };
+    let fastest = candidates
+        .iter()
+        .map(|one| one.latency_us)
+        .fold(f64::INFINITY, f64::min);
+    ensure!(
+        latency.is_none() || fastest.is_finite(),
+        "--latency needs ONNX Runtime, to time the nets"
+    );
+    let latency_us = latency.map_or(f64::INFINITY, |latency| 1e6 * latency.as_secs_f64());
+    choose(
+        &candidates,
+        standard.lose,
+        latency_us,
+        order.nets[0].storage.format().is_some(),
+    )
+    .with_context(|| {
+        format!(
+            "--latency {}: even the fastest net takes {}, so nothing was written",
+            time(latency_us),
+            time(fastest)
+        )
+    })
+}
+
+/// The packages of an order, against the reference.
+struct Comparison<'a> {
+    order: &'a Order,
+    delivery: &'a Delivery,
+    standard: &'a Standard,
+    /// `None` if nothing was tested.
+    check: Option<Check<'a>>,
+}
+
 impl Levers {
-    /// Fails if int8 was ordered and does not hold.
-    pub(super) fn judge(order: &Order, delivery: &Delivery, standard: &Standard) -> anyhow::Result<Levers> {
-        let (last, wanted) = (&delivery.packages[0], order.precisions.len() - 1);
-        let (files, format) = (
-            Storage::Files(order.reference),
-            Storage::Format(order.nets[0].package.format),
-        );
-        let reference = if standard.jpeg.is_some() { files } else { format };
+    /// Fails if the last step does not hold and is not the net that was asked for, in floats. Steps that the user has named need not pay.
+    pub(super) fn judge(
+        order: &Order,
+        delivery: &Delivery,
+        standard: &Standard,
+        steps: &[usize],
+        are_named: bool,
+    ) -> anyhow::Result<Levers> {
+        let last = *steps.last().context("there is no step")?;
+        let input = order.nets[last].storage;
+        let files = Storage::Files(order.reference);
         let check = standard
             .jpeg
             .as_ref()
-            .or(last[0].answers.as_ref())
+            .or(delivery.packages[0][0].answers.as_ref())
             .map(|reference| Check {
                 reference,
                 measure: standard.measure,
@@ -149,101 +226,166 @@ impl Levers {
                 groups: &standard.groups,
                 lose: standard.lose,
             });
-        // `at` is the index of a precision.
-        let row = |input: Storage, incremental: bool, at: usize, cost: &Cost, answers: Option<&Answers>| {
-            let compared = answers.filter(|_| (input, incremental, at) != (reference, false, 0));
-            let paired = check
-                .as_ref()
-                .zip(compared)
-                .map(|(check, answers)| check.paired(answers));
-            Row {
-                input,
-                incremental,
-                precision: order.precisions[at],
-                bytes: cost.bytes,
-                time_us: median(cost.times_us.clone()),
-                speedup: delivery.reference.first().and_then(|jpeg| ratio(jpeg, cost)),
-                speedup_same_precision: delivery.reference.get(at).and_then(|jpeg| ratio(jpeg, cost)),
-                accuracy: answers.map(|answers| standard.accuracy(answers)),
-                difference: paired.as_ref().map(|paired| paired.difference),
-                difference_low: paired.map(|paired| paired.bounds()[0]),
-            }
+        let comparison = Comparison {
+            order,
+            delivery,
+            standard,
+            check,
         };
-        let of_jpeg = |(at, cost)| row(files, false, at, cost, standard.jpeg.as_ref().filter(|_| at == 0));
-        let mut rows = Vec::from_iter(delivery.reference.iter().enumerate().map(of_jpeg));
-        rows.extend(
-            last.iter()
-                .enumerate()
-                .map(|(at, one)| row(format, false, at, &one.cost, one.answers.as_ref())),
-        );
+        let of_files = delivery.reference.iter().enumerate().map(|(precision, cost)| {
+            comparison.row(
+                files,
+                precision,
+                cost,
+                standard.jpeg.as_ref().filter(|_| precision == 0),
+            )
+        });
+        let alone = delivery.packages[last]
+            .iter()
+            .enumerate()
+            .map(|(precision, one)| comparison.row(input, precision, &one.cost, one.answers.as_ref()));
         let mut levers = Levers {
-            rows,
-            reference,
+            rows: of_files.filter(|_| input != files).chain(alone).collect(),
+            reference: if standard.jpeg.is_some() {
+                files
+            } else {
+                order.nets[0].storage
+            },
             lose: standard.lose,
+            input,
+            last,
             cascade: None,
         };
-        let Some((check, answers)) = check.as_ref().zip(last[wanted].answers.as_ref()) else {
-            return Ok(levers);
-        };
-        if wanted > 0 && !check.holds(answers) {
-            levers
-                .text()
-                .lines()
-                .for_each(|line| imgcalc_program::note!("{line}"));
-            anyhow::bail!(
-                "in int8, the net may lose more than the {} allowed, so nothing was written; raise --lose, choose a denser format, or leave --precision out",
-                percent(Some(standard.lose))
-            );
-        }
-
-        let Some(first) = delivery.packages.get(1) else {
-            return Ok(levers);
-        };
-        let cascades = first.iter().zip(last).filter_map(|(first, last)| {
-            Some(Cascade {
-                first: first.answers.as_ref()?,
-                confidences: &first.confidences,
-                last: last.answers.as_ref()?,
-            })
-        });
-        let cascades = Vec::from_iter(cascades);
-        let Some(threshold) = check.threshold(&cascades[wanted]) else {
-            return Ok(levers);
-        };
-        let cost = |at: usize| together(&first[at].cost, &last[at].cost, cascades[at].sure(threshold));
-        let (both, alone) = (cost(wanted), &last[wanted].cost);
-        if both.bytes <= WORTHWHILE * alone.bytes
-            || ratio(&both, alone).is_some_and(|share| share <= WORTHWHILE)
+        if levers
+            .rows
+            .last()
+            .and_then(|row| row.difference_low)
+            .is_some_and(|low| low <= -standard.lose)
+            && (input != files || order.precisions.len() > 1)
         {
-            let rows = (0..=wanted).map(|at| {
-                row(
-                    format,
-                    true,
-                    at,
-                    &cost(at),
-                    Some(&cascades[at].answers(threshold)),
-                )
-            });
+            levers.object(order.precisions.contains(&Precision::Int8))?;
+        }
+        if let Some((effect, rows)) = comparison.incremental(steps, are_named) {
             levers.rows.extend(rows);
-            levers.cascade = Some(Effect {
-                threshold,
-                sure: cascades[wanted].sure(threshold),
-                accuracy: standard.accuracy(&cascades[wanted].answers(threshold)),
-                accuracy_alone: standard.accuracy(answers),
-                bytes: both.bytes,
-                bytes_alone: alone.bytes,
-            });
+            levers.cascade = Some(effect);
         }
         Ok(levers)
     }
+
+    /// Says that the last row does not hold.
+    fn object(&self, is_int8: bool) -> anyhow::Result<()> {
+        let loses = format!("may lose more than the {} allowed", percent(Some(self.lose)));
+        if self.last == 0 && !is_int8 {
+            note!("warning: the net on {} {loses}", self.input);
+            return Ok(());
+        }
+        self.text().lines().for_each(|line| note!("{line}"));
+        ensure!(
+            self.last == 0,
+            "the best net within --latency reads {}, and {loses}, so nothing was written; raise --latency or --lose",
+            self.input
+        );
+        anyhow::bail!(
+            "in int8, the net {loses}, so nothing was written; raise --lose, choose a denser format, or leave --precision out"
+        )
+    }
 }
 
-/// The mean cost of an image if the first net is sure about this share. The others need the last net, and only the missing bytes.
-fn together(first: &Cost, last: &Cost, sure: f64) -> Cost {
-    let rounds = first.times_us.iter().zip(&last.times_us);
+impl Comparison<'_> {
+    /// `precision` is a place in the order's list.
+    fn row(&self, input: Storage, precision: usize, cost: &Cost, answers: Option<&Answers>) -> Row {
+        let compared = self
+            .check
+            .as_ref()
+            .zip(answers)
+            .filter(|(check, answers)| !std::ptr::eq(check.reference, *answers));
+        let paired = compared.map(|(check, answers)| check.paired(answers));
+        let speedup = |precision: usize| ratio(self.delivery.reference.get(precision)?, cost);
+        Row {
+            input,
+            incremental: false,
+            precision: self.order.precisions[precision],
+            bytes: cost.bytes,
+            time_us: median(cost.times_us.clone()),
+            speedup: speedup(0),
+            speedup_same_precision: speedup(precision),
+            latency_us: median(cost.alone_us.clone()),
+            accuracy: answers.map(|answers| self.standard.accuracy(answers)),
+            difference: paired.as_ref().map(|paired| paired.difference),
+            difference_low: paired.map(|paired| paired.bounds()[0]),
+        }
+    }
+
+    /// What these steps do together, and a row for each precision; `None` unless they hold and pay.
+    fn incremental(&self, steps: &[usize], are_named: bool) -> Option<(Effect, Vec<Row>)> {
+        let (&last, early) = steps.split_last()?;
+        let packages = &self.delivery.packages;
+        let input = self.order.nets[last].storage;
+        let cascade = |precision: usize| {
+            let early = early.iter().map(|&net| &packages[net][precision]).map(|one| {
+                Some(Step {
+                    answers: one.answers.as_ref()?,
+                    confidences: &one.confidences,
+                })
+            });
+            Some(Cascade {
+                early: early.collect::<Option<_>>()?,
+                last: packages[last][precision].answers.as_ref()?,
+            })
+        };
+        let cascades: Vec<Cascade> = (0..self.order.precisions.len())
+            .map(cascade)
+            .collect::<Option<_>>()?;
+        let deployed = cascades.len() - 1;
+        let threshold = self.check.as_ref()?.threshold(&cascades[deployed])?;
+        let cost = |precision: usize| {
+            let costs: Vec<&Cost> = steps.iter().map(|&net| &packages[net][precision].cost).collect();
+            together(
+                &costs,
+                &cascades[precision].reached(threshold),
+                input.format().is_some(),
+            )
+        };
+        let all = cost(deployed);
+        let alone = &packages[last][deployed].cost;
+        let pays = all.bytes <= WORTHWHILE * alone.bytes
+            || ratio(&all, alone).is_some_and(|share| share <= WORTHWHILE);
+        let rows = (0..=deployed).map(|precision| Row {
+            incremental: true,
+            ..self.row(
+                input,
+                precision,
+                &cost(precision),
+                Some(&cascades[precision].answers(threshold)),
+            )
+        });
+        let reached = cascades[deployed].reached(threshold);
+        let effect = Effect {
+            early: early.into(),
+            sure: 1.0 - reached[early.len()],
+            reached,
+            threshold,
+            accuracy: self.standard.accuracy(&cascades[deployed].answers(threshold)),
+            accuracy_alone: self.standard.accuracy(cascades[deployed].last),
+            bytes: all.bytes,
+            bytes_alone: alone.bytes,
+        };
+        (pays || are_named).then(|| (effect, rows.collect()))
+    }
+}
+
+/// The cost of an image if these shares reach the steps.
+fn together(costs: &[&Cost], reached: &[f64], are_nested: bool) -> Cost {
+    let rounds = 0..costs[0].times_us.len();
     Cost {
-        bytes: first.bytes + (1.0 - sure) * (last.bytes - first.bytes),
-        times_us: rounds.map(|(first, last)| first + (1.0 - sure) * last).collect(),
+        bytes: mean_cost(reached, costs.iter().map(|cost| cost.bytes), are_nested),
+        times_us: rounds
+            .clone()
+            .map(|round| mean_cost(reached, costs.iter().map(|cost| cost.times_us[round]), false))
+            .collect(),
+        alone_us: rounds
+            .map(|round| costs.iter().map(|cost| cost.alone_us[round]).sum())
+            .collect(),
     }
 }
 
@@ -264,92 +406,4 @@ fn median(mut figures: Vec<f64>) -> Option<f64> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use imgcalc_shared::digest::Digest;
-    use imgcalc_shared::package::order::Measured;
-    use imgcalc_shared::task::Bits;
-    use serde_json::json;
-
-    const IMAGES: u32 = 10_000;
-
-    /// The first images are the hardest.
-    fn answers(wrong: u32) -> Answers {
-        Answers::Classes {
-            sizes: vec![IMAGES],
-            right: Bits::of(&Vec::from_iter((0..IMAGES).map(|image| image >= wrong))),
-        }
-    }
-
-    fn cost(bytes: f64, time_us: f64) -> Cost {
-        Cost {
-            bytes,
-            times_us: vec![time_us],
-        }
-    }
-
-    /// The format loses 0.6 points against a perfect net on JPEG files, and the first net 20.
-    fn judged(is_confirmed: bool, wrong_in_int8: u32) -> anyhow::Result<Levers> {
-        let (digest, images) = (Digest::of(b""), Subset::first(0, 0, IMAGES));
-        let package = json!({
-            "name": "n", "format": "1x1-b8-k4-q20", "size": {"height": 8, "width": 8}, "channels": 1, "classes": [],
-            "accuracy": 0, "images": 0, "dataset": digest, "task": digest,
-        });
-        let order = serde_json::from_value(json!({
-            "base": "", "precisions": ["float32", "int8"], "images": images, "reference": "jpeg-75",
-            "nets": [{"package": package, "net": {"name": "resnet18"}, "weights": {"key": "k", "bytes": 0, "digest": digest}}],
-        }));
-        let measured = |wrong, cost| Measured {
-            file: "".into(),
-            answers: Some(answers(wrong)),
-            confidences: (0..IMAGES).map(|image| image as f32).collect(),
-            logit_difference: None,
-            cost,
-        };
-        let delivery = Delivery {
-            packages: vec![
-                vec![
-                    measured(60, cost(600.0, 100.0)),
-                    measured(wrong_in_int8, cost(600.0, 50.0)),
-                ],
-                vec![
-                    measured(2000, cost(100.0, 20.0)),
-                    measured(2000, cost(100.0, 10.0)),
-                ],
-            ],
-            reference: vec![cost(900.0, 400.0), cost(900.0, 200.0)],
-        };
-        let standard = Standard {
-            jpeg: is_confirmed.then(|| answers(0)),
-            groups: Vec::new(),
-            images,
-            measure: Measure::default(),
-            lose: 0.01,
-        };
-        Levers::judge(&order.unwrap(), &delivery, &standard)
-    }
-
-    #[test]
-    fn the_loss_of_a_confirmed_format_counts_towards_the_limit() {
-        assert!(judged(false, 120).is_ok());
-        assert!(judged(true, 120).is_err_and(|why| why.to_string().contains("nothing was written")));
-    }
-
-    #[test]
-    fn the_format_is_not_credited_with_the_gain_of_int8() {
-        let levers = judged(true, 70).unwrap();
-        let speedups = levers
-            .rows
-            .iter()
-            .map(|row| [row.speedup, row.speedup_same_precision].map(|times| times.unwrap().round() as u8));
-        assert_eq!(
-            Vec::from_iter(speedups),
-            [[1, 1], [2, 1], [4, 4], [8, 4], [10, 10], [20, 10]]
-        );
-        let effect = levers.cascade.unwrap();
-        assert_eq!(
-            (effect.sure, effect.bytes.round(), effect.accuracy),
-            (0.8, 200.0, 0.993)
-        );
-    }
-}
+mod tests;

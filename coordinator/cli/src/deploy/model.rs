@@ -1,6 +1,7 @@
 //! Packages a model as it is, behind a format that its build has tested.
 
-use super::{Args, write};
+use super::Args;
+use super::publish::write;
 use crate::output;
 use anyhow::{Context, ensure};
 use imgcalc_client::lead::Lead;
@@ -22,7 +23,11 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     let answer = view.plan().answer(build);
     let has_limits = arguments.limits.query(&answer).ok() != Some(Query::default());
     ensure!(
-        !(has_limits || arguments.has_levers() || arguments.all_images || arguments.lose.is_some()),
+        !(has_limits
+            || arguments.has_levers()
+            || arguments.all_images
+            || arguments.files.is_some()
+            || arguments.lose.is_some()),
         "build {id} tests a model, which is packaged as it is; only --format and --out apply"
     );
     let (found, lead) = answer

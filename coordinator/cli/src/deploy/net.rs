@@ -17,16 +17,19 @@ use imgcalc_planning::plan::Results;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, ObjectRef};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Answers, Outcome, Task, TaskId};
+use imgcalc_shared::task::{Answers, Codec, Files, Outcome, Storage, Task, TaskId};
 use imgcalc_shared::training::Net;
+use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
 /// A net that is ready for a package.
+#[derive(Clone)]
 pub(super) struct TrainedNet {
-    pub(super) format: Format,
+    pub(super) storage: Storage,
     pub(super) net: Net,
     pub(super) task: TaskId,
-    pub(super) weights: ObjectRef,
+    /// One for each net of an ensemble.
+    pub(super) weights: Vec<ObjectRef>,
     pub(super) train_images: u32,
     /// Its accuracy, what that measures, and on how many images.
     pub(super) accuracy: f64,
@@ -41,15 +44,38 @@ pub(super) struct TrainedNet {
 
 impl Args {
     /// The format to deploy, and the confirmation unless limits have chosen it.
-    pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Format, Option<Confirmation>)> {
+    pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Storage, Option<Confirmation>)> {
         let (id, plan) = (&view.id, view.plan());
         let answer = plan.answer(&view.build);
+        if let Some(files) = self.files {
+            let is_readable = match files {
+                Files::Encoded(encoding) => {
+                    encoding.codec == Codec::Png
+                        || encoding.codec.quality().is_some() && !encoding.codec.is_avif()
+                }
+                Files::Source | Files::SourceScaled => files == view.build.reference(),
+            };
+            ensure!(
+                is_readable,
+                "--files {files}: hosts take the build's reference, which is {}, and JPEG, WebP and PNG files",
+                view.build.reference()
+            );
+            ensure!(
+                view.build.can_train(Storage::Files(files)),
+                "--files {files}: the images cannot be divided in this way, or the net does not take that size"
+            );
+            ensure!(
+                answer.confirmation.is_some(),
+                "--files needs a reference to compare with; run `imgcalc confirm {id}` first"
+            );
+            return Ok((Storage::Files(files), answer.confirmation));
+        }
         if let Some(format) = self.format {
             ensure!(
                 spans(&plan.feasible, format),
                 "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
             );
-            return Ok((format, answer.confirmation));
+            return Ok((Storage::Format(format), answer.confirmation));
         }
         let query = self.limits.query(&answer)?;
         if let (true, Some(found), Some(lead)) =
@@ -70,7 +96,7 @@ impl Args {
             lead.warnings
                 .iter()
                 .for_each(|warning| note!("warning: {warning}"));
-            return Ok((format, answer.confirmation));
+            return Ok((Storage::Format(format), answer.confirmation));
         }
         let chosen = match query.min_accuracy {
             Some(_) => answer.cheapest(query, |one| one.time_us),
@@ -86,7 +112,7 @@ impl Args {
             chosen.format,
             accuracy_words(chosen)
         );
-        Ok((chosen.format, None))
+        Ok((Storage::Format(chosen.format), None))
     }
 
     /// The request for the final training on a format.
@@ -104,7 +130,7 @@ impl Args {
         &self,
         view: &BuildView,
         found: &Confirmation,
-        format: Format,
+        storage: Storage,
         manifest: &Manifest,
     ) -> Option<TrainedNet> {
         if self.all_images && found.train_images < manifest.splits.train {
@@ -113,13 +139,14 @@ impl Args {
         let own = found
             .finalists
             .iter()
-            .find(|one| one.name.format() == Some(format))?;
+            .chain([&found.reference])
+            .find(|one| one.name == storage)?;
         Some(TrainedNet {
-            format,
+            storage,
             answers: confirmed_answers(view, own.task),
             net: view.build.net.clone(),
             task: own.task,
-            weights: view.results.trained(&own.task)?.weights.clone(),
+            weights: vec![view.results.trained(&own.task)?.weights.clone()],
             train_images: found.train_images,
             accuracy: own.task_accuracy,
             measure: found.measure.clone(),
@@ -158,7 +185,7 @@ impl Args {
             .map(|accuracy| (accuracy, manifest.splits.test));
         let (accuracy, images) = tested.unwrap_or((trained.accuracy, used.validation));
         let net = TrainedNet {
-            format,
+            storage: Storage::Format(format),
             net: deployed.net,
             task: deployed.task,
             train_images,
@@ -168,9 +195,58 @@ impl Args {
             images,
             guessing: trained.guessing,
             beats_guessing: is_better_than_guessing(&trained, used.validation),
-            weights: trained.weights,
+            weights: vec![trained.weights],
         };
         Ok((after, net))
+    }
+
+    /// Trains this many nets on each input, exactly as `original` was trained. They keep its accuracy until they have been tested.
+    pub(super) async fn repeat(
+        &self,
+        before: &BuildView,
+        original: &TrainedNet,
+        steps: &[(Storage, u8)],
+        target: &Target,
+    ) -> anyhow::Result<Vec<TrainedNet>> {
+        if steps.is_empty() {
+            return Ok(Vec::new());
+        }
+        let id = &before.id;
+        let nets: BTreeSet<(Storage, u8)> = steps
+            .iter()
+            .flat_map(|&(storage, nets)| (0..nets).map(move |seed| (storage, seed)))
+            .collect();
+        let amendment = Amendment::Repeat {
+            training: original.task,
+            nets: nets.into_iter().collect(),
+        };
+        let after = amend(
+            target.source().await?,
+            before,
+            &amendment,
+            "deploy",
+            &HowArgs::waiting(self.workers),
+            target,
+        )
+        .await?;
+        let after = after.context("stopped waiting before the build ended")?;
+        let repeated = after.plan().findings.equal_nets;
+        let trained = |&(storage, nets): &(Storage, u8)| {
+            let task = |seed: u8| repeated.get(&(original.task, storage, seed));
+            let weights = (0..nets).map(|seed| Some(after.results.trained(task(seed)?)?.weights.clone()));
+            Some(TrainedNet {
+                storage,
+                task: *task(0)?,
+                weights: weights.collect::<Option<_>>()?,
+                answers: None,
+                beats_guessing: is_better_than_guessing(
+                    after.results.trained(task(0)?)?,
+                    before.build.images.validation,
+                ),
+                ..original.clone()
+            })
+        };
+        steps.iter().map(trained).collect::<Option<_>>().with_context(|| format!("a training failed; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again"))
     }
 }
 
@@ -191,13 +267,18 @@ pub(super) fn confirmed_answers(view: &BuildView, training: TaskId) -> Option<An
 
 impl TrainedNet {
     pub(super) fn check_weights(&self, view: &BuildView) -> anyhow::Result<()> {
-        let read = block_in_place(|| Base::open_existing(&view.build.base)?.get_verified(&self.weights));
+        let read = block_in_place(|| {
+            let base = Base::open_existing(&view.build.base)?;
+            self.weights
+                .iter()
+                .try_for_each(|weights| base.get_verified(weights).map(drop))
+        });
         let advice = || {
             format!(
                 "the weights cannot be read; if they are lost, run `imgcalc repair {}`",
                 view.id
             )
         };
-        read.map(drop).with_context(advice)
+        read.with_context(advice)
     }
 }

@@ -4,7 +4,7 @@ use super::levers::{Effect, Levers, Row};
 use crate::output;
 use imgcalc_client::units::{self, percent};
 use imgcalc_shared::package::{Package, Precision};
-use imgcalc_shared::task::Storage;
+use imgcalc_shared::task::{Input, Storage};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -19,8 +19,21 @@ pub(super) struct File {
 }
 
 #[derive(Serialize)]
+pub(super) struct EarlyStep {
+    pub(super) file: PathBuf,
+    pub(super) model: String,
+    pub(super) input: Storage,
+    pub(super) nets: usize,
+    /// The share of all images that end here.
+    pub(super) answers: f64,
+}
+
+#[derive(Serialize)]
 pub(super) struct Incremental {
+    /// The step just before the last.
     pub(super) first: File,
+    /// All before the last, in the order in which they run.
+    pub(super) steps: Vec<EarlyStep>,
     #[serde(flatten)]
     pub(super) effect: Effect,
 }
@@ -58,7 +71,7 @@ impl Shown {
         };
         let mut facts = vec![
             ("package", file.display().to_string()),
-            ("format", package.format.to_string()),
+            ("format", self.levers.input.to_string()),
             (&self.measure, images),
             ("guessing", percent(Some(self.guessing))),
             ("trained on", trained),
@@ -75,17 +88,28 @@ impl Shown {
                 format!("within {most:.1e} of the trained net's, in floats"),
             )
         }));
-        if let Some(Incremental { first, effect }) = &self.incremental {
-            let sure = format!(
-                "{}, sure about {}",
-                first.package.format,
-                percent(Some(effect.sure))
-            );
-            facts.extend([
-                ("first package", first.file.display().to_string()),
-                ("first format", sure),
-            ]);
+        for step in self.incremental.iter().flat_map(|all| &all.steps) {
+            let nets = if step.nets == 1 {
+                "one net".into()
+            } else {
+                format!("{} nets", step.nets)
+            };
+            facts.push((
+                "early step",
+                format!(
+                    "{}: {nets} on {}, which answers {}",
+                    step.file.display(),
+                    step.input,
+                    percent(Some(step.answers))
+                ),
+            ));
         }
+        facts.extend(self.levers.rows.last().and_then(|row| row.latency_us).map(|us| {
+            (
+                "latency",
+                format!("{} for a single image, through all steps", units::time(us)),
+            )
+        }));
         output::sections([output::facts(facts), self.levers.text()])
     }
 }
@@ -152,10 +176,11 @@ impl Row {
     }
 }
 
-fn name(input: Storage) -> &'static str {
+fn name(input: Storage) -> String {
     match input {
-        Storage::Files(files) if files.is_whole_jpeg() => "JPEG files",
-        Storage::Files(_) => "PNG files",
-        Storage::Format(_) => "the format",
+        Storage::Files(files) if files.is_whole_jpeg() => "JPEG files".into(),
+        Storage::Files(files) if files.input() == Input::Pixels => "PNG files".into(),
+        Storage::Files(files) => files.to_string(),
+        Storage::Format(_) => "the format".into(),
     }
 }

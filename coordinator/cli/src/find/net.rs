@@ -57,7 +57,7 @@ impl Named {
     pub(super) fn how_to_save_time(&self) -> String {
         let is_cheap = matches!(self, Named::Added(source) if source == CHEAP)
             || matches!(self, Named::BuiltIn(Net::MobilenetV3Small {}));
-        let net = if is_cheap {
+        let net = if is_cheap || self.in_spec().detector().is_some() {
             String::new()
         } else {
             format!("a cheaper net, such as --net {CHEAP}, or ")
@@ -91,6 +91,9 @@ impl Named {
                 return Ok((!facts.adapts).then_some(facts.channels));
             }
         };
+        let net = &net
+            .detector()
+            .map_or(net.clone(), |detector| detector.backbone.net());
         let published = match net {
             Net::Resnet18 {} => Some("timm/resnet18.a1_in1k"),
             Net::Resnet50 {} => Some("timm/resnet50.a1_in1k"),

@@ -23,6 +23,11 @@ const WEIGHTS_RATE: f64 = 0.002;
 /// A candidate's own training divides the rate by this. It is too short to recover from larger steps.
 const TUNING_DIVISOR: f64 = 20.0;
 
+/// A detector learns from many objects in each image, so it sees fewer images, in smaller batches. Its heads are new, and its own
+/// trainings must fit them to one picture size.
+const DETECTOR_SEEN: u32 = 3_000;
+const DETECTOR_TUNING_DIVISOR: f64 = 8.0;
+
 /// What the user and the machine decide about the spec.
 pub(super) struct Recipe {
     pub(super) name: String,
@@ -42,10 +47,27 @@ pub(super) struct Recipe {
 impl Recipe {
     pub(super) fn text(&self, dataset: &DatasetFacts) -> String {
         let (name, splits) = (&self.name, dataset.splits);
+        let detects = self.net.detector().is_some();
+        let divisor = if detects {
+            DETECTOR_TUNING_DIVISOR
+        } else {
+            TUNING_DIVISOR
+        };
+        let seen = if detects { DETECTOR_SEEN } else { SEEN };
+        let batches = if detects {
+            "batch_size = 4\nlabel_smoothing = 0"
+        } else {
+            "batch_size = 32\nlabel_smoothing = 0.1"
+        };
+        let scoring = if detects {
+            "calibration = 32\nsizes = [100, 75, 50]"
+        } else {
+            "calibration = 128"
+        };
         let rates = |rate: f64| {
             format!(
                 "learning_rate = {rate:e}\nlearning_rate_transfer = {:.1e}",
-                rate / TUNING_DIVISOR
+                rate / divisor
             )
         };
         let (start, least) = match (&self.weights, self.script_rate) {
@@ -58,8 +80,8 @@ impl Recipe {
         };
         let epochs = self
             .epochs
-            .unwrap_or_else(|| SEEN.div_ceil(splits.train).clamp(least, 30));
-        let measure = if are_unequal(&class_sizes(&dataset.labels)) {
+            .unwrap_or_else(|| seen.div_ceil(splits.train).clamp(least, 30));
+        let measure = if !detects && are_unequal(&class_sizes(&dataset.labels)) {
             "measure = \"balanced_accuracy\"   # the classes are very unequal\n"
         } else {
             ""
@@ -73,9 +95,9 @@ impl Recipe {
         format!(
             "{HEAD}\n\
              name = \"{name}\"\nbase = {}\ndataset = \"{name}\"\nmethod = \"design\"\n\n{}\n\n\
-             [training]\n{start}\nepochs = {epochs}\nwarmup_epochs = {}\nbatch_size = 32\nlabel_smoothing = 0.1\n\
+             [training]\n{start}\nepochs = {epochs}\nwarmup_epochs = {}\n{batches}\n\
              validation_images = {}\naugment = {{ horizontal_flip = 0.5 }}\n{measure}\n\
-             [design]\nsteps = 0\nfactors = [24]\ncalibration = 128\ntuning_images = {}\n\n[space]\nquants = [4, 10, 24, 56, 128]\n\n\
+             [design]\nsteps = 0\nfactors = [24]\n{scoring}\ntuning_images = {}\n\n[space]\nquants = [4, 10, 24, 56, 128]\n\n\
              [baselines]\nfiles = [\"{}\"]\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\nsearch_images = {SEARCHED_MAX}\n{}\n\
              [workers]\ncount = {}\nthreads = {}\n",
             toml::Value::from(self.base.as_str()),

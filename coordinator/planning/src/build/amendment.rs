@@ -6,9 +6,14 @@ use crate::search::{Budget, PARALLEL_MAX};
 use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::ConvertStep;
+use imgcalc_shared::net::check_shape;
+use imgcalc_shared::task::{ConvertStep, Files, Input, Storage, TaskId};
+use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU8;
+
+/// Maximum number of nets in one [`Amendment::Repeat`].
+const REPEATS_MAX: usize = 64;
 
 /// A request that goes beyond the spec of a build.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -40,6 +45,11 @@ pub enum Amendment {
         /// Number of training images, if not the build's.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         train: Option<u32>,
+    },
+    /// Repeats one of the build's trainings on other inputs, each with the seed raised by a number.
+    Repeat {
+        training: TaskId,
+        nets: Vec<(Storage, u8)>,
     },
     /// Confirms a format, instead of any earlier confirmation.
     Confirm(Confirm),
@@ -83,6 +93,14 @@ impl Build {
                 Some("a refinement needs at least one format".into())
             }
             Amendment::Refine { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => None,
+            Amendment::Repeat { nets, .. } if nets.len() > REPEATS_MAX => Some(format!(
+                "{} nets are requested, but at most {REPEATS_MAX} are allowed",
+                nets.len()
+            )),
+            Amendment::Repeat { nets, .. } => nets
+                .iter()
+                .find(|(storage, _)| !self.can_train(*storage))
+                .map(|(storage, _)| format!("the net of build {} cannot be trained on {storage}", self.id())),
             Amendment::Deploy { train: Some(0), .. } => {
                 Some("a final training needs at least one image".into())
             }
@@ -116,6 +134,21 @@ impl Build {
         }
     }
 
+    /// Whether the net and its augmentation take images that are stored in this way.
+    pub fn can_train(&self, storage: Storage) -> bool {
+        match storage.input() {
+            Input::Pixels => true,
+            Input::Format(format) => self.can_deploy(format),
+            Input::Encoded(encoding) => encoding.scaled(self.size).is_some_and(|size| {
+                encoding.coefficients().is_none()
+                    && self.space.takes(size)
+                    && self.scratch.augment.check_pixels(size, self.channels).is_ok()
+                    && (matches!(self.net, Net::Torchscript { .. })
+                        || check_shape(&self.net, self.files_shape(Files::Encoded(encoding))).is_ok())
+            }),
+        }
+    }
+
     /// The formats to deploy, each with the images of its final training.
     pub fn deployments(&self) -> impl Iterator<Item = (Format, Subset)> {
         self.amendments.iter().filter_map(|amendment| match amendment {
@@ -133,6 +166,7 @@ impl Build {
             | Amendment::Slots { .. }
             | Amendment::Columns { .. }
             | Amendment::Convert { .. }
+            | Amendment::Repeat { .. }
             | Amendment::Confirm(_) => None,
         })
     }
@@ -199,9 +233,10 @@ impl Build {
             Amendment::Budget(more) => self
                 .search_budget()
                 .is_none_or(|budget| budget.raised(*more) == budget),
-            Amendment::Deploy { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => {
-                self.amendments.contains(amendment)
-            }
+            Amendment::Repeat { .. }
+            | Amendment::Deploy { .. }
+            | Amendment::Convert { .. }
+            | Amendment::Columns { .. } => self.amendments.contains(amendment),
             Amendment::Confirm(request) => {
                 // A refinement may lead to other finalists.
                 let latest_first = self.amendments.iter().rev();
@@ -240,7 +275,7 @@ impl Amendment {
         match self {
             Amendment::Confirm(request) => request.terms.is_some(),
             Amendment::Columns { format, .. } | Amendment::Deploy { format, .. } => format.has_positions(),
-            other => matches!(other, Amendment::Convert { .. }),
+            other => matches!(other, Amendment::Convert { .. } | Amendment::Repeat { .. }),
         }
     }
 
@@ -277,6 +312,9 @@ impl std::fmt::Display for Amendment {
             Amendment::Slots { slots, .. } => write!(f, "{slots} trials at once"),
             Amendment::Deploy { format, .. } => write!(f, "the final training of {format}"),
             Amendment::Columns { format, .. } => write!(f, "the columns of {format} for all images"),
+            Amendment::Repeat { nets, .. } => {
+                write!(f, "the equal training of further nets ({})", nets.len())
+            }
             Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a conversion"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }

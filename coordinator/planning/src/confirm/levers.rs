@@ -1,15 +1,13 @@
-//! Checks what a deployment does to save time: 8-bit integers, and a first net that answers if it is confident.
+//! Checks what a deployment does to save time: 8-bit integers, and early steps that answer if they are confident.
 //!
 //! Like finalists, the candidates are compared with one reference, in an order that does not depend on the labels: the last net
-//! alone, then with a first net that answers more and more of the images. Testing stops at the first that does not hold. So all
+//! alone, then with early steps that answer more and more of the images. Testing stops at the first that does not hold. So all
 //! losses together exceed the limit in at most 5 % of deployments.
 
+use super::cascade::Cascade;
 use super::paired::{Paired, Z};
-use imgcalc_shared::task::{Answers, Bits};
+use imgcalc_shared::task::Answers;
 use imgcalc_shared::training::Measure;
-
-/// Each threshold lets the first net answer this fraction of the images more.
-const STEPS: usize = 50;
 
 /// What every candidate is held to.
 pub struct Check<'a> {
@@ -20,14 +18,6 @@ pub struct Check<'a> {
     pub groups: &'a [u32],
     /// The largest acceptable loss, 0 to 1.
     pub lose: f64,
-}
-
-/// Two classifiers' answers for the same images.
-pub struct Cascade<'a> {
-    pub first: &'a Answers,
-    /// The first net's highest probability for each image, in the order of its answers.
-    pub confidences: &'a [f32],
-    pub last: &'a Answers,
 }
 
 impl Check<'_> {
@@ -53,51 +43,26 @@ impl Check<'_> {
         self.paired(answers).bounds()[0] > -self.lose
     }
 
-    /// The lowest confidence at which the first net may answer; `None` if none holds.
+    /// The lowest confidence at which early steps may answer; `None` if none holds. Clients and hosts may begin at any step, so all
+    /// those cascades must hold.
     pub fn threshold(&self, cascade: &Cascade) -> Option<f32> {
-        let mut ranked = cascade.confidences.to_vec();
-        ranked.sort_by(|a, b| b.total_cmp(a));
-        if ranked.is_empty() || !self.holds(cascade.last) {
-            return None;
-        }
-        let thresholds = (1..=STEPS).map(|step| ranked[(step * ranked.len()).div_ceil(STEPS) - 1]);
-        thresholds
-            .take_while(|&threshold| self.holds(&cascade.answers(threshold)))
-            .last()
-    }
-}
-
-impl Cascade<'_> {
-    /// The share of the images that the first net answers.
-    pub fn sure(&self, threshold: f32) -> f64 {
-        let sure = self
-            .confidences
-            .iter()
-            .filter(|&&confidence| confidence >= threshold);
-        sure.count() as f64 / self.confidences.len() as f64
-    }
-
-    /// The answers of both together. A detector has no confidence in a whole image, so only its last net answers.
-    pub fn answers(&self, threshold: f32) -> Answers {
-        let (Answers::Classes { right: first, .. }, Answers::Classes { right: last, sizes }) =
-            (self.first, self.last)
-        else {
-            return self.last.clone();
+        let from = |step: usize| Cascade {
+            early: cascade.early[step..].into(),
+            last: cascade.last,
         };
-        let images = self.confidences.iter().zip(first.iter().zip(last.iter()));
-        let right =
-            images.map(|(&confidence, (first, last))| if confidence >= threshold { first } else { last });
-        Answers::Classes {
-            sizes: sizes.clone(),
-            right: Bits::of(&Vec::from_iter(right)),
-        }
+        let all_hold = |&threshold: &f32| {
+            (0..=cascade.early.len()).all(|step| self.holds(&from(step).answers(threshold)))
+        };
+        cascade.thresholds().take_while(all_hold).last()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::confirm::cascade::Step;
     use imgcalc_shared::digest::Digest;
+    use imgcalc_shared::task::Bits;
 
     fn answers(right: impl Iterator<Item = bool>) -> Answers {
         let right = Vec::from_iter(right);
@@ -135,8 +100,10 @@ mod tests {
                 .map(|(net, wrong)| answers(drawn.iter().map(|image| image[net] >= wrong * image[0])));
             let confidences = Vec::from_iter(drawn.iter().map(|image| 1.0 - image[0]));
             let cascade = Cascade {
-                first: &first,
-                confidences: &confidences,
+                early: vec![Step {
+                    answers: &first,
+                    confidences: &confidences,
+                }],
                 last: &last,
             };
             let answered =
@@ -153,9 +120,12 @@ mod tests {
         let least = Check::images_min(0.01) as usize;
         for (images, wrong, expected) in [(least - 1, 0, None), (least, 0, Some(0.4)), (1000, 20, None)] {
             let [perfect, last] = [0, wrong].map(|wrong| answers((0..images).map(|image| image >= wrong)));
+            let confidences = vec![0.4; images];
             let cascade = Cascade {
-                first: &perfect,
-                confidences: &vec![0.4; images],
+                early: vec![Step {
+                    answers: &perfect,
+                    confidences: &confidences,
+                }],
                 last: &last,
             };
             assert_eq!(

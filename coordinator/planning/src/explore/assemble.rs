@@ -15,7 +15,7 @@ use crate::sensitivity::{Cost, SensitivityFacts, analyse};
 use crate::time_budget::References;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::{AccessProfile, ExecuteProfile, InferenceTime};
-use imgcalc_shared::task::{BatchTiming, Encoding, Files, Input, TaskId, Trained};
+use imgcalc_shared::task::{BatchTiming, Encoding, Files, Input, Storage, TaskId, Trained};
 use imgcalc_shared::training::{InputShape, Net};
 use std::collections::BTreeMap;
 
@@ -69,6 +69,8 @@ pub struct Findings {
     pub model_answers: Vec<ImageAnswers>,
     /// Final trainings, in the order in which they were requested.
     pub deployed: Vec<Deployed>,
+    /// The trainings of [`crate::build::Amendment::Repeat`], by the original one, the input and the raise of the seed.
+    pub equal_nets: BTreeMap<(TaskId, Storage, u8), TaskId>,
     /// Descriptions of results that are missing, for example because a task failed.
     pub missing: Vec<String>,
 }

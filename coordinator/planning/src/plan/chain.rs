@@ -254,6 +254,7 @@ impl Rounds<'_, '_> {
                 Amendment::Budget(_)
                 | Amendment::Slots { .. }
                 | Amendment::Deploy { .. }
+                | Amendment::Repeat { .. }
                 | Amendment::Columns { .. }
                 | Amendment::Convert { .. } => continue,
             };

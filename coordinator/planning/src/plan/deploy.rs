@@ -2,11 +2,12 @@
 
 use super::draft::Draft;
 use super::{Readiness, Stage};
+use crate::build::Amendment;
 use crate::explore::Deployed;
 use crate::search::at_point;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Start, Task, TrainTask};
+use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Start, Task, TaskId, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
 
 /// Plans the final trainings that were requested, once everything else is known: `found` says whether the chain and
@@ -64,6 +65,61 @@ pub(super) fn plan(draft: &mut Draft, found: bool) -> bool {
     complete
 }
 
+/// Plans the repeats of trainings, and returns whether all have ended. They have the images and the steps of their original, and start
+/// from weights that have had as many. An original that a later confirmation has replaced is not repeated.
+pub(super) fn repeat(draft: &mut Draft) -> bool {
+    let build = draft.build;
+    let mut complete = true;
+    for amendment in &build.amendments {
+        let Amendment::Repeat { training, nets } = amendment else {
+            continue;
+        };
+        let Some(original) = draft.training(training).cloned() else {
+            continue;
+        };
+        for &(storage, seed) in nets {
+            let mut task = TrainTask {
+                input: storage.input(),
+                ..original.clone()
+            };
+            task.images.test = 0;
+            task.hyper.seed = task.hyper.seed.wrapping_add(seed.into());
+            if task.start.parent().is_some() && task.start.parent() == designed(draft, original.input) {
+                task.start = designed(draft, task.input).map_or(task.start, Start::Weights);
+            }
+            let columns = storage.format().map(|format| {
+                task.hyper.augment = task.hyper.augment.in_format(format, build.size);
+                let columns = ColumnsTask {
+                    dataset: build.dataset,
+                    formats: vec![format],
+                    images: task.images,
+                    row_groups: None,
+                };
+                draft.want(Task::Columns(columns), Stage::Columns)
+            });
+            let wanted = match columns {
+                Some(columns) if columns.is_abandoned() => columns,
+                _ => draft.want_after(columns.map(|columns| columns.id), Task::Train(task), Stage::Final),
+            };
+            complete &= wanted.has_ended();
+            if wanted.is_abandoned() {
+                draft.findings.missing.push(format!("the training on {storage}"));
+            }
+            draft
+                .findings
+                .equal_nets
+                .insert((*training, storage, seed), wanted.id);
+        }
+    }
+    complete
+}
+
+/// The net of the build's design that suits an input.
+fn designed(draft: &mut Draft, input: Input) -> Option<TaskId> {
+    let has_net_on_pixels = draft.build.design.as_ref()?.has_net_on_pixels();
+    super::design::parent(draft, input, has_net_on_pixels)
+}
+
 /// What a final training starts with.
 struct Recipe {
     net: Net,
@@ -74,12 +130,7 @@ struct Recipe {
 /// Uses the net and hyper-parameters that searches have found for this format, or else those in the spec. The weights
 /// come from the search over nets, or from the chain as it was when this training was requested.
 fn recipe(draft: &mut Draft, format: Format) -> Recipe {
-    let has_net_on_pixels = draft
-        .build
-        .design
-        .as_ref()
-        .is_some_and(|design| design.has_net_on_pixels());
-    let designed = super::design::parent(draft, Input::Format(format), has_net_on_pixels);
+    let designed = designed(draft, Input::Format(format));
     let (build, findings) = (draft.build, &draft.findings);
     let link = draft.links_before.get(&format).copied().flatten();
     let mut recipe = Recipe {

@@ -102,6 +102,15 @@ impl<'a> Draft<'a> {
         }
     }
 
+    /// A training that has been planned.
+    pub(super) fn training(&self, id: &TaskId) -> Option<&TrainTask> {
+        if let Task::Train(task) = &self.planned[*self.index.get(id)?].task {
+            Some(task)
+        } else {
+            None
+        }
+    }
+
     /// The training of a format in the chain, if it has a result.
     pub(super) fn link(&self, format: Format) -> Option<TaskId> {
         let is_link = |planned: &&Planned| {

@@ -71,12 +71,12 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
         list.iter()
             .try_for_each(|&value| within(field, value, 1..=most))?;
     }
-    let allowed = "a design needs a classifier; use `method = \"chain\"` for a detector";
+    let steps = design.steps.unwrap_or(0);
     ensure(
-        spec.net.detector().is_none(),
-        "net.name",
-        spec.net.name(),
-        allowed,
+        spec.net.detector().is_none() || steps == 0,
+        "design.steps",
+        steps,
+        "must be 0 for a detector, whose tables follow its sensitivity",
     )?;
     let allowed = "the net of a design must read pictures, because formats and files all give those";
     ensure(
@@ -136,7 +136,9 @@ impl Spec {
             block: spec.block.unwrap_or_else(|| block_for(size)),
             keeps: Vec::new(),
             factors: spec.factors.clone().unwrap_or(FACTORS.into()),
-            steps: spec.steps.unwrap_or(96),
+            steps: spec
+                .steps
+                .unwrap_or(if self.net.detector().is_some() { 0 } else { 96 }),
             calibration: spec.calibration.unwrap_or(256),
             rivals: spec.rivals.unwrap_or(true),
             tuning_images: spec.tuning_images,

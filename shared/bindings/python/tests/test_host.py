@@ -15,7 +15,8 @@ import imgcalc
 from imgcalc import Classified, _imgcalc
 
 FORMAT, FIRST_KEEP, SIZE = "1x1-b8-k6-q2", 2, (16, 24)
-PACKAGE = {"name": "net", "format": FORMAT, "size": {"height": 16, "width": 24}, "channels": 3, "first": {"keep": FIRST_KEEP}}
+FIRST_NET = {"model": "net-first", "keep": FIRST_KEEP}
+PACKAGE = {"name": "net", "format": FORMAT, "size": {"height": 16, "width": 24}, "channels": 3, "first": FIRST_NET}
 PIXELS = list(np.random.default_rng(1).integers(0, 256, (3, 20, 30, 3), np.uint8))
 # Steps of a script that close the connection without an answer: immediately, or only when the test has ended.
 LOST, SILENT = "lost", "silent"
@@ -171,11 +172,11 @@ def test_files_are_encoded_before_they_are_sent(server, host, tmp_path):
 
 def test_a_package_that_another_thread_has_loaded_is_used():
     host = object.__new__(imgcalc.Host)
-    host.package = {"name": "n", "format": "old"}
+    host._steps = host.package = {"name": "n", "format": "old"}
 
     def classify(images, end):
         if host.package["format"] == "old":
-            host.package = {"name": "n", "format": "new"}
+            host._steps = host.package = {"name": "n", "format": "new"}
             raise imgcalc.host._Refused("another format")
         return ["cat"]
 

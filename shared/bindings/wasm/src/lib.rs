@@ -9,9 +9,13 @@ use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Picture, encoded, image_file};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 static BUFFER: Mutex<Vec<u8>> = Mutex::new(Vec::new());
+
+/// The height and the width that the latest image had, in 16 bits each.
+static SOURCE_SIZE: AtomicU32 = AtomicU32::new(0);
 
 fn buffer() -> MutexGuard<'static, Vec<u8>> {
     BUFFER.lock().expect("there is only one thread")
@@ -32,6 +36,11 @@ pub extern "C" fn address() -> *mut u8 {
 #[unsafe(no_mangle)]
 pub extern "C" fn length() -> usize {
     buffer().len()
+}
+
+#[unsafe(no_mangle)]
+pub extern "C" fn source_size() -> u32 {
+    SOURCE_SIZE.load(Ordering::Relaxed)
 }
 
 /// The buffer starts with the image: the contents of a file, or RGBA pixels if `rows` is not 0. The format name
@@ -95,12 +104,16 @@ fn encoded_as(image: &[u8], from: Size, format: &[u8], to: Size, channels: u16) 
 }
 
 fn picture(image: &[u8], from: Size, to: Size, fit: Fit, channels: u16) -> Result<Picture, String> {
+    let record = |size: Size| SOURCE_SIZE.store(size.height << 16 | size.width, Ordering::Relaxed);
     if from.height > 0 {
+        record(from);
         // Scales first and then converts the channels, as hosts and imports do. The other order would round differently.
         let scaled = image_file::opaque(image, from).fitted(to, fit);
         let picture = scaled.and_then(|scaled| scaled.with_channels(channels));
         picture.map_err(|error| error.to_string())
     } else {
-        Ok(image_file::decode_fitted(image, Some(to), fit, Some(channels))?.picture)
+        let decoded = image_file::decode_fitted(image, Some(to), fit, Some(channels))?;
+        record(decoded.source_size);
+        Ok(decoded.picture)
     }
 }

@@ -8,6 +8,7 @@ use crate::sources::options::Options;
 use crate::sources::source::{Part, Source};
 use crate::{Base, Observer};
 use imgcalc_shared::dataset::{Note, Skipped, Splits};
+use imgcalc_shared::detection::BoxStatistics;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use rayon::prelude::*;
@@ -29,6 +30,8 @@ pub struct Survey {
     pub size: Size,
     /// Whether the import would be grey unless colour is requested.
     pub grey: bool,
+    /// Of the training images, once they are fitted to a square; `None` without boxes.
+    pub boxes: Option<BoxStatistics>,
 }
 
 /// The result that an import would have if all images could be decoded and none were a copy.
@@ -63,7 +66,20 @@ pub fn survey(base: &Base, options: &Options) -> anyhow::Result<Survey> {
     let source = open_source(options, base.folder(), true, &())?;
     let [train, validation, test] = source.candidates.each_ref().map(|all| all.len() as u32);
 
+    let objects = |index| {
+        source.pixels.instances(
+            Part::Main,
+            index,
+            options.size.unwrap_or(source.size),
+            options.fit.unwrap_or_default(),
+        )
+    };
+    let objects: Vec<_> = (0..train)
+        .map_while(objects)
+        .map(|(instances, _)| instances)
+        .collect();
     Ok(Survey {
+        boxes: BoxStatistics::of(&objects),
         images: Splits {
             train,
             validation,

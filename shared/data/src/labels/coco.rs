@@ -1,10 +1,17 @@
 //! Imports images with annotations in COCO format (<https://cocodataset.org/#format-data>): boxes, and masks as
-//! polygons or run lengths.
+//! polygons or run lengths. YOLO's and Pascal VOC's labels are first translated to that format.
 
 mod boxes;
 mod fields;
 mod files;
+mod others;
+mod per_image;
 mod segmentation;
+mod voc;
+mod yolo;
+
+pub(super) use others::{other_form, suspects};
+pub(super) use per_image::PerImage;
 
 use super::index::{Index, Match, Scope};
 use crate::files::image_file;
@@ -17,7 +24,7 @@ use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Candidate, Files, Part, Pixels, Shape, Source};
 use anyhow::{bail, ensure};
 use boxes::{Object, Rules};
-use fields::{Annotation, Category, Image};
+use fields::{Annotated, Annotation, Category, Image};
 use imgcalc_program::printable;
 use imgcalc_shared::dataset::{CLASSES_MAX, Skipped};
 use imgcalc_shared::detection::Instance;
@@ -36,6 +43,16 @@ struct Scenes {
     files: Files,
     /// Width and height that the annotations refer to, and the objects.
     annotated: [Vec<([f32; 2], Vec<Object>)>; 3],
+}
+
+/// The annotations of one split, or of all images.
+struct Sheet {
+    /// What messages call it.
+    name: String,
+    part: Option<Part>,
+    file: Annotated,
+    /// The file of each of its images.
+    images: Vec<Match>,
 }
 
 /// Opens a source with annotation files; `None` if none of them has a box or a mask.
@@ -119,6 +136,32 @@ pub(super) fn open<'a>(
         "categories that change places, because labels go by name (--class-order sets them)",
         moved.map(|(stated, _)| stated),
     );
+    let sheets = found.into_iter().map(|(entry, file, images)| Sheet {
+        name: entry.name.clone(),
+        part: part_of(entry),
+        file,
+        images,
+    });
+    let source = source(
+        scan,
+        sheets.collect(),
+        classes,
+        options.labels.corner_boxes,
+        findings,
+    )?;
+    Ok(Some(Source {
+        are_numbered,
+        ..source
+    }))
+}
+
+fn source(
+    scan: &Scan,
+    found: Vec<Sheet>,
+    classes: Vec<&str>,
+    corner_boxes: Option<bool>,
+    findings: &mut Findings,
+) -> anyhow::Result<Source> {
     ensure!(
         classes.len() <= CLASSES_MAX,
         "it has {} categories, but at most {CLASSES_MAX} are allowed",
@@ -128,9 +171,9 @@ pub(super) fn open<'a>(
         labels: classes.iter().copied().zip(0..).collect(),
         has_masks: found
             .iter()
-            .flat_map(|(_, file, _)| &file.annotations)
+            .flat_map(|sheet| &sheet.file.annotations)
             .any(Annotation::has_mask),
-        corner_boxes: options.labels.corner_boxes,
+        corner_boxes,
     };
 
     let mut listing = Digest::of_value(&("coco", &classes));
@@ -140,16 +183,19 @@ pub(super) fn open<'a>(
         vec![false; scan.images.len()],
         found.len() == 1,
     );
-    for (entry, mut file, images) in found {
-        let (name, part) = (
-            &entry.name,
-            part_of(entry).filter(|_| !is_alone).unwrap_or(Part::Main),
-        );
+    for Sheet {
+        name,
+        part,
+        mut file,
+        images,
+    } in found
+    {
+        let part = part.filter(|_| !is_alone).unwrap_or(Part::Main);
         let size = |(image, found): (&Image, &Match)| {
             size_of(image, found.image().map(|found| &scan.images[found as usize]))
         };
         let sizes: Vec<[f32; 2]> = file.images.par_iter().zip(&images).map(size).collect();
-        let objects = boxes::objects(name, &mut file, &sizes, &rules, findings)?;
+        let objects = boxes::objects(&name, &mut file, &sizes, &rules, findings)?;
         let mut frequencies = vec![0_usize; classes.len()];
         objects
             .iter()
@@ -192,7 +238,7 @@ pub(super) fn open<'a>(
             listing = Digest::of(
                 format!(
                     "{listing} {part:?} {label} {:?} {name}",
-                    (bytes, found.changed, size)
+                    (bytes, found.changed, size, Digest::of_value(&objects))
                 )
                 .as_bytes(),
             );
@@ -227,10 +273,14 @@ pub(super) fn open<'a>(
         tables,
     );
     let classes = classes.into_iter().map(String::from).collect();
-    Ok(Some(Source {
-        are_numbered,
-        ..Source::of_files(scan, classes, candidates, Box::new(scenes), skipped, listing)
-    }))
+    Ok(Source::of_files(
+        scan,
+        classes,
+        candidates,
+        Box::new(scenes),
+        skipped,
+        listing,
+    ))
 }
 
 fn class_name(category: &Category) -> String {

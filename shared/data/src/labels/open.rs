@@ -1,15 +1,15 @@
 //! Finds out what kind of source an import has, and lists its samples.
 
-use super::samples;
+use super::{coco, samples};
 use crate::Observer;
 use crate::sources::budget::Budget;
 use crate::sources::classes::check_class;
 use crate::sources::containers::{self, Rows, Spool, shards};
+use crate::sources::idx;
 use crate::sources::note::Findings;
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Source, readers};
-use crate::sources::{idx, unread};
 use anyhow::{Context, bail, ensure};
 use imgcalc_shared::dataset::UNLABELLED;
 use imgcalc_shared::digest::Digest;
@@ -87,7 +87,7 @@ fn open(
     scan.budget = budget.clone();
     let (spool, readers) = (Spool::new(base, is_dry), readers(scan.store.is_some())?);
     let list = |scan: Scan, rows, mut findings: Findings| {
-        unread::note(&scan.others, &mut findings.notes);
+        let suspects = coco::suspects(&scan);
         let store = Scan {
             store: scan.store.clone(),
             ..Scan::default()
@@ -97,7 +97,7 @@ fn open(
         budget.check()?;
         match source {
             Ok(source) => Ok(Source { findings, ..source }),
-            Err(error) => Err(findings.explain(error)),
+            Err(error) => Err(findings.explain(coco::other_form(&suspects, error))),
         }
     };
     if !shards::may_hold_the_images(&scan) {

@@ -1,5 +1,6 @@
 //! Turns the files of a source into one list of samples. Their classes and splits come from folders, from tables, or from both.
 
+use super::coco::PerImage;
 use super::index::{Index, Match};
 use super::layout::{self, Layout};
 use super::table::{Listing, Table, take_sidecars};
@@ -12,6 +13,7 @@ use crate::sources::note::{Findings, listed};
 use crate::sources::options::{Labels, Options};
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::source::{Candidate, Files, Part, Source};
+use crate::sources::unread;
 use anyhow::{bail, ensure};
 use imgcalc_shared::dataset::Skipped;
 use imgcalc_shared::digest::Digest;
@@ -28,6 +30,12 @@ pub(super) fn open(
     findings: &mut Findings,
 ) -> anyhow::Result<Source> {
     let choice = &options.labels;
+    let may_have_boxes =
+        !options.originals && !choice.none && choice.class_level.is_none() && !choice.names_a_table();
+    let per_image = may_have_boxes.then(|| PerImage::recognise(&scan)).flatten();
+    if !per_image.as_ref().is_some_and(PerImage::is_voc) {
+        unread::note(&scan.others, &mut findings.notes);
+    }
     let positions = leave_out_masks(&mut scan, choice, findings);
     let (rows, plain): (Vec<_>, Vec<_>) = rows.into_iter().partition(|(.., rows)| rows.has_images);
     scan.texts.extend(plain.into_iter().map(|(file, ..)| file));
@@ -45,17 +53,29 @@ pub(super) fn open(
         !scan.images.is_empty(),
         "it holds no images: neither image files, nor zip, tar or Parquet files with images, nor IDX files"
     );
+    let layout = layout::of_images(&scan.images, choice.class_level);
+    let has_class_folders = || {
+        let known = layout.classes();
+        known.len() > 1 && doubts::about_folders(&known).is_none()
+    };
+    let per_image =
+        per_image.filter(|labels| choice.boxes || labels.are_meant(&scan, has_class_folders(), findings));
+    ensure!(
+        per_image.is_some() || !choice.boxes || options.originals,
+        "--boxes: no image has a label file of YOLO or Pascal VOC with its own name"
+    );
     let mut tables = Table::of_rows(rows, |image| positions[image]);
     if choice.none && choice.columns().next().is_none() {
         tables.clear();
         scan.texts.clear();
     } else if choice.files.is_empty() {
-        tables.extend(take_sidecars(&mut scan, choice, findings)?);
+        if per_image.is_none() {
+            tables.extend(take_sidecars(&mut scan, choice, findings)?);
+        }
     } else {
         tables.clear();
         choose_texts(&mut scan, choice)?;
     }
-    let layout = layout::of_images(&scan.images, choice.class_level);
     let parts = Vec::from_iter(
         layout
             .roles
@@ -69,6 +89,9 @@ pub(super) fn open(
         && let Some(source) = coco::open(&scan, &|| &*index, options, findings)?
     {
         return Ok(source);
+    }
+    if let Some(labels) = per_image {
+        return labels.open(&scan, &index, options, findings);
     }
     let listing = if tables.is_empty() && scan.texts.is_empty() && choice.columns().next().is_none() {
         Listing::empty(scan.images.len())

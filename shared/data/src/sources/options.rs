@@ -89,6 +89,9 @@ pub struct Labels {
     pub class_level: Option<u8>,
     /// Whether COCO files give two corners of each box, instead of one corner and the sides.
     pub corner_boxes: Option<bool>,
+    /// Whether YOLO's or Pascal VOC's boxes are read even if folders or tables give classes.
+    #[serde(default)]
+    pub boxes: bool,
     /// Whether the images get no labels, whatever the source says.
     pub none: bool,
 }

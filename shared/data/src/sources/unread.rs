@@ -21,7 +21,7 @@ const FORMS: [(&[&str], &str, &str); 13] = [
     ),
     (
         &["xml"],
-        "XML files, such as Pascal VOC's and CVAT's annotations,",
+        "XML files other than Pascal VOC's annotations",
         "convert them to COCO format or to a CSV table",
     ),
     (

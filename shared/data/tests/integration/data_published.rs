@@ -218,13 +218,6 @@ fn folders_and_tables_are_weighed_against_each_other() {
             "10 classes for 10 images",
         ),
         (
-            "images/{1,2}.png",
-            &[("labels/1.txt", "0 0.5 0.5 0.1 0.1")],
-            "",
-            "refused",
-            "YOLO",
-        ),
-        (
             "JPEGImages/{1,2}.png",
             &[("Annotations/1.xml", "<annotation/>")],
             "",

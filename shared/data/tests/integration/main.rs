@@ -10,6 +10,7 @@ mod base_refusals;
 mod base_support;
 mod corpus;
 mod data_bad_images;
+mod data_boxes;
 mod data_budget;
 mod data_columns;
 mod data_containers;

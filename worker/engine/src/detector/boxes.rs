@@ -2,27 +2,19 @@
 
 use crate::EngineError;
 use crate::transfer::Upload;
-use imgcalc_shared::detection::Edges;
 use imgcalc_shared::detection::rules::{GROWTH_MAX, SAMPLES};
+use imgcalc_shared::detection::{Anchors, Edges};
 use imgcalc_shared::net::Heads;
-use std::f32::consts::{FRAC_1_SQRT_2, SQRT_2};
+
 use tch::Tensor;
 
-/// Square roots of the areas of the anchors, as shares of the image.
-const SIZES: [f32; 4] = [0.08, 0.16, 0.32, 0.64];
-/// Factors for the width, and divisors for the height, that give aspect ratios of 1:2, 1:1 and 2:1.
-const STRETCHES: [f32; 3] = [FRAC_1_SQRT_2, 1.0, SQRT_2];
-const _: () = assert!(SIZES.len() * STRETCHES.len() == Heads::ANCHORS);
-
 /// The anchors of a feature map: row by row, with all shapes for each position.
-pub(crate) fn anchors(rows: usize, columns: usize) -> Vec<Edges> {
+pub(crate) fn anchors(shapes: &Anchors, rows: usize, columns: usize) -> Vec<Edges> {
     let mut all = Vec::with_capacity(rows * columns * Heads::ANCHORS);
     for at in 0..rows * columns {
         let x = ((at % columns) as f32 + 0.5) / columns as f32;
         let y = ((at / columns) as f32 + 0.5) / rows as f32;
-        for size in SIZES {
-            all.extend(STRETCHES.map(|stretch| around([x, y], [size * stretch, size / stretch])));
-        }
+        all.extend(shapes.sides().map(|sides| around([x, y], sides)));
     }
     all
 }

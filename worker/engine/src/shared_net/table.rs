@@ -156,11 +156,11 @@ impl TableLearner {
         let leaf = batch.f_detach()?.f_requires_grad_(true)?;
         // Preparing may overwrite its input, so it gets a copy.
         let pictures = self.input.prepare(leaf.f_mul_scalar(1.0)?)?;
-        let (best, _) = self
-            .net
-            .network
-            .forward(&pictures, Pass::Evaluate)?
-            .f_topk(2, 1, true, true)?;
+        let mut logits = self.net.network.forward(&pictures, Pass::Evaluate)?;
+        if let Some(detector) = &self.net.network.detector {
+            logits = detector.logits(&logits)?;
+        }
+        let (best, _) = logits.f_topk(2, 1, true, true)?;
         let margin = best
             .f_select(1, 0)?
             .f_sub(&best.f_select(1, 1)?)?

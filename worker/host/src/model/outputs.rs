@@ -102,7 +102,7 @@ fn probabilities(values: &[f32]) -> Vec<f32> {
     }
 }
 
-pub(super) fn softmax(logits: &[f32]) -> Vec<f32> {
+pub fn softmax(logits: &[f32]) -> Vec<f32> {
     let largest = logits.iter().copied().fold(f32::MIN, f32::max);
     let powers = Vec::from_iter(logits.iter().map(|logit| (logit - largest).exp()));
     let sum: f32 = powers.iter().sum();

@@ -3,6 +3,7 @@
 use super::outputs;
 use super::tensor::{self, Request};
 use crate::admission::{Deadline, Ticket};
+use crate::doubts::Remainder;
 use crate::engine::Served;
 use crate::error::{HttpError, bad};
 use crate::net::Prediction;
@@ -12,11 +13,15 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use imgcalc_codec::batch::{Batch, is_batch};
 use imgcalc_codec::encoded::is_encoded;
+use imgcalc_shared::format::Size;
 use std::sync::Arc;
 use std::time::Instant;
 
 /// Up to this many encoded values are decoded on the current thread, because handing them over would take longer.
 const VALUES_AT_ONCE_MAX: usize = 1 << 14;
+
+/// The length of an id that a client chooses. Other clients must not be able to guess it.
+const ID_LENGTHS: std::ops::RangeInclusive<usize> = 32..=128;
 
 /// A net's predictions for the images in a request.
 pub(super) struct Answer {
@@ -33,6 +38,8 @@ struct Prepared {
     planes: Vec<Vec<i16>>,
     /// For each image in a batch, its values in storage order.
     values: Vec<Vec<i16>>,
+    /// For each file, the size of its image.
+    sizes: Vec<Size>,
     /// Keeps queue capacity reserved while the images are being prepared, even if the client has disconnected.
     ticket: Ticket,
 }
@@ -47,10 +54,11 @@ pub(super) async fn answer(
     outputs::check(&served.package, &request.outputs).map_err(bad)?;
     let due = request.timeout.and_then(|timeout| arrived.checked_add(timeout));
     let (deadline, files) = (due.map(|due| Deadline { arrived, due }), request.files.clone());
-    match &files[..] {
-        [batch] if is_batch(batch) => {
-            of_batch(nets, served, batch.clone(), request.doubts.as_deref(), deadline).await
-        }
+    let (mut answer, mut sizes) = match &files[..] {
+        [batch] if is_batch(batch) => (
+            of_batch(nets, served, batch.clone(), request, deadline).await?,
+            Vec::new(),
+        ),
         _ => {
             let ticket = served.admission.admit(files.len(), deadline).await?;
             let values = files.len() * served.package.shape().values();
@@ -61,38 +69,86 @@ pub(super) async fn answer(
                     let planes = planes::of_file(file, &net.package);
                     planes.map_err(|why| format!("image {at} cannot be used: {why}"))
                 });
+                let (planes, sizes) = each.collect::<Result<_, String>>()?;
                 Ok(Prepared {
-                    planes: each.collect::<Result<_, String>>()?,
+                    planes,
+                    sizes,
                     values: Vec::new(),
                     ticket,
                 })
             };
             let prepared = prepared(is_small, prepare).await?;
-            Ok(Answer {
-                predictions: served.predict(prepared.planes, prepared.ticket).await?,
-                net: served,
-                sure: None,
-                doubts: None,
-            })
+            let predictions = served.predict(prepared.planes, prepared.ticket).await?;
+            (
+                Answer {
+                    predictions,
+                    net: served,
+                    sure: None,
+                    doubts: None,
+                },
+                prepared.sizes,
+            )
         }
+    };
+    if let Some(text) = &request.sizes {
+        sizes = parse_sizes(text, answer.predictions.len())?;
     }
+    let package = &answer.net.package;
+    for (prediction, size) in answer.predictions.iter_mut().zip(sizes) {
+        prediction.undo(package.fit, size, package.size);
+    }
+    Ok(answer)
 }
 
-/// Answers a batch. If it has only the components that the first net needs, that net answers, and the host
+fn parse_sizes(text: &str, images: usize) -> Result<Vec<Size>, HttpError> {
+    let side = |text: &str| {
+        text.trim()
+            .parse::<u16>()
+            .ok()
+            .filter(|&side| side > 0)
+            .map(u32::from)
+    };
+    let size = |text: &str| {
+        let (height, width) = text.split_once('x')?;
+        Some(Size {
+            height: side(height)?,
+            width: side(width)?,
+        })
+    };
+    let sizes: Option<Vec<Size>> = text.split(',').take(images + 1).map(size).collect();
+    sizes.filter(|sizes| sizes.len() == images).ok_or_else(|| {
+        bad(format!(
+            "sizes must be HEIGHTxWIDTH for each of the {images} images, with commas between them"
+        ))
+    })
+}
+
+/// Answers a batch. If it has only the components that an early step needs, its net answers, and the host
 /// remembers the images about which that net is unsure.
 async fn of_batch(
     nets: &Nets,
     last: Arc<Served>,
     bytes: Bytes,
-    doubts: Option<&str>,
+    request: &Request,
     deadline: Option<Deadline>,
 ) -> Result<Answer, HttpError> {
     let unusable = |why: String| bad(format!("the batch cannot be used: {why}"));
     let batch = Batch::open(&bytes).map_err(|error| unusable(error.to_string()))?;
     tensor::check_count(batch.images.into()).map_err(bad)?;
-    let first = last.package.first.as_ref();
-    let first = first.filter(|first| batch.format.keep() == first.keep);
-    let net = match first {
+    if request
+        .step
+        .iter()
+        .chain(&request.after)
+        .any(|id| !ID_LENGTHS.contains(&id.len()))
+    {
+        return Err(bad(format!(
+            "the id of a step must have {} to {} random characters",
+            ID_LENGTHS.start(),
+            ID_LENGTHS.end()
+        )));
+    }
+    let first = nets.step(&last, batch.format.keep());
+    let net = match &first {
         Some(first) => {
             let net = nets.get(&first.model);
             let net = net.filter(|net| planes::check(&batch, &net.package).is_ok());
@@ -103,20 +159,43 @@ async fn of_batch(
             Arc::clone(&last)
         }
     };
-    let ticket = net.admission.admit(batch.images.into(), deadline).await?;
-    let known = match doubts {
-        Some(id) => last.doubts.take(id, Instant::now()),
-        None => Some(Vec::new()),
-    };
-    let known = known.ok_or_else(|| send_all("the components sent earlier are no longer available"))?;
+    let forgotten = || send_all("the components sent earlier are no longer available");
+    let mut images: Vec<usize> = (0..batch.images.into()).collect();
+    let mut known = Remainder::default();
+    if let Some(id) = &request.after {
+        known = last
+            .doubts
+            .await_step(id, deadline.map(|deadline| deadline.due))
+            .await
+            .ok_or_else(forgotten)?;
+        if known.sure.len() != images.len() {
+            return Err(unusable(format!(
+                "it has {} images, but the step before had {}",
+                images.len(),
+                known.sure.len()
+            )));
+        }
+        images.retain(|&at| !known.sure[at]);
+        if images.is_empty() {
+            return Err(HttpError(
+                StatusCode::GONE,
+                "the step before was sure of all images".into(),
+            ));
+        }
+    }
+    let ticket = net.admission.admit(images.len(), deadline).await?;
+    if let Some(id) = &request.doubts {
+        known = last.doubts.take(id, Instant::now()).ok_or_else(forgotten)?;
+    }
     let is_small = usize::from(batch.images) * net.package.shape().values() <= VALUES_AT_ONCE_MAX;
     let for_batch = Arc::clone(&net);
     let Prepared {
         planes,
         values,
         ticket,
+        ..
     } = prepared(is_small, move || {
-        let values = Batch::open(&bytes).and_then(|batch| batch.complete(&known));
+        let values = Batch::open(&bytes).and_then(|batch| batch.complete_some(&known.values, &images));
         let values = values.map_err(|error| error.to_string())?;
         let package = &for_batch.package;
         let planes = values.iter().map(|values| planes::of_values(values, package));
@@ -124,6 +203,7 @@ async fn of_batch(
             planes: planes.collect::<Result<_, String>>()?,
             values,
             ticket,
+            sizes: Vec::new(),
         })
     })
     .await?;
@@ -142,7 +222,13 @@ async fn of_batch(
         let sure: Vec<bool> = is_sure.collect();
         let unsure = values.into_iter().zip(&sure).filter(|(_, sure)| !**sure);
         let unsure: Vec<i16> = unsure.flat_map(|(values, _)| values).collect();
-        answer.doubts = (!unsure.is_empty()).then(|| last.doubts.keep(unsure, Instant::now()));
+        if !unsure.is_empty() || request.step.is_some() {
+            let remainder = Remainder {
+                sure: sure.clone(),
+                values: unsure,
+            };
+            answer.doubts = Some(last.doubts.keep(request.step.clone(), remainder, Instant::now()));
+        }
         answer.sure = Some(sure);
     }
     Ok(answer)

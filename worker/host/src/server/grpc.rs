@@ -221,19 +221,19 @@ fn read(mut request: ModelInferRequest) -> Result<tensor::Request, String> {
         is_binary: true,
         classes: number(&parameters, "classification").unwrap_or(0) as usize,
     };
+    let text = |name: &str| match request.parameters.get(name)?.parameter_choice.as_ref()? {
+        ParameterChoice::StringParam(text) => Some(text.clone()),
+        _ => None,
+    };
     Ok(tensor::Request {
         id: Some(request.id),
         timeout: number(&request.parameters, "timeout").map(Duration::from_micros),
         outputs: request.outputs.into_iter().map(requested).collect(),
         is_binary: true,
-        doubts: match request
-            .parameters
-            .get(DOUBTS)
-            .and_then(|id| id.parameter_choice.as_ref())
-        {
-            Some(ParameterChoice::StringParam(id)) => Some(id.clone()),
-            _ => None,
-        },
+        doubts: text(DOUBTS),
+        step: text("imgcalc_step"),
+        after: text("imgcalc_after"),
+        sizes: text("imgcalc_sizes"),
         files,
     })
 }

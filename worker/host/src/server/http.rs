@@ -168,6 +168,11 @@ async fn classify(State(nets): State<Arc<Nets>>, Path(model): Path<Model>, reque
     let (head, file) = received(request).await?;
     let request = tensor::Request {
         files: vec![file],
+        sizes: head
+            .uri
+            .query()
+            .and_then(|query| query.split('&').find_map(|pair| pair.strip_prefix("size=")))
+            .map(String::from),
         ..tensor::Request::default()
     };
     let served = find(&nets, &model.name, &model.version)?;

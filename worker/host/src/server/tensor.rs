@@ -30,6 +30,12 @@ pub struct Request {
     /// Time after which the answer is no longer needed.
     pub timeout: Option<Duration>,
     pub doubts: Option<String>,
+    /// The client's own id for this step, which lets it send the next one before this is answered.
+    pub step: Option<String>,
+    /// The id of the step before, if that has not been answered yet. The batch then has all images of that step.
+    pub after: Option<String>,
+    /// The sizes that the images had before the client fitted them, as in `480x640,600x800`.
+    pub sizes: Option<String>,
     /// Image files, or one batch of images.
     pub files: Vec<Bytes>,
     /// Empty if all are wanted.
@@ -77,6 +83,9 @@ struct Tensor {
 struct Parameters {
     timeout: Option<u64>,
     doubts: Option<String>,
+    imgcalc_step: Option<String>,
+    imgcalc_after: Option<String>,
+    imgcalc_sizes: Option<String>,
     binary_data_size: Option<u64>,
     binary_data: Option<bool>,
     binary_data_output: Option<bool>,
@@ -214,6 +223,9 @@ pub fn read(json_length: Option<&[u8]>, body: Bytes) -> Result<Request, String> 
         id: message.id,
         timeout: parameters.timeout.map(Duration::from_micros),
         doubts: parameters.doubts,
+        step: parameters.imgcalc_step,
+        after: parameters.imgcalc_after,
+        sizes: parameters.imgcalc_sizes,
         outputs: message
             .outputs
             .into_iter()
@@ -284,6 +296,9 @@ mod tests {
     fn images_arrive_as_base64_or_after_the_json() {
         let json = r#"{"id": "7", "parameters": {"timeout": 5, "doubts": "x"}, "inputs": [{"name": "image", "datatype": "BYTES", "shape": [2], "data": ["YQ==", "YmM="]}]}"#;
         let expected = Request {
+            step: None,
+            after: None,
+            sizes: None,
             id: Some("7".into()),
             timeout: Some(Duration::from_micros(5)),
             doubts: Some("x".into()),

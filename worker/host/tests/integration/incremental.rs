@@ -1,10 +1,11 @@
 //! Images that are sent in two steps get the same answers as images that are sent in one step.
 
-use crate::support::{Host, SIZE, image, infer, output, package};
+use crate::support::{Host, SIZE, answer, image, infer, output, package};
 #[allow(dead_code, reason = "other tests use the rest")]
-use imgcalc_codec::{Layout, batch};
+use imgcalc_codec::{Layout, batch, prepare};
 use imgcalc_shared::package::First;
 use serde_json::Value;
+use std::io::Write;
 
 const KEEP: u16 = 2;
 
@@ -86,4 +87,44 @@ fn sending_only_the_missing_components_gives_the_same_answers_as_sending_all() {
         status == 400 && answer["error"].to_string().contains("1x1-b8-k9-q2"),
         "{answer}"
     );
+}
+
+#[test]
+fn a_step_that_is_sent_ahead_answers_only_the_images_that_the_step_before_leaves() {
+    let first = First {
+        model: "tiny-first".into(),
+        keep: KEEP,
+        threshold: 0.8,
+    };
+    let last = package("tiny", "1x1-b8-k9-q2", Some(first));
+    let host = Host::start(&[last.clone(), package("tiny-first", "1x1-b8-k2-q2", None)], &[]);
+    let values: Vec<Vec<i16>> = (0..40).map(|seed| image(last.format, seed).0).collect();
+    let values: Vec<&[i16]> = values.iter().map(Vec::as_slice).collect();
+    let request = |diagonals, parameters: &str| {
+        infer(
+            "tiny",
+            &[&prepare::batch(&values, &last, diagonals).unwrap()],
+            parameters,
+            "",
+        )
+    };
+    let [step, after] = ["step", "after"].map(|name| format!(r#""imgcalc_{name}": "{}""#, "7".repeat(32)));
+
+    let mut ahead = host.connect();
+    ahead.write_all(&request(KEEP..9, &after)).unwrap();
+    let (_, whole) = host.ask(&request(0..9, ""));
+    let (_, begun) = host.ask(&request(0..KEEP, &step));
+    let unsure = output(&whole, "probabilities")
+        .chunks(3)
+        .zip(output(&begun, "sure"))
+        .filter(|(_, sure)| **sure == false);
+    let expected: Vec<Value> = unsure.flat_map(|(own, _)| own.to_vec()).collect();
+    assert_eq!(*output(&answer(&mut ahead).1, "probabilities"), expected);
+
+    assert_eq!(
+        host.ask(&request(KEEP..9, &format!(r#"{after}, "timeout": 1000"#)))
+            .0,
+        410
+    );
+    assert_eq!(host.ask(&request(0..KEEP, r#""imgcalc_step": "7""#)).0, 400);
 }

@@ -250,7 +250,7 @@ pub(in crate::stages) fn shape(manifest: &Manifest, input: Input) -> Result<Inpu
     })
 }
 
-pub(in crate::stages) fn blocks(input: Input) -> Blocks {
+pub(crate) fn blocks(input: Input) -> Blocks {
     match input {
         Input::Format(format) => Blocks::from(format),
         Input::Encoded(encoding) => encoding.coefficients().map_or(Blocks::PIXELS, Blocks::from),

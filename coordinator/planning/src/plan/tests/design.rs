@@ -7,7 +7,7 @@ use crate::plan::testing::{outcome, run, run_with};
 use crate::plan::{Plan, Stage};
 use crate::spec::Spec;
 use crate::spec::testing::surroundings;
-use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
+use imgcalc_shared::task::{Input, Outcome, Start, Storage, Task, TrainTask};
 
 fn resolved(rest: &str, side: u32) -> Result<Build, String> {
     let text = format!("name = 't'\nbase = 'b'\ndataset = 'd'\nmethod = 'design'\n{rest}");
@@ -206,4 +206,39 @@ fn workers_without_libavif_leave_avif_out_of_the_answer() {
     let needs_it = |task: &Task| matches!(task, Task::Score(task) if task.input.codec().is_some_and(|codec| codec.is_avif()));
     let (plan, _) = run(&confirmed(), |_| 0, needs_it);
     assert_eq!(plan.findings.confirmation.unwrap().avif, Avif::NotCompared);
+}
+
+#[test]
+fn early_nets_have_as_many_training_steps_as_the_reference() {
+    let mut build = confirmed();
+    let training = run(&build, |_| 0, |_| false)
+        .0
+        .findings
+        .confirmation
+        .unwrap()
+        .reference
+        .task;
+    let small = Storage::Format("1x1-b8-square-k2-q20-z30".parse().unwrap());
+    let repeat = Amendment::Repeat {
+        training,
+        nets: vec![(small, 0), (small, 1)],
+    };
+    assert!(build.unfit(&repeat).is_none() && build.amend(&repeat));
+    let (plan, _) = run(&build, |_| 0, |_| false);
+    let task = |id| match &plan.tasks.iter().find(|planned| planned.id == id).unwrap().task {
+        Task::Train(task) => task,
+        other => panic!("{other}"),
+    };
+    let history = |id| {
+        [id, task(id).start.parent().unwrap()]
+            .map(task)
+            .map(|one| (one.hyper.epochs, one.images.train, one.hyper.learning_rate))
+    };
+    let members = [0, 1].map(|seed| plan.findings.equal_nets[&(training, small, seed)]);
+    assert!(plan.complete && members[0] != members[1]);
+    assert_eq!(members.map(history), [history(training); 2]);
+    assert_eq!(
+        task(members[0]).start.parent(),
+        plan.findings.design.as_ref().map(|design| design.shared_net)
+    );
 }

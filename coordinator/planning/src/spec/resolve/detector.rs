@@ -20,7 +20,9 @@ pub(super) fn check(spec: &Spec, recorded: Truth) -> Result<(), FieldError> {
         (Truth::Classes, _) => {
             Some("has boxes, which a classifier cannot learn; use faster_rcnn or mask_rcnn")
         }
-        (_, Truth::Classes) => Some("has no boxes; use a classifier, or import a dataset in COCO format"),
+        (_, Truth::Classes) => {
+            Some("has no boxes; use a classifier, or import a dataset with COCO, YOLO or VOC labels")
+        }
         (Truth::Masks, Truth::Boxes) => Some("has boxes but no masks; use faster_rcnn"),
     };
     if let Some(why) = mismatch {

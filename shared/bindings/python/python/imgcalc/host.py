@@ -2,10 +2,13 @@
 
 import asyncio
 import collections.abc
+import concurrent.futures
+import functools
 import http.client
 import json
 import os
 import random
+import secrets
 import ssl
 import struct
 import threading
@@ -33,6 +36,7 @@ _PAUSE_FIRST, _PAUSE_MAX = 0.05, 2.0
 _MARGIN = 1.0
 # The same for a request whose answer the client can do without. A socket with a timeout of 0 would not wait at all.
 _MARGIN_OPTIONAL = 0.001
+_SENDERS_MAX = 64
 
 
 class HostError(RuntimeError):
@@ -79,6 +83,7 @@ class Host:
     `address` is "host:port" or "https://host:port". `model` is the name of a net, by default the only one that the host
     serves. `token` is one of the host's tokens, and `ca` is the certificate file of the CA that signed the host's
     certificate. Requests that get lost, or that the host is too busy for, are retried for up to `patience` seconds.
+    With `prefetch`, the next frequencies of all images are sent while a step runs, which saves a round trip and costs bytes.
     """
 
     def __init__(
@@ -89,6 +94,7 @@ class Host:
         token: str | None = None,
         ca: str | os.PathLike | None = None,
         patience: float = 30.0,
+        prefetch: bool = False,
     ):
         parts = urllib.parse.urlsplit(address if "://" in address else f"http://{address}")
         if parts.scheme not in ("http", "https") or not parts.hostname:
@@ -97,6 +103,7 @@ class Host:
         self._tls = ssl.create_default_context(cafile=ca) if parts.scheme == "https" else None
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._patience = patience
+        self._prefetch = prefetch
         self._open = threading.local()
         if model is None:
             names = [found["name"] for found in self._ask("POST", "/v2/repository/index")]
@@ -113,8 +120,8 @@ class Host:
         are sent as they are. If the net was deployed with `--incremental`, the high frequencies are sent only for images
         for which the first answer is uncertain.
 
-        `timeout` is the time limit for the whole call, in seconds. If only the second step of an incremental net does not
-        fit into it, the first answers are returned and marked as `provisional`. Otherwise, :class:`HostError` is raised
+        `timeout` is the time limit for the whole call, in seconds. If only later steps of an incremental net do not
+        fit into it, the latest answers are returned and marked as `provisional`. Otherwise, :class:`HostError` is raised
         if the host cannot answer in time. Raises :class:`DataError` if a file cannot be decoded.
         """
         return self._predict(images, timeout, detects=False)
@@ -131,13 +138,13 @@ class Host:
             raise HostError(f"{self.package['name']} finds {finds}; use `{'classify' if detects else 'detect'}`")
         end = None if timeout is None else time.monotonic() + timeout
         images = [load(image) for image in images]
-        before = self.package
+        before = self._steps
         try:
             return self._classify(images, end)
         except _Refused:
             # The package may have been replaced by one with a different format.
-            self._load(before["name"])
-            if self.package == before:
+            self._load(self.package["name"])
+            if self._steps == before:
                 raise
             return self._classify(images, end)
 
@@ -146,66 +153,96 @@ class Host:
         return await asyncio.to_thread(self.classify, images, timeout=timeout)
 
     def _load(self, model: str) -> None:
+        package = self._ask("GET", _path(model))["package"]
+        keeps = [_imgcalc.Format(package["format"]).keep]
+        first = package.get("first")
+        while first and first["keep"] < keeps[0]:
+            try:
+                earlier = self._ask("GET", _path(first["model"]))["package"]
+            except _Refused:
+                # A host may serve only the later steps.
+                break
+            keeps.insert(0, first["keep"])
+            first = earlier.get("first")
+        # One value, because another thread may be reading it.
+        self._steps = (package, [range(start, stop) for start, stop in zip([0, *keeps], keeps, strict=False)])
         #: What the net needs and how good it is: `format`, `size`, `channels`, `classes`, `accuracy` and more.
-        self.package: dict[str, Any] = self._ask("GET", _path(model))["package"]
+        self.package: dict[str, Any] = package
 
     def _classify(self, images: list, end: float | None) -> list[Classified]:
-        package = self.package
+        package, steps = self._steps
         found: dict[int, Classified] = {}
-        files = [at for at, image in enumerate(images) if isinstance(image, bytes) and _imgcalc.is_encoded(image)]
+        reads_files = package.get("variant", {}).get("input") == "pixels"
+        files = [at for at, image in enumerate(images) if isinstance(image, bytes) and (reads_files or _imgcalc.is_encoded(image))]
         for batch in _batches(files, lambda at: len(images[at])):
-            found |= zip(batch, _answers(self._infer([images[at] for at in batch], end)), strict=True)
+            found |= zip(batch, _answers(self._infer([images[at] for at in batch], end, {})), strict=True)
 
-        format, (size, channels) = _imgcalc.Format(package["format"]), _shape(package)
-        keep = package["first"]["keep"] if package.get("first") else format.keep
-        unsure = []
-
-        def improve() -> None:
-            while unsure:
-                batch, values, doubts = unsure.pop(0)
-                found.update({at: found[at]._replace(provisional=True) for at in batch})
-                if end is None or time.monotonic() < end:
-                    try:
-                        answer = self._send(package, values, range(keep, format.keep), end, doubts)
-                        found.update(zip(batch, _answers(answer), strict=True))
-                    except _Late:
-                        if end is None:
-                            raise
-
+        size, channels = _shape(package)
         # Each value takes at most two bytes.
-        for batch in _batches([at for at in range(len(images)) if at not in found], lambda _: 2 * size[0] * size[1] * channels):
-            values = _imgcalc.values([_pixels(images, at, package) for at in batch], format, size, channels)
-            answer = self._send(package, values, range(keep), end)
-            found |= zip(batch, _answers(answer), strict=True)
-            if left := [at for at, sure in enumerate(_output(answer, "sure")) if not sure]:
-                if keep == format.keep:
-                    raise _Refused("the host expects more frequencies than its package had when this client connected")
-                unsure.append(([batch[at] for at in left], values[left], answer["parameters"]["doubts"]))
+        batches = _batches([at for at in range(len(images)) if at not in found], lambda _: 2 * size[0] * size[1] * channels)
+        walks = collections.deque(self._walk(package, steps, images, batch, end) for batch in batches)
+        while walks:
+            if (answers := next(walks[0], None)) is None:
+                walks.popleft()
+                continue
+            found |= answers
             # With a timeout, every image gets an answer before any time is spent on improving one. Without one, waiting
             # would only let the host forget what it has received.
-            if end is None:
-                improve()
-        improve()
+            if end is not None:
+                walks.rotate(-1)
         return [found[at] for at in range(len(images))]
 
-    def _send(self, package: dict, values: np.ndarray, diagonals: range, end: float | None, doubts: str | None = None):
-        """Sends some anti-diagonals of a batch, or all of them if the host cannot use only these."""
-        format = _imgcalc.Format(package["format"])
-        part = format.prefix(diagonals.stop)
-        margin = _MARGIN_OPTIONAL if doubts else _MARGIN
-        try:
-            return self._infer([_imgcalc.encode_batch(values, part, *_shape(package), diagonals.start)], end, doubts, margin)
-        except _Forgotten:
-            return self._infer([_imgcalc.encode_batch(values, format, *_shape(package), 0)], end, None, margin)
+    def _walk(
+        self, package: dict, steps: list[range], images: list, batch: list[int], end: float | None
+    ) -> collections.abc.Iterator[dict[int, Any]]:
+        """Takes some images through the steps, and yields the answers of each."""
+        values = _imgcalc.values([_pixels(images, at, package) for at in batch], _imgcalc.Format(package["format"]), *_shape(package))
+        parameters = {}
+        if package.get("variant", {}).get("finds", "classes") != "classes" and "fit" in package:
+            parameters["imgcalc_sizes"] = ",".join("{}x{}".format(*as_pixels(images[at], None, None).shape) for at in batch)
+        ids = [{"imgcalc_step": secrets.token_hex(16)} if self._prefetch else {} for _ in steps[1:]] + [{}]
+        ahead = None
+        for nth, step in enumerate(steps):
+            sent, ahead = ahead, None
+            if nth and end is not None and time.monotonic() >= end and not (sent and sent.done()):
+                return
+            if ids[nth]:
+                after = {"imgcalc_after": ids[nth]["imgcalc_step"], **ids[nth + 1]}
+                ahead = _senders(os.getpid()).submit(self._send, package, values, steps[nth + 1], end, after, _MARGIN_OPTIONAL)
+            margin = _MARGIN_OPTIONAL if nth else _MARGIN
+            try:
+                try:
+                    answer = sent.result() if sent else self._send(package, values, step, end, parameters | ids[nth], margin)
+                except _Forgotten:
+                    # The same step again gives the same answers. If the first one is missing, the last net answers.
+                    answer = self._send(package, values, range(step.stop if nth else steps[-1].stop), end, ids[nth], margin)
+            except _Late:
+                if nth == 0 or end is None:
+                    raise
+                return
+            answers = dict(zip(batch, _answers(answer), strict=True))
+            left = [at for at, sure in enumerate(_output(answer, "sure")) if not sure]
+            batch = [batch[at] for at in left]
+            yield answers | {at: answers[at]._replace(provisional=True) for at in batch}
+            if not left:
+                return
+            values = values[left]
+            parameters = {"doubts": answer["parameters"]["doubts"]}
+        raise _Refused("the host expects more frequencies than its package had when this client connected")
 
-    def _infer(self, files: list[bytes], end: float | None, doubts: str | None = None, margin: float = _MARGIN) -> dict:
+    def _send(self, package: dict, values: np.ndarray, diagonals: range, end: float | None, parameters: dict, margin: float) -> dict:
+        """Sends some anti-diagonals of a batch."""
+        part = _imgcalc.Format(package["format"]).prefix(diagonals.stop)
+        return self._infer([_imgcalc.encode_batch(values, part, *_shape(package), diagonals.start)], end, parameters, margin)
+
+    def _infer(self, files: list[bytes], end: float | None, given: dict, margin: float = _MARGIN) -> dict:
         # Triton's extension for binary data: the files follow the JSON, each preceded by its length.
         data = b"".join(part for file in files for part in (struct.pack("<I", len(file)), file))
         tensor = {"name": "image", "datatype": "BYTES", "shape": [len(files)]}
         inputs = [{**tensor, "parameters": {"binary_data_size": len(data)}}]
 
         def request() -> tuple[bytes, dict]:
-            parameters: dict[str, Any] = {"doubts": doubts} if doubts else {}
+            parameters = dict(given)
             if end is not None:
                 parameters["timeout"] = max(0, int(1e6 * (end - time.monotonic())))
             head = json.dumps({"parameters": parameters, "inputs": inputs}).encode()
@@ -266,6 +303,12 @@ class Host:
         if connection.sock:
             connection.sock.settimeout(timeout)
         return connection
+
+
+@functools.cache
+def _senders(process: int) -> concurrent.futures.ThreadPoolExecutor:
+    """The threads that send ahead. A forked process needs its own."""
+    return concurrent.futures.ThreadPoolExecutor(_SENDERS_MAX, f"imgcalc-{process}")
 
 
 def _path(model: str) -> str:

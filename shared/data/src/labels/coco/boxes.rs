@@ -3,8 +3,8 @@
 use super::fields::{Annotated, Annotation};
 use crate::sources::note::{Findings, shown};
 use anyhow::{bail, ensure};
-use imgcalc_shared::detection::{Edges, Instance, MASK_SIDE, Mask};
-use imgcalc_shared::fit::{Placement, Window};
+use imgcalc_shared::detection::{Edges, Instance, Mask};
+use imgcalc_shared::fit::Placement;
 use imgcalc_shared::format::Size;
 use std::collections::HashMap;
 
@@ -16,6 +16,7 @@ const ROUNDING_PIXELS: f32 = 0.5;
 const SHARE_MAX: f32 = 1.01;
 
 /// An [`Instance`] that takes no room for a mask that it lacks.
+#[derive(serde::Serialize)]
 pub(super) struct Object {
     pub(super) class: u16,
     edges: Edges,
@@ -165,34 +166,7 @@ impl Object {
         let Object {
             class, edges, crowd, ..
         } = *self;
-        let shares = |window: Window, room: Size| {
-            let axis = |start: u32, length: u32, room: u32| {
-                [start, length].map(|pixels| pixels as f32 / room as f32)
-            };
-            [
-                axis(window.left, window.size.width, room.width),
-                axis(window.top, window.size.height, room.height),
-            ]
-        };
-        let (source, target) = (shares(placement.source, from), shares(placement.target, to));
-        let moved = Edges(std::array::from_fn(|edge| {
-            let ([start, length], [new_start, new_length]) = (source[edge % 2], target[edge % 2]);
-            (edges.0[edge] - start) / length * new_length + new_start
-        }));
-        let visible = Some(moved.clipped()).filter(|edges| edges.is_valid())?;
-        let mask = self.mask.as_deref().map(|mask| {
-            Mask::of(|row, column| {
-                let centre = visible.cell(MASK_SIDE, row, column);
-                let cell = |axis: usize| {
-                    ((centre[axis] - moved.0[axis]) / moved.sides()[axis] * MASK_SIDE as f32) as usize
-                };
-                if visible == moved {
-                    mask.has(row, column)
-                } else {
-                    mask.has(cell(1).min(MASK_SIDE - 1), cell(0).min(MASK_SIDE - 1))
-                }
-            })
-        });
+        let (visible, mask) = placement.moved(edges, self.mask.as_deref(), from, to)?;
         Some(Instance {
             class,
             edges: visible,

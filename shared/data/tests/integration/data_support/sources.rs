@@ -64,6 +64,7 @@ pub fn options(source: &Path, words: &str) -> Options {
             "group-column" => labels.group_column = text,
             "class-level" => labels.class_level = value.parse().ok(),
             "box-format" => labels.corner_boxes = Some(value == "xyxy"),
+            "boxes" => labels.boxes = true,
             "class-order" => labels.order = list,
             "white" => options.white = value.parse().ok(),
             "classes" => options.classes = list,

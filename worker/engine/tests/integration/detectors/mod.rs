@@ -53,6 +53,10 @@ fn mask_rcnn() -> Net {
         blocks: vec![1, 1, 1],
     };
     Net::MaskRcnn(Detector {
+        anchors: Some(imgcalc_shared::detection::Anchors {
+            sizes: [0.1, 0.2, 0.35, 0.6],
+            ratios: [0.6, 1.0, 1.8],
+        }),
         backbone,
         proposals: 8,
     })

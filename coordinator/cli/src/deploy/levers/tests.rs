@@ -1,0 +1,90 @@
+use super::*;
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::package::order::Measured;
+use imgcalc_shared::task::Bits;
+use serde_json::json;
+
+const IMAGES: u32 = 10_000;
+
+/// The first images are the hardest.
+fn answers(wrong: u32) -> Answers {
+    Answers::Classes {
+        sizes: vec![IMAGES],
+        right: Bits::of(&Vec::from_iter((0..IMAGES).map(|image| image >= wrong))),
+    }
+}
+
+fn cost(bytes: f64, time_us: f64) -> Cost {
+    Cost {
+        bytes,
+        times_us: vec![time_us],
+        alone_us: vec![time_us],
+    }
+}
+
+/// The format loses 0.6 points against a perfect net on JPEG files, and the first net 20.
+fn judged(is_confirmed: bool, wrong_in_int8: u32) -> anyhow::Result<Levers> {
+    let (digest, images) = (Digest::of(b""), Subset::first(0, 0, IMAGES));
+    let package = json!({
+        "name": "n", "format": "1x1-b8-k4-q20", "size": {"height": 8, "width": 8}, "channels": 1, "classes": [],
+        "accuracy": 0, "images": 0, "dataset": digest, "task": digest,
+    });
+    let order = serde_json::from_value(json!({
+        "base": "", "precisions": ["float32", "int8"], "images": images, "validation": images, "reference": "jpeg-75",
+        "nets": [{"package": package, "net": {"name": "resnet18"}, "storage": "1x1-b8-k4-q20", "weights": []}],
+    }));
+    let measured = |wrong, cost| Measured {
+        file: "".into(),
+        answers: Some(answers(wrong)),
+        confidences: (0..IMAGES).map(|image| image as f32).collect(),
+        logit_difference: None,
+        validated: None,
+        cost,
+    };
+    let delivery = Delivery {
+        packages: vec![
+            vec![
+                measured(60, cost(600.0, 100.0)),
+                measured(wrong_in_int8, cost(600.0, 50.0)),
+            ],
+            vec![
+                measured(2000, cost(100.0, 20.0)),
+                measured(2000, cost(100.0, 10.0)),
+            ],
+        ],
+        reference: vec![cost(900.0, 400.0), cost(900.0, 200.0)],
+    };
+    let standard = Standard {
+        jpeg: is_confirmed.then(|| answers(0)),
+        groups: Vec::new(),
+        validation: images,
+        images,
+        measure: Measure::default(),
+        lose: 0.01,
+    };
+    Levers::judge(&order.unwrap(), &delivery, &standard, &[1, 0], false)
+}
+
+#[test]
+fn the_loss_of_a_confirmed_format_counts_towards_the_limit() {
+    assert!(judged(false, 120).is_ok());
+    assert!(judged(true, 120).is_err_and(|why| why.to_string().contains("nothing was written")));
+}
+
+#[test]
+fn the_format_is_not_credited_with_the_gain_of_int8() {
+    let levers = judged(true, 70).unwrap();
+    let speedups = levers
+        .rows
+        .iter()
+        .map(|row| [row.speedup, row.speedup_same_precision].map(|times| times.unwrap().round() as u8));
+    assert_eq!(
+        Vec::from_iter(speedups),
+        [[1, 1], [2, 1], [4, 4], [8, 4], [10, 10], [20, 10]]
+    );
+    let effect = levers.cascade.unwrap();
+    assert_eq!(
+        (effect.sure, effect.bytes.round(), effect.accuracy),
+        (0.8, 200.0, 0.993)
+    );
+}
