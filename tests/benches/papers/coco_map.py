@@ -12,7 +12,8 @@ answers, classes = json.loads(Path(sys.argv[1]).read_text()), sys.argv[2:]
 objects, found = [], []
 for image, answer in enumerate(answers):
     labels = Path("/labels/".join(answer["file"].rsplit("/images/", 1))).with_suffix(".txt")
-    for line in labels.read_text().splitlines() if labels.exists() else []:
+    # As in Ultralytics, a repeated line counts once.
+    for line in dict.fromkeys(labels.read_text().splitlines()) if labels.exists() else []:
         category, x, y, width, height = map(float, line.split())
         box = {"bbox": [x - width / 2, y - height / 2, width, height], "area": width * height, "iscrowd": 0}
         objects.append({"id": len(objects) + 1, "image_id": image, "category_id": int(category), **box})

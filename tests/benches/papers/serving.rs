@@ -3,7 +3,7 @@
 use crate::served::{Served, early};
 use imgcalc_bench::{Bench, Figures, Table, fresh, short, wall};
 use imgcalc_planning::confirm::paired::Paired;
-use imgcalc_shared::format::Format;
+
 use imgcalc_shared::task::{Answers, Bits};
 use imgcalc_shared::training::Measure;
 use imgcalc_tests::answers::{number, text};
@@ -14,6 +14,9 @@ use std::path::{Path, PathBuf};
 
 /// Each round sends another part of the test images.
 const ROUNDS: usize = 5;
+/// The safer finalist, which leaves more of the allowed loss to early steps, and the next smaller JPEG files.
+const FORMAT: &str = "1x1-b14-square-k12-q8";
+const SHRUNK: &str = "jpeg444-95x13/16";
 const SOURCE: &str = "the source files";
 
 /// One row.
@@ -45,15 +48,20 @@ pub fn build(bench: &Bench) -> anyhow::Result<(Builds, String)> {
 pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     let (builds, build) = build(bench)?;
     let source = Served::new(bench, &builds, "source", &[&build, "--files=jpeg-source"])?;
-    let alone = Served::new(bench, &builds, "alone", &[&build])?;
-    let steps = Served::new(bench, &builds, "steps", &[&build, "--incremental"])?;
-    let format: Format = text(&alone.deployed, "input").parse()?;
-    let shrunk = if format.keep() > 10 {
-        "--files=jpeg444-95x13/16"
-    } else {
-        "--files=jpeg444-95x11/16"
-    };
-    let jpeg = Served::new(bench, &builds, "jpeg", &[&build, shrunk, "--incremental"])?;
+    let alone = Served::new(bench, &builds, "alone", &[&build, "--format", FORMAT])?;
+    let steps = Served::new(
+        bench,
+        &builds,
+        "steps",
+        &[&build, "--format", FORMAT, "--incremental"],
+    )?;
+
+    let jpeg = Served::new(
+        bench,
+        &builds,
+        "jpeg",
+        &[&build, "--files", SHRUNK, "--incremental"],
+    )?;
 
     let test = crate::folder("PHOTOS")?.join("test");
     let made = fresh(bench.folder.join("stored"))?;
@@ -68,10 +76,7 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
         )?;
         anyhow::Ok(images(&out))
     };
-    let encoded = store(
-        "encoded",
-        &["encode", "--size=224", "--format", &format.to_string()],
-    )?;
+    let encoded = store("encoded", &["encode", "--size=224", "--format", FORMAT])?;
     let sizes = early(&jpeg.deployed)
         .iter()
         .chain([&jpeg.deployed])
