@@ -40,15 +40,17 @@ pub struct Candidate<'a> {
 }
 
 impl Cascade<'_> {
-    /// The highest first.
+    /// The highest first. They lie between two images, whose last bits may differ in a host.
     pub fn thresholds(&self) -> impl Iterator<Item = f32> {
         let mut ranked = self
             .early
             .first()
             .map_or(Vec::new(), |step| step.confidences.into());
         ranked.sort_by(|a, b| b.total_cmp(a));
-        (1..=THRESHOLDS)
-            .filter_map(move |nth| Some(ranked[(nth * ranked.len()).div_ceil(THRESHOLDS).checked_sub(1)?]))
+        (1..=THRESHOLDS).filter_map(move |nth| {
+            let at = (nth * ranked.len()).div_ceil(THRESHOLDS).checked_sub(1)?;
+            Some(ranked[at].midpoint(*ranked.get(at + 1).unwrap_or(&ranked[at])))
+        })
     }
 
     /// The share of the images that reach each step, including the last.

@@ -149,6 +149,19 @@ fn what_cannot_be_read_is_named() {
 }
 
 #[test]
+fn repeated_lines_are_counted() {
+    assert_eq!(
+        fault(
+            yolo(SETTINGS, &LINE.repeat(3)).path(),
+            "",
+            "cat cat cat",
+            "repeat another line: 6"
+        ),
+        None
+    );
+}
+
+#[test]
 fn class_folders_win_unless_boxes_are_asked_for() {
     let source = written(
         "Images/{pug,collie}/{1,2}.png",

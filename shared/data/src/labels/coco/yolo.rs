@@ -113,6 +113,23 @@ pub(super) fn labelling(
     let mut scenes = parse_all(files, &scan.budget, |text| {
         scene(text, count, settings.kpt_shape.is_some())
     })?;
+    // As in Ultralytics, a repeated line counts once.
+    for (file, scene) in files.iter().flatten().zip(scenes.iter_mut().flatten()) {
+        let mut seen = HashSet::new();
+        let repeated = scene.objects.extract_if(.., |one| {
+            !seen.insert((
+                one.class,
+                one.corners
+                    .iter()
+                    .map(|share| share.to_bits())
+                    .collect::<Vec<_>>(),
+            ))
+        });
+        findings.notes.add_all(
+            "boxes left out, because they repeat another line",
+            repeated.map(|_| &file.name),
+        );
+    }
     let used = scenes
         .iter()
         .flatten()
@@ -259,13 +276,9 @@ fn numbers(line: &str) -> Option<Vec<f32>> {
 }
 
 fn scene(text: &str, classes: usize, has_points: bool) -> anyhow::Result<Scene> {
-    let mut seen = HashSet::new();
     let mut objects = Vec::new();
-    // As in Ultralytics, a repeated line counts once.
-    for (place, line) in (1..)
-        .zip(lines(text))
-        .filter(|(_, line)| !line.is_empty() && seen.insert(*line))
-    {
+
+    for (place, line) in (1..).zip(lines(text)).filter(|(_, line)| !line.is_empty()) {
         objects.push(
             outline(line, classes, has_points).with_context(|| format!("line {place}, {:?}", shown(line)))?,
         );

@@ -68,7 +68,7 @@ pub(in crate::labels) fn take_sidecars(
             _ if stems.contains(without_extension(last(&text.name)))
                 && ends_in(&text.name, &["txt", "json"]) =>
             {
-                let what = "a text for each image is not read; convert YOLO's or LabelMe's boxes to COCO format, or name classes \
+                let what = "a text for each image is not read; name classes \
                             beside their images with --label-column txt";
                 findings.notes.add(what, &text.name);
             }
