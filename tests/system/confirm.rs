@@ -62,7 +62,7 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
         .with("training.epochs", 6)
         .with("training.batch_size", 16);
     let spec = sandbox.spec("spec.toml", &spec.with("workers.count", 2));
-    let built = sandbox.built("data", &spec, &[]).stdout;
+    let built = sandbox.built("data", &spec, &[]).stdout.replace('\n', " ");
     assert!(
         built.starts_with("Estimate: ") && built.contains("no better than guessing, which scores 94.2 %"),
         "{built}"
@@ -136,7 +136,10 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
         &["build", &spec],
     ] {
         let printed = sandbox.ask("data", verb).ok().stdout;
-        assert!(printed.starts_with(headline), "{verb:?}: {printed}");
+        assert!(
+            printed.replace('\n', " ").starts_with(headline),
+            "{verb:?}: {printed}"
+        );
     }
     assert!(
         sandbox

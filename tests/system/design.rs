@@ -87,8 +87,16 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     }
     let printed = sandbox.imgcalc(&find("data", &[])).ok().stdout;
     assert!(
-        printed.starts_with(text(&expected["lead"], "headline")),
+        printed
+            .replace('\n', " ")
+            .starts_with(text(&expected["lead"], "headline")),
         "{replay}\n{printed}"
+    );
+    assert!(
+        printed.lines().count() <= 20
+            && printed.lines().all(|line| line.chars().count() <= 100)
+            && printed.contains("× smaller"),
+        "{printed}"
     );
     let last = attempts(&sandbox, "data");
     snapshots
@@ -100,7 +108,7 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     assert_eq!(list(&killed["design"]["tables"]).len(), 18);
 
     // The next two commands work as they are printed, and the spec gives the same build.
-    for line in printed.lines().rev().take(2) {
+    for line in printed.replace("\\\n", "").lines().rev().take(2) {
         let mut shell = sandbox.marked(std::process::Command::new("sh"), &["-c"]);
         let line = line
             .trim()
@@ -119,6 +127,7 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         .stdout;
     assert!(plan.contains("then 3 tables and 97 scores in parallel"), "{plan}");
     let report = sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok().stdout;
+    assert_eq!(report.matches("<img ").count(), 9);
     assert!(report.contains("What the task needs") && report.contains("Cr, red against green, frequency 0"));
     assert!(
         sandbox
@@ -248,7 +257,8 @@ fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks()
     }
 
     // Eighty images cannot prove one point.
-    let printed = find(&[]).stdout;
+    find(&[]);
+    let printed = sandbox.ask("data", &["explore"]).ok().stdout;
     for words in [
         "Undecided: the best guess is",
         "It is proved to lose at most",

@@ -126,7 +126,10 @@ pub(super) fn print(
         confirmation,
         lead,
     };
-    output.print(&shown, |shown| output::sections([lead::text(&shown.lead), next]))?;
+    output.print(&shown, |_| {
+        output::sections([lead::brief(&answer), lead::commands(&next)])
+    })?;
+    note!("the whole answer: imgcalc explore {id} {}", target.flag());
     let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())

@@ -162,6 +162,9 @@ fn of_model(arguments: &Args, answer: &Answer, model: &ModelFindings) -> anyhow:
     found.retain(|one| query.bytes.is_none_or(|most| one.bytes <= most));
     found.sort_by(|a, b| a.bytes.total_cmp(&b.bytes));
     found.truncate(arguments.limit.unwrap_or(usize::MAX));
+    if arguments.output.is_text() && !arguments.all && query.bytes.is_none() {
+        output::line(lead::of(answer) + "\n")?;
+    }
     let row = |one: &Effect| {
         [
             one.name.to_string(),

@@ -66,14 +66,15 @@ impl AnswerArgs {
         let amended = changed.is_some();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
         let value = super::migrate::aliases::added(value);
+        let next = answer
+            .confirmation
+            .as_ref()
+            .map(|found| super::convert::next_steps(view, found, "SOURCE", target));
+        let next = lead::commands(&next.unwrap_or_default());
         if view.build.model.is_some() {
-            let next = answer
-                .confirmation
-                .as_ref()
-                .map(|found| super::convert::next_steps(view, found, "SOURCE", target));
-            self.output.print(&value, |_| {
-                output::sections([lead::of(&answer), next.unwrap_or_default()])
-            })?;
+            self.output
+                .print(&value, |_| output::sections([lead::brief(&answer), next]))?;
+            note!("the whole answer: imgcalc explore {} {}", view.id, target.flag());
             note!("report: {}", report.display());
             ensure!(
                 answer.missing.is_empty(),
@@ -84,17 +85,16 @@ impl AnswerArgs {
             return Ok(());
         }
         self.output.print(&value, |_| {
-            output::sections([above, lead::of(&answer), text(view, &answer)])
+            output::sections([above, lead::brief(&answer), text(view, &answer), next])
         })?;
         hint(view, &plan, &answer, target);
-        let format = answer.confirmation.as_ref().map_or("FORMAT".into(), |found| {
-            super::recommended::shortest(&view.id, found, target)
-        });
-        note!(
-            "to train on a format in your own code: {} {format} {}",
-            super::data::command_to_store(&view.build),
-            target.flag()
-        );
+        if answer.confirmation.is_none() {
+            note!(
+                "to train on a format in your own code: {} FORMAT {}",
+                super::data::command_to_store(&view.build),
+                target.flag()
+            );
+        }
         note!("report: {}", report.display());
         if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
             bail!("the search over {search} has no result; `missing` above says why");
@@ -153,9 +153,14 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
 
 fn text(view: &BuildView, answer: &Answer) -> String {
     let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
-    let table = output::render(&budgets::estimates(answer, &recommendations));
+    let table = output::render(&budgets::estimates(answer, &recommendations).without(&[
+        "95 % interval",
+        "as a file",
+        "smaller as a file",
+    ]));
     let caption =
         "Estimates for other budgets. Bytes are per image in a dataset, and ratios are against JPEG.";
+    let has_budgets = !(view.build.times.is_empty() && view.build.spaces.is_empty());
     let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
     let nets = answer.nets.as_ref();
     let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));
@@ -172,7 +177,7 @@ fn text(view: &BuildView, answer: &Answer) -> String {
     });
     output::sections(
         [
-            Some(format!("{caption}\n{table}")),
+            (has_budgets || answer.confirmation.is_none()).then(|| format!("{caption}\n{table}")),
             analysis,
             best_net,
             best_trial,
@@ -202,7 +207,7 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
         note!("tasks were abandoned; `imgcalc logs {build}` shows why");
     }
     note!(
-        "for other budgets: imgcalc explore {build} {} --time \"2x fastest\"",
+        "the whole answer, and other budgets: imgcalc explore {build} {}",
         target.flag()
     );
 }

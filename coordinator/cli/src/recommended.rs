@@ -73,13 +73,3 @@ fn holds(found: &Confirmation) -> bool {
         .as_ref()
         .is_some_and(|own| own.decision == Decision::Holds)
 }
-
-/// What to type for the format of a confirmation: the build's id in place of a long name, if it stands for that.
-pub(crate) fn shortest(id: &BuildId, found: &Confirmation, target: &Target) -> String {
-    let is_long = found.format.name.format().is_some_and(Format::has_table);
-    if is_long && holds(found) && matches!(id.0.parse(), Ok(NamedFormat::Build(_))) {
-        format!("{id} {}", target.flag()).trim_end().into()
-    } else {
-        found.format.name.to_string()
-    }
-}

@@ -7,7 +7,7 @@ mod headline;
 mod model;
 pub mod python;
 
-use imgcalc_planning::confirm::result::Confirmation;
+use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;
 
@@ -45,6 +45,29 @@ impl Lead {
             None => estimate::lead(answer),
         }
     }
+}
+
+/// What the recommendation or the best guess saves, in a sentence; empty if there is none, or the reference was scaled.
+pub fn savings(found: &Confirmation) -> String {
+    if found.scaled || found.winner == Winner::Reference && found.best_guess.is_none() {
+        return String::new();
+    }
+    let own = found.featured();
+    let reference = &found.reference;
+    let speed = if own.speed.differs_from(&reference.speed) {
+        compared(1.0, own.speed.speedup, SPEED)
+    } else {
+        "as fast".into()
+    };
+    let timed = if found.model.is_some() {
+        "decoding"
+    } else {
+        "inference"
+    };
+    format!(
+        "Against your files, the images are {}, and {timed} is {speed}.",
+        compared(own.bytes, reference.bytes, SIZE)
+    )
 }
 
 /// A share in percentage points. Small ones get a second decimal, so that a bound never looks like the limit next to it.

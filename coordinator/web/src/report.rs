@@ -11,7 +11,7 @@
 //! - [`lead`]: the confirmation, or the best estimate.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
 //! - [`detections`]: a detector's precisions, and its boxes on a few images.
-//! - [`facts`], [`examples`]: what is collected from the build and its base.
+//! - [`facts`], [`examples`], [`seen`]: what is collected from the build and its base.
 //! - [`style`]: colours and layout.
 
 mod bars;
@@ -32,6 +32,7 @@ pub(crate) mod plot;
 mod scale;
 pub(crate) mod scatter;
 mod search;
+mod seen;
 mod sensitivity;
 mod strategies;
 mod style;
@@ -78,6 +79,8 @@ struct ReportFacts {
     pub has_top5: bool,
     /// Images with a detector's boxes.
     pub examples: Vec<Examples>,
+    /// The section with the user's images.
+    pub seen: String,
 }
 
 /// Renders the report. The recommendations keep their order, and the plots name their formats.
@@ -93,6 +96,7 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
     let parts = [
         head(answer, facts),
         lead::section(answer),
+        facts.seen.clone(),
         tiles(answer, facts),
         tables::recommendations(answer, recommendations),
         design::figures(answer),

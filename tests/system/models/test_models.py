@@ -98,7 +98,7 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     with host(answer) as post:
         assert all([post(image["name"])["class"]] == image["after"] for image in listing(answer)["images"])
     again = run("find photos --model classifier --lose 20%")
-    assert "converting" not in again.stderr and "shorter side to 36 (bicubic), centre crop of 32×32" in again.stdout
+    assert "converting" not in again.stderr and "shorter side to 36 (bicubic), centre crop of 32×32" in run("explore").stdout
     assert ask("plan data/specs/photos-model.toml")["hours"] > 0
     assert len(ask("explore")) == len(model["searched"])
     assert "trains nothing" in run("refine photos-model --bucket 0", fails=True).stderr

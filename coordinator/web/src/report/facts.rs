@@ -1,6 +1,6 @@
 //! Collects what a report shows besides the answer.
 
-use super::{ReportFacts, document, examples, html, model};
+use super::{ReportFacts, document, examples, html, model, seen};
 use imgcalc_client::{candidate, progress};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::explore::Answer;
@@ -34,6 +34,10 @@ pub fn report(view: &BuildView, plan: &Plan, answer: &Answer) -> String {
         bytes: progress::bytes_beside(view, plan),
         start: progress::start_words(view.build.start),
         has_top5: candidate::shows_top5(&view.build),
+        seen: answer
+            .confirmation
+            .as_ref()
+            .map_or(String::new(), |found| seen::section(&view.build, found)),
         examples: examples::of(&view.build, &plan.findings, answer, &recommendations),
     };
     html(answer, &recommendations, &facts)

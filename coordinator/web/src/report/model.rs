@@ -4,7 +4,7 @@ use super::design::{self, Point};
 use super::plot::section;
 use super::scale::Scale;
 use super::text::{count, escape};
-use super::{lead, tables};
+use super::{lead, seen, tables};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use imgcalc_client::model_answers::ModelAnswers;
@@ -88,6 +88,18 @@ fn changed(build: &Build, model: &Model, findings: &Findings) -> anyhow::Result<
     let manifest = dataset::load_manifest(&base, &build.dataset)?;
     // Pictures do not depend on the codebook.
     let coder = Coder::new(answers.stored_as, model, [])?;
+    if changed.is_empty() {
+        let mut html = "<p>No answer changes. This is how the model sees your images.</p>\n".to_string();
+        for file in dataset::load_originals(&base, &manifest, 0..seen::IMAGES.min(manifest.splits.total()))? {
+            let original = Original::decode(&file, model)?;
+            let stored = coder.read(&coder.write(&original)?, model)?;
+            html += &seen::row(&[
+                ("your file".into(), decode::png(&original.input)?),
+                (answers.stored_as.to_string(), decode::png(&stored)?),
+            ]);
+        }
+        return Ok(html);
+    }
     let mut pairs: Vec<String> = Vec::new();
     for one in changed.iter().take(SHOWN_MAX) {
         if pairs.iter().map(String::len).sum::<usize>() > SHOWN_BYTES_MAX {

@@ -62,6 +62,7 @@ pub(super) fn facts() -> ReportFacts {
         start: "scratch".into(),
         has_top5: false,
         examples: Vec::new(),
+        seen: String::new(),
     }
 }
 

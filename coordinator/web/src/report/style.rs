@@ -107,6 +107,8 @@ code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospac
 .scenes figure{margin:0;width:360px;max-width:100%;overflow-wrap:anywhere}
 .scenes img{width:49%;margin-right:1%}
 pre{white-space:pre-wrap;overflow-wrap:anywhere}
+.seen figure{width:224px}
+.seen img{width:100%;image-rendering:pixelated}
 .scenes rect{fill:none;stroke-width:2}
 .scenes .truth{stroke:#fff;stroke-dasharray:4 3}
 .scenes .found{stroke:#ffd400}
