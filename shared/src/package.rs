@@ -25,6 +25,7 @@ mod seal;
 
 pub use detector::DetectorHeads;
 pub use hex::Hex;
+pub use net::one_convolution;
 pub use seal::BadPackage;
 
 use crate::dataset::{SIDE_MAX, Truth};

@@ -193,6 +193,7 @@ fn the_first_net_answers_if_the_second_step_would_be_late() -> anyhow::Result<()
     );
     let printed = classify(&address, "1ns").refused();
     assert!(printed.contains("--timeout"), "{printed}");
+    sandbox.imgcalc(&["host", "--check"]).ok();
     let help = sandbox.imgcalc(&["host", "--help"]).ok().stdout;
     assert!(help.contains("--listen"), "{help}");
     Ok(())

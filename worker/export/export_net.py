@@ -52,6 +52,8 @@ from net_sources import from_file, from_script, from_timm, from_torchvision, loa
 VERSION = 1
 # PyTorch's default for batch normalisation.
 MOMENTUM_MIN = 0.1
+# Workers read scripts with libtorch 2.11. 2.15 writes operators that it lacks, and 2.16 has no public TorchScript.
+TORCH_MAX = (2, 14)
 
 
 def export(module, path, normalisation=None):
@@ -242,6 +244,11 @@ def create(arguments):
     return module, Normalisation(arguments.mean or expected.mean, arguments.std or expected.std)
 
 
+def check_torch() -> None:
+    if tuple(map(int, torch.__version__.split(".")[:2])) > TORCH_MAX:
+        raise Refused(f"workers cannot use nets from torch {torch.__version__}; use an environment with torch==2.11.0")
+
+
 def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -266,6 +273,7 @@ def main():
     arguments = parser.parse_args()
     torch.manual_seed(arguments.seed)
     try:
+        check_torch()
         module, normalisation = create(arguments)
         export(module, arguments.out, normalisation)
     except ModuleNotFoundError as missing:

@@ -80,6 +80,10 @@ def main(verb: str, *arguments: str) -> None:
     logging.disable(logging.WARNING)
     verbs: list[Callable[..., bytes]] = [as_onnx, convert, describe, export, inline, need, quantise]
     try:
+        if verb in ("convert", "export") or (verb == "need" and "torch" in arguments):
+            import export_net
+
+            export_net.check_torch()
         (FOLDER / "result").write_bytes({one.__name__: one for one in verbs}[verb](*arguments))
     except ModuleNotFoundError as missing:
         advice = "install imgcalc with the extra `nets`, or set IMGCALC_PYTHON to a Python that has it"

@@ -51,6 +51,21 @@ pub(super) fn graph(
     Ok([before, body.encode_to_vec(), after].concat())
 }
 
+/// An ONNX file for grey pictures of 4×4 pixels, with which a runtime can be tried.
+pub fn one_convolution() -> Vec<u8> {
+    let mut graph = Builder::new("trial");
+    let weights = graph.numbers(&[1, 1, 3, 3], &[1.0; 9]);
+    let output = graph.add("Conv", &["pictures", &weights], &[]);
+    Model::new(
+        graph.finish(
+            vec![ValueInfo::of_images("pictures", FLOAT, &[1, 4, 4])],
+            vec![ValueInfo::of_floats(&output)],
+        ),
+        [],
+    )
+    .encode_to_vec()
+}
+
 pub(super) fn planes(package: &Package) -> ValueInfo {
     let kind = match package.variant.input {
         InputType::Int16 | InputType::Pixels => INT16,

@@ -34,7 +34,7 @@ struct Cli {
     /// reloaded without interruption.
     #[arg(required_unless_present = "check", value_name = "PACKAGE")]
     packages: Vec<PathBuf>,
-    /// Only check that ONNX Runtime can be loaded for --device.
+    /// Only check that ONNX Runtime runs on --device.
     #[arg(long)]
     check: bool,
     /// Address to listen on. An address that other machines can reach requires --certificate, --key and --token-file.
@@ -83,7 +83,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     let tokens = cli.token_file.as_deref().map(AcceptedTokens::read).transpose()?;
     let runtime = Runtime::load(cli.onnxruntime.as_deref(), cli.device, cli.threads.into())?;
     if cli.check {
-        return Ok(());
+        return runtime.check();
     }
     // This scheduler runs tasks strictly in order, so requests are accepted or refused before a net takes the only core.
     let mut scheduler = match std::thread::available_parallelism().map(usize::from) {

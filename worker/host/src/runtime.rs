@@ -3,12 +3,13 @@
 use crate::model::ModelSession;
 use crate::net::Net;
 use anyhow::Context;
-use imgcalc_shared::package::Package;
+use imgcalc_shared::package::{Package, one_convolution};
 use ort::environment::Environment;
 use ort::ep::CUDA;
 use ort::ep::cuda::ConvAlgorithmSearch;
 use ort::session::Session;
 use ort::session::builder::SessionBuilder;
+use ort::value::Tensor;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -52,7 +53,7 @@ impl Runtime {
         let library = library.unwrap_or(Path::new("libonnxruntime.so"));
         let loaded = ort::init_from(library).with_context(|| {
             format!(
-                "cannot load ONNX Runtime from {} (install it with `pip install onnxruntime`, and pass the file \
+                "cannot load ONNX Runtime from {} (install it with `pip install 'onnxruntime>=1.19.2'`, and pass the file \
                  onnxruntime/capi/libonnxruntime.so.… with --onnxruntime)",
                 library.display()
             )
@@ -64,6 +65,18 @@ impl Runtime {
         };
         runtime.builder()?;
         Ok(runtime)
+    }
+
+    /// Runs one convolution. cuDNN is loaded only then.
+    pub fn check(&self) -> anyhow::Result<()> {
+        let run = || {
+            let pictures = Tensor::from_array(([1, 1, 4, 4], vec![0.0_f32; 16]))?;
+            self.builder()?
+                .commit_from_memory(&one_convolution())?
+                .run(ort::inputs![pictures])?;
+            anyhow::Ok(())
+        };
+        run().context("ONNX Runtime cannot run a convolution; on a GPU, it needs cuDNN 9 in LD_LIBRARY_PATH")
     }
 
     /// The same runtime with another number of threads for each net.

@@ -32,6 +32,11 @@ def run(*command: str | Path) -> str:
 
 def compiled() -> Path:
     """Compiles everything, and returns the folder with the results."""
+    if sys.version_info >= (3, 15) and "LIBTORCH" not in os.environ:
+        sys.exit(
+            "error: the programs need Python 3.10 to 3.14, for their version of PyTorch; make their environment with "
+            "`python3.14 -m venv`. The loader alone takes any later Python: `pip install ./shared/bindings/python`"
+        )
     for tool, package in (("cargo", "Rust 1.95 or later (https://rustup.rs)"), ("c++", "a C++ compiler")):
         if not shutil.which(tool):
             sys.exit(f"error: building imgcalc needs {package}; a wheel from `make wheel` installs without it")

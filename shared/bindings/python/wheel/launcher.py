@@ -22,7 +22,10 @@ name = os.path.basename(sys.argv[0])
 if name == "imgcalc-worker":
     installed = importlib.metadata.version("torch") if torch else "none"
     if installed.split("+")[0] != TORCH:
-        sys.exit(f"error: imgcalc-worker needs torch {TORCH}, but {installed} is installed; run `pip install torch=={TORCH}`")
+        sys.exit(
+            f"error: imgcalc-worker needs torch {TORCH}, but {installed} is installed. Give imgcalc an environment of its own, "
+            f"with Python 3.10 to 3.14, and run `pip install torch=={TORCH}` there"
+        )
 # The worker looks for torch next to its own package, but in a venv that uses system packages, torch may be elsewhere.
 if torch and os.path.dirname(torch) != os.path.dirname(own):
     folders = [os.path.join(torch, "lib"), os.environ.get("LD_LIBRARY_PATH")]
