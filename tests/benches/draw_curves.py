@@ -1,4 +1,4 @@
-"""Draws the results of `curves.py` to docs/benchmarks/curves.svg."""
+"""Draws the results of `curves.py` to docs/benchmarks/curves.svg, and the scores of a design to scores.svg."""
 
 import json
 from pathlib import Path
@@ -19,3 +19,11 @@ for file, plot in zip(files, plots, strict=True):
 plots[0].set_ylabel("mean distance of the outputs")
 figure.legend(handles=list(plots[0].lines), loc="outside right center", frameon=False)
 figure.savefig(FOLDER.with_suffix(".svg"), metadata={"Date": None, "Creator": None})
+
+figure, plot = pyplot.subplots(figsize=(6, 3), layout="constrained")
+for name, scores in json.loads(FOLDER.with_name("scores.json").read_text()).items():
+    _, sizes, accuracies = zip(*scores, strict=True)
+    plot.plot(sizes, [100 * share for share in accuracies], ".-", label=name, linewidth=3 if name == "learned table" else 1)
+plot.set(xlabel="bytes per image", ylabel="accuracy, %", xlim=(0, 6000), ylim=(80, 100))
+plot.legend(frameon=False, loc="lower right")
+figure.savefig(FOLDER.with_name("scores.svg"), metadata={"Date": None, "Creator": None})

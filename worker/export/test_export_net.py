@@ -77,6 +77,10 @@ def named_input():
 
 
 class Export(unittest.TestCase):
+    def test_a_torch_that_workers_cannot_follow_is_refused(self):
+        with unittest.mock.patch("torch.__version__", "2.16.0+cu130"), self.assertRaisesRegex(export_net.Refused, "torch==2.11.0"):
+            export_net.check_torch()
+
     def test_running_statistics_are_parameters_and_integers_stay_integers(self):
         module = normed()
         script = torch.jit.load(io.BytesIO(exported(module)))

@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_data::dataset::NamedFormat;
-use imgcalc_planning::build::BuildId;
+
 use imgcalc_planning::confirm::result::{Confirmation, Decision, Winner};
 use imgcalc_program::note;
 use imgcalc_shared::format::Format;
