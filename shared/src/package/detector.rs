@@ -7,8 +7,7 @@ use super::graph::Builder;
 use super::net::Writer;
 use super::onnx::{Attribute, FLOAT, INT64, ValueInfo};
 use crate::detection::rules::{
-    ANCHORS_PER_PROPOSAL, BOX_FACTORS, DETECTION_OVERLAP_MAX, GROWTH_MAX, PROPOSAL_OVERLAP_MAX,
-    PROPOSER_FACTORS, SAMPLES, SCORE_MIN,
+    BOX_FACTORS, DETECTION_OVERLAP_MAX, GROWTH_MAX, PROPOSER_FACTORS, Proposing, SAMPLES, SCORE_MIN,
 };
 use crate::detection::{DETECTIONS_MAX, Edges, MASK_SIDE};
 use crate::net::Heads;
@@ -28,6 +27,8 @@ pub struct DetectorHeads<'a> {
     pub anchors: Vec<Edges>,
     /// The most boxes that the box head reads for an image.
     pub proposals: usize,
+    /// How they are chosen.
+    pub proposing: Proposing,
 }
 
 impl DetectorHeads<'_> {
@@ -95,7 +96,7 @@ impl DetectorHeads<'_> {
     /// The proposals, images × count × 4, and images × count × 1 factors that are 0 for those that only fill the count.
     fn propose(&self, graph: &mut Builder, proposed: &str) -> [String; 2] {
         let all = self.anchors.len() as i64;
-        let promising = all.min((ANCHORS_PER_PROPOSAL * self.proposals) as i64);
+        let promising = all.min((self.proposing.anchors * self.proposals) as i64);
         let proposed = graph.transpose(proposed, &[0, 2, 3, 1]);
         let proposed = graph.reshape(&proposed, &[-1, all, 5]);
         let [logits, offsets] = [0..1, 1..5].map(|range| graph.columns(&proposed, range));
@@ -113,7 +114,7 @@ impl DetectorHeads<'_> {
             &[promising, 1],
             &Vec::from_iter((1..=promising).rev().map(|rank| rank as f32)),
         );
-        let ranks = graph.suppress(&boxes, &ranks, PROPOSAL_OVERLAP_MAX, self.count());
+        let ranks = graph.suppress(&boxes, &ranks, self.proposing.overlap_max, self.count());
         let [ranks, kept] = graph.largest(&ranks, self.count());
         let exists = graph.add("Sign", &[&ranks], &[]);
         [graph.pick(&boxes, &kept), graph.reshape(&exists, &[0, 0, 1])]

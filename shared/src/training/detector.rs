@@ -3,6 +3,7 @@
 use super::{Augment, Net};
 use crate::dataset::Truth;
 use crate::detection::Anchors;
+use crate::detection::rules::Proposing;
 use crate::field::{FieldError, ensure};
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
@@ -45,6 +46,11 @@ fn default_proposals() -> u16 {
 impl Detector {
     /// Allowed numbers of proposals.
     pub const PROPOSALS: RangeInclusive<u16> = 8..=512;
+
+    /// How it chooses its proposals.
+    pub fn proposing(&self) -> Proposing {
+        self.anchors.map_or(Proposing::PLAIN, |_| Proposing::SPREAD)
+    }
 
     /// Refuses augmentations that move the objects in an image, except flips: their boxes would not follow.
     pub fn check_augment(augment: &Augment) -> Result<(), FieldError> {

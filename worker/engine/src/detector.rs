@@ -16,8 +16,7 @@ use crate::data::{Feed, Input, Planes};
 use crate::evaluate::in_fitting_parts;
 use crate::net::{Graph, Network, Pass};
 use imgcalc_shared::detection::rules::{
-    ANCHORS_PER_PROPOSAL, BOX_FACTORS, DETECTION_OVERLAP_MAX, PROPOSAL_OVERLAP_MAX, PROPOSER_FACTORS,
-    SCORE_MIN,
+    BOX_FACTORS, DETECTION_OVERLAP_MAX, PROPOSER_FACTORS, Proposing, SCORE_MIN,
 };
 use imgcalc_shared::detection::{
     Anchors, DETECTIONS_MAX, Detected, Detection, EXAMPLE_DETECTIONS_MAX, EXAMPLES, Edges, MASK_SIDE, Mask,
@@ -39,6 +38,7 @@ pub(crate) struct Detector {
     /// Boxes per image that the box head reads.
     proposals: usize,
     anchors: Anchors,
+    proposing: Proposing,
 }
 
 /// The result of the first stage for a batch.
@@ -63,6 +63,7 @@ impl Detector {
             boxes: Graph::new(&heads.boxes, views),
             masks: (!heads.masks.is_empty()).then(|| Graph::new(&heads.masks, views)),
             proposals: settings.proposals.into(),
+            proposing: settings.proposing(),
             anchors: settings.anchors.unwrap_or_default(),
         }))
     }
@@ -140,13 +141,13 @@ impl Detector {
             // Ties go to the earlier anchor, so the result does not depend on the sorting algorithm.
             let by_logit = |a: &usize, b: &usize| outputs[5 * *b].total_cmp(&outputs[5 * *a]).then(a.cmp(b));
             let mut best: Vec<usize> = (0..anchors.len()).collect();
-            let count = anchors.len().min(ANCHORS_PER_PROPOSAL * wanted);
+            let count = anchors.len().min(self.proposing.anchors * wanted);
             best.select_nth_unstable_by(count - 1, by_logit);
             best.truncate(count);
             best.sort_unstable_by(by_logit);
             let decode = |at: usize| boxes::decode(anchors[at], &outputs[5 * at + 1..], PROPOSER_FACTORS);
             let decoded = best.into_iter().map(|at| ((), decode(at).clipped()));
-            let kept = boxes::suppress(decoded, PROPOSAL_OVERLAP_MAX, wanted);
+            let kept = boxes::suppress(decoded, self.proposing.overlap_max, wanted);
             kept.into_iter().map(|((), edges)| edges).collect()
         };
         let boxes = numbers(&outputs)?

@@ -65,6 +65,7 @@ impl Predictor {
                 columns as usize,
             ),
             proposals: settings.proposals.into(),
+            proposing: settings.proposing(),
         };
         package
             .assemble(&input, body, Some(&heads))

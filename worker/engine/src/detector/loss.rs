@@ -7,6 +7,7 @@ use crate::transfer::Upload;
 use imgcalc_shared::detection::{Edges, Instance};
 use imgcalc_shared::net::Heads;
 use imgcalc_shared::random::Random;
+use std::collections::HashMap;
 use tch::{Kind, Reduction, Tensor};
 
 /// A box is an example of an object if their intersection over union is at least this. The paper asks 0.7 of anchors,
@@ -44,12 +45,19 @@ impl Detector {
         random: &mut Random,
     ) -> Result<Tensor, EngineError> {
         let proposed = self.propose(features, 2 * self.proposals)?;
-        let mut loss = proposer_loss(&proposed, truth, random)?;
+        let mut loss = proposer_loss(&proposed, truth, self.proposing.is_even, random)?;
         let mut images = Vec::with_capacity(truth.len());
         for (mut proposals, truth) in proposed.boxes.into_iter().zip(truth) {
             // The true boxes are examples too, so the heads can learn before any proposal is good.
             proposals.extend(truth.iter().filter(|one| !one.crowd).map(|one| one.edges));
-            images.push(choose(&proposals, truth, THING_MIN, self.proposals, random));
+            images.push(choose(
+                &proposals,
+                truth,
+                THING_MIN,
+                self.proposals,
+                self.proposing.is_even,
+                random,
+            ));
         }
 
         let examples = filled(&images, self.proposals, |_| true);
@@ -79,12 +87,20 @@ impl Detector {
 fn proposer_loss(
     proposed: &Proposed,
     truth: &[Vec<Instance>],
+    is_even: bool,
     random: &mut Random,
 ) -> Result<Tensor, EngineError> {
     let Proposed { anchors, outputs, .. } = proposed;
     let (mut rows, mut instances, mut examples) = (Vec::new(), Vec::new(), Vec::new());
     for (image, truth) in truth.iter().enumerate() {
-        for example in choose(anchors, truth, BACKGROUND_ANCHOR_MAX, ANCHOR_EXAMPLES, random) {
+        for example in choose(
+            anchors,
+            truth,
+            BACKGROUND_ANCHOR_MAX,
+            ANCHOR_EXAMPLES,
+            is_even,
+            random,
+        ) {
             rows.push((image * anchors.len() + example.at) as i64);
             instances.push(f32::from(example.instance.is_some()));
             examples.push(Some(example));
@@ -143,6 +159,7 @@ fn choose<'a>(
     truth: &'a [Instance],
     background_max: f32,
     count: usize,
+    is_even: bool,
     random: &mut Random,
 ) -> Vec<Example<'a>> {
     let mut nearest: Vec<(f32, Option<&Instance>)> = vec![(0.0, None); boxes.len()];
@@ -180,7 +197,25 @@ fn choose<'a>(
             });
         }
     }
-    keep_random(&mut instances, count / 2, random);
+    if is_even {
+        // One example of each object, then a second of each, and so on.
+        keep_random(&mut instances, usize::MAX, random);
+        let mut taken = HashMap::new();
+        let turn = |one: Example<'a>| {
+            (
+                *taken
+                    .entry(one.instance.map(std::ptr::from_ref))
+                    .and_modify(|turn| *turn += 1)
+                    .or_insert(0),
+                one,
+            )
+        };
+        let mut turns: Vec<(u32, Example)> = instances.into_iter().map(turn).collect();
+        turns.sort_by_key(|(turn, _)| *turn);
+        instances = turns.into_iter().take(count / 2).map(|(_, one)| one).collect();
+    } else {
+        keep_random(&mut instances, count / 2, random);
+    }
     keep_random(&mut background, count - instances.len(), random);
     instances.append(&mut background);
     instances
@@ -226,4 +261,23 @@ fn mean(sum: &Tensor, examples: &[Option<Example>]) -> Result<Tensor, EngineErro
 fn like(other: &Tensor, numbers: &[f32]) -> Result<Tensor, EngineError> {
     let numbers = Tensor::f_from_slice(numbers)?.f_view(other.size().as_slice())?;
     Ok(numbers.upload(other.device())?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_object_gets_an_example_beside_a_large_one_with_hundreds() {
+        let [large, small] = [[0.0, 0.0, 0.8, 0.8], [0.9, 0.9, 0.95, 0.95]].map(Edges);
+        let truth = [large, small].map(|edges| Instance {
+            class: 0,
+            edges,
+            crowd: false,
+            mask: None,
+        });
+        let boxes = [vec![large; 500], vec![small]].concat();
+        let chosen = choose(&boxes, &truth, THING_MIN, 4, true, &mut Random::new(0, "test"));
+        assert!(chosen.len() == 2 && chosen[0].edges != chosen[1].edges);
+    }
 }
