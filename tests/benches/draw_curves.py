@@ -24,6 +24,6 @@ figure, plot = pyplot.subplots(figsize=(6, 3), layout="constrained")
 for name, scores in json.loads(FOLDER.with_name("scores.json").read_text()).items():
     _, sizes, accuracies = zip(*scores, strict=True)
     plot.plot(sizes, [100 * share for share in accuracies], ".-", label=name, linewidth=3 if name == "learned table" else 1)
-plot.set(xlabel="bytes per image", ylabel="accuracy, %", xlim=(0, 6000), ylim=(80, 100))
+plot.set(xlabel="bytes per image", ylabel="accuracy, %", xlim=(0, 8000))
 plot.legend(frameon=False, loc="lower right")
 figure.savefig(FOLDER.with_name("scores.svg"), metadata={"Date": None, "Creator": None})

@@ -4,11 +4,10 @@ import io
 import sys
 from pathlib import Path
 
+import imgcalc
 import matplotlib.pyplot as plt
 import numpy as np
 from PIL import Image
-
-import imgcalc
 
 FOLDER = Path(__file__).parents[2] / "docs/pictures"
 source, codebook, quality = Path(sys.argv[1]), imgcalc.Codebook(sys.argv[2]), int(sys.argv[3])

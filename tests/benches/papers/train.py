@@ -5,12 +5,11 @@ import sys
 import time
 from pathlib import Path
 
+import imgcalc
 import timm
 import torch
 from torchvision import datasets, io
 from torchvision.transforms import v2
-
-import imgcalc
 
 EPOCHS, BATCH = 3, 32
 source, kind = sys.argv[1:]

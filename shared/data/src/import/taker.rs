@@ -282,7 +282,7 @@ impl<'a> Taker<'a> {
             Some(images) => BTreeSet::from_iter(images.iter().flatten().map(|one| one.class)),
             None => BTreeSet::from_iter(self.labels.iter().copied()),
         };
-        if self.source.are_numbered && used.len() > 1 {
+        if self.source.are_numbered && (used.len() > 1 || instances.is_some()) {
             return self.source.classes.clone();
         }
         let used = Vec::from_iter(used);
