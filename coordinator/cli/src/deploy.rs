@@ -126,6 +126,17 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
     arguments.check(&before, storage, &manifest, &standard)?;
     let mut steps = arguments.early_steps(build, storage)?;
+    // A confirmed net has had another training than the stored step.
+    let stored = storage
+        .format()
+        .filter(|_| confirmed.is_none())
+        .and_then(|format| arguments.stored_step(&before, format, &manifest));
+    if let Some(prefix) = stored {
+        note!(
+            "the net that was deployed on {prefix} is the only early step; --steps or --latency train others"
+        );
+        steps.clear();
+    }
     if manifest.splits.test == 0 && confirmed.is_none() {
         note!(
             "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
@@ -154,6 +165,9 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let mut trained = arguments.repeat(&after, &original, &steps, target).await?;
     if is_tested {
         trained.insert(0, original);
+    }
+    if let Some(prefix) = stored {
+        trained.push(arguments.train(&after, prefix, &manifest, target).await?.1);
     }
     let nets = trained
         .iter()

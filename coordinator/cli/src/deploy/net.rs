@@ -200,6 +200,29 @@ impl Args {
         Ok((after, net))
     }
 
+    /// The prefix whose final training was requested right after that of `format`, as releases with a single early step did.
+    pub(super) fn stored_step(
+        &self,
+        view: &BuildView,
+        format: Format,
+        manifest: &Manifest,
+    ) -> Option<Format> {
+        if !self.incremental || !self.steps.is_empty() || self.latency.is_some() {
+            return None;
+        }
+        let own = self.amendment(view, format, manifest);
+        let next = view
+            .build
+            .amendments
+            .iter()
+            .skip_while(|one| **one != own)
+            .nth(1)?;
+        let keeps = (1..format.keep()).filter(|&keep| self.first_keep.is_none_or(|named| named == keep));
+        keeps
+            .filter_map(|keep| format.prefix(keep))
+            .find(|&prefix| self.amendment(view, prefix, manifest) == *next)
+    }
+
     /// Trains this many nets on each input, exactly as `original` was trained. They keep its accuracy until they have been tested.
     pub(super) async fn repeat(
         &self,
