@@ -143,6 +143,22 @@ fn three_steps_with_an_ensemble_answer_through_the_host_as_in_the_engine() {
     assert!((accuracy(&classes) - number(&engine["incremental"], "accuracy")).abs() < 1e-9);
     assert_eq!(classify(&address, &[]), classes);
     assert_eq!(classify(&address, &["--prefetch"]), classes);
+    sandbox
+        .imgcalc(&["encode", "waves/test", "--format", FORMAT, "--out=stored"])
+        .ok();
+    let stored = tested.iter().map(|file| {
+        sandbox
+            .path("stored")
+            .join(file.strip_prefix(sandbox.path("waves/test")).unwrap())
+            .with_extension("ic")
+    });
+    let answers = programs::run(
+        sandbox
+            .command(&["classify", "--json", "--host", &address])
+            .args(stored),
+    )
+    .json();
+    assert!(list(&answers).iter().map(|one| &one["class"]).eq(&classes));
 
     // A script from before there were several steps names only two packages.
     let (_host, address) = host(&sandbox, &["tiny.onnx", "tiny.first.onnx"]);
@@ -150,6 +166,11 @@ fn three_steps_with_an_ensemble_answer_through_the_host_as_in_the_engine() {
 
     let refusal = programs::run(&mut deploy(&["--first-keep=2", "--latency=1ns"])).refused();
     assert!(refusal.contains("even the fastest net"), "{refusal}");
+    let within = programs::run(&mut deploy(&["--first-keep=2", "--latency=1h"])).json();
+    assert!(
+        within["input"] == FORMAT && number(list(&within["levers"]).last().unwrap(), "latency_us") > 0.0,
+        "{within}"
+    );
     let on_files = sandbox
         .ask(
             "data",

@@ -145,7 +145,7 @@ async fn classify(
     timeout: Option<Duration>,
 ) -> anyhow::Result<Vec<Classified>> {
     let read = |path: PathBuf| {
-        let image = image_file::read(&path).and_then(|file| Image::of(file, &net.package));
+        let image = image_file::read(&path).and_then(|file| Image::of(file, &net));
         let image = image
             .map_err(|why| note!("error: {} cannot be used: {why}", printable_path(&path)))
             .ok()?;

@@ -59,7 +59,7 @@ pub fn encode(images: &[&[i16]], layout: Layout, format: Format, from: u16) -> R
     for field in [from, format.keep(), count] {
         bytes.extend_from_slice(&field.to_le_bytes());
     }
-    bytes.extend_from_slice(&coding::encode(&values, Shape::FLAT)?);
+    bytes.extend_from_slice(&coding::encode_unframed(&values));
     seal(&mut bytes);
     Ok(bytes)
 }

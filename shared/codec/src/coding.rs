@@ -153,23 +153,41 @@ pub fn encode(values: &[i16], shape: Shape) -> Result<Vec<u8>, CodingError> {
 
 /// Decodes a run that must contain exactly `expected_values` values. Never allocates memory for more.
 pub fn decode(bytes: &[u8], shape: Shape, expected_values: usize) -> Result<Vec<i16>, CodingError> {
+    decode_start(bytes, shape, expected_values, expected_values)
+}
+
+/// Decodes only the first piece of a run, which has `count` values. Damage after that goes unnoticed.
+pub(crate) fn decode_start(
+    bytes: &[u8],
+    shape: Shape,
+    expected_values: usize,
+    count: usize,
+) -> Result<Vec<i16>, CodingError> {
     thread_local! {
         static WORKSPACE: RefCell<Workspace> = RefCell::default();
     }
     WORKSPACE.with_borrow_mut(|workspace| {
         let mut decoder = RunDecoder::open(bytes, shape, expected_values, workspace)?;
-        let mut values = vec![0; expected_values];
+        let mut values = vec![0; count];
         decoder.read(&mut values)?;
-        decoder.finish()?;
+        if count == expected_values {
+            decoder.finish()?;
+        }
         Ok(values)
     })
 }
 
-/// Appends a short run as a field of something else, after its length. It is never a frame, so browsers can read it too.
-pub(crate) fn put_field(values: &[i16], out: &mut Vec<u8>) {
+/// Encodes a flat run of at most [`RUN_VALUES_MAX`] values. It is never a frame, which is slow to try and which browsers cannot read.
+pub(crate) fn encode_unframed(values: &[i16]) -> Vec<u8> {
     let mut run = vec![0];
     number::put(values.len() as u32, &mut run);
     run[0] = choose::encode(values, false, &mut run) as u8;
+    run
+}
+
+/// Appends a short run as a field of something else, after its length.
+pub(crate) fn put_field(values: &[i16], out: &mut Vec<u8>) {
+    let run = encode_unframed(values);
     number::put(run.len() as u32, out);
     out.extend(run);
 }

@@ -199,8 +199,16 @@ impl Head<'_> {
 
     /// Decodes the quantised values, in storage order.
     pub fn values(&self) -> Result<Vec<i16>, EncodedError> {
-        let count = self.layout.values(self.format.keep());
-        let mut values = coding::decode(self.coded, Shape::FLAT, count)?;
+        self.prefix(self.format.keep())
+    }
+
+    /// Decodes only the values of a smaller keep, or all if it is larger.
+    pub fn prefix(&self, keep: u16) -> Result<Vec<i16>, EncodedError> {
+        let all = self.layout.values(self.format.keep());
+        let count = self.layout.values(keep.clamp(1, self.format.keep()));
+        let piece = count.next_multiple_of(coding::PIECE_VALUES).min(all);
+        let mut values = coding::decode_start(self.coded, Shape::FLAT, all, piece)?;
+        values.truncate(count);
         Multipliers::new(self.layout, self.format.quant()).restore(0, &mut values);
         Ok(values)
     }

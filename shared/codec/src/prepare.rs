@@ -17,6 +17,11 @@ pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
 
 /// Like [`values`], with the size that the image had. An `.ic` file has the package's.
 pub fn values_and_size(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), String> {
+    prefix_and_size(file, package, package.format.keep())
+}
+
+/// Like [`values_and_size`], but a self-contained `.ic` file is decoded only up to this keep.
+pub fn prefix_and_size(file: &[u8], package: &Package, keep: u16) -> Result<(Vec<i16>, Size), String> {
     let (format, size, channels) = (package.format, package.size, package.channels);
     if codebook::is_small(file) {
         return read_small(file, package)
@@ -33,7 +38,7 @@ pub fn values_and_size(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size
             ));
         }
         return file
-            .values()
+            .prefix(keep)
             .map(|values| (values, size))
             .map_err(|error| error.to_string());
     }

@@ -8,7 +8,7 @@ from pathlib import Path
 import imgcalc
 import timm
 import torch
-from torchvision import datasets, io
+from torchvision import datasets
 from torchvision.transforms import v2
 
 EPOCHS, BATCH = 3, 32
@@ -16,10 +16,10 @@ source, kind = sys.argv[1:]
 
 
 def files(split, *augmentation):
-    """As torchvision advises: tensors from libjpeg-turbo, resized while they have 8 bits, in worker processes."""
+    """Pillow decodes with libjpeg-turbo. As torchvision advises, tensors are resized while they have 8 bits, in a worker."""
     normalise = v2.Normalize(timm.data.IMAGENET_DEFAULT_MEAN, timm.data.IMAGENET_DEFAULT_STD)
-    steps = v2.Compose([v2.Resize([int(kind)] * 2), *augmentation, v2.ToDtype(torch.float32, scale=True), normalise])
-    images = datasets.ImageFolder(Path(source, split), steps, loader=io.decode_image)
+    steps = v2.Compose([v2.ToImage(), v2.Resize([int(kind)] * 2), *augmentation, v2.ToDtype(torch.float32, scale=True), normalise])
+    images = datasets.ImageFolder(Path(source, split), steps)
     return torch.utils.data.DataLoader(images, BATCH, shuffle=split == "train", num_workers=1, persistent_workers=True)
 
 

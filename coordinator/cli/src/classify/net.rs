@@ -2,6 +2,7 @@
 
 use super::{Client, Found, Label, refused};
 use anyhow::{Context, bail, ensure};
+use imgcalc_codec::encoded::Head;
 use imgcalc_codec::prepare;
 use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{
@@ -13,6 +14,7 @@ use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::envelope;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::Package;
+use std::borrow::Cow;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use tokio::task::{JoinHandle, block_in_place};
@@ -34,6 +36,8 @@ pub(super) struct Net {
 pub(super) enum Image {
     /// With the size that it had before it was fitted.
     Values(Vec<i16>, Size),
+    /// A self-contained `.ic` file with the values of the first step. Most images never need the rest.
+    Begun { file: Vec<u8>, first: Vec<i16> },
     /// For a net on ordinary files.
     File(Vec<u8>),
 }
@@ -60,11 +64,16 @@ enum Reply {
 }
 
 impl Image {
-    pub(super) fn of(file: Vec<u8>, package: &Package) -> Result<Image, String> {
-        if package.reads_pixels() {
+    pub(super) fn of(file: Vec<u8>, net: &Net) -> Result<Image, String> {
+        if net.package.reads_pixels() {
             return Ok(Image::File(file));
         }
-        prepare::values_and_size(&file, package).map(|(values, size)| Image::Values(values, size))
+        let (values, size) = prepare::prefix_and_size(&file, &net.package, net.keeps[1])?;
+        Ok(if net.keeps.len() > 2 && Head::open(&file).is_ok() {
+            Image::Begun { file, first: values }
+        } else {
+            Image::Values(values, size)
+        })
     }
 }
 
@@ -192,13 +201,16 @@ impl Net {
         for image in images {
             match image {
                 Image::File(file) => files.push(file.clone()),
+                Image::Begun { first, .. } if diagonals.end == self.keeps[1] => values.push(Cow::from(first)),
+                Image::Begun { file, .. } => values.push(Head::open(file)?.prefix(diagonals.end)?.into()),
                 Image::Values(own, Size { height, width }) => {
-                    values.push(&own[..]);
+                    values.push(own.into());
                     sizes.push(format!("{height}x{width}"));
                 }
             }
         }
         if !values.is_empty() {
+            let values = Vec::from_iter(values.iter().map(|own| &own[..]));
             files.push(prepare::batch(&values, &self.package, diagonals)?);
         }
         let mut request = ModelInferRequest {

@@ -3,7 +3,7 @@
 use crate::common::picture;
 use imgcalc_codec::batch::{self, Batch};
 use imgcalc_codec::column::{self, Footer, Header};
-use imgcalc_codec::encoded::{EncodedError, PlanesDecoder, decode_picture, decode_values, encode};
+use imgcalc_codec::encoded::{EncodedError, Head, PlanesDecoder, decode_picture, decode_values, encode};
 use imgcalc_codec::sealed::BadBytes;
 use imgcalc_codec::{CodecError, Layout, Picture, Transform, place, psnr};
 use imgcalc_shared::format::{BlockShape, Family, Format, Quantisation, Sampling, Size};
@@ -252,5 +252,31 @@ proptest! {
         let checksum = twox_hash::XxHash3_64::oneshot(&bytes[..end]);
         bytes[end..].copy_from_slice(&checksum.to_le_bytes());
         let _ = decode_picture(&bytes);
+    }
+}
+
+#[test]
+fn the_start_of_a_file_decodes_to_the_values_of_a_smaller_keep() {
+    let size = Size {
+        height: 112,
+        width: 144,
+    };
+    let samples = (0..3 * 112 * 144_u32).map(|at| (at * at / 977) as u8).collect();
+    let picture = Picture::new(size, 3, samples).unwrap();
+    for name in [
+        "1x1-b8-k15-q1",
+        "1x1-b8-k9-q200",
+        "1x1-b16-square-k16-q20-z20-tebca99ab.b9bb9cff.7689dedg-p8bacc.a646c.a545b.9555b.9899b",
+    ] {
+        let format: Format = name.parse().unwrap();
+        let file = encode(&picture, format).unwrap();
+        for keep in 1..=format.keep() {
+            let smaller = encode(&picture, format.prefix(keep).unwrap()).unwrap();
+            assert_eq!(
+                Head::open(&file).unwrap().prefix(keep).unwrap(),
+                decode_values(&smaller).unwrap().values,
+                "{name} {keep}"
+            );
+        }
     }
 }
