@@ -5,7 +5,7 @@ DEMO := target/demo
 GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
 .PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
-	lint python-release find-for-bench bench-accuracy bench-segments clean-demo simulate simulate-days dataset-sequences
+	lint python-release bench-accuracy clean-demo simulate simulate-days dataset-sequences
 
 help:
 	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
@@ -96,8 +96,8 @@ lint: setup-lint
 	RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
 		RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' cargo doc --workspace --no-deps --document-private-items
 
-# A benchmark writes its tables to docs/benchmarks/NAME.md, or only to target/bench if there is no such page.
-BENCHES := cluster codec convert design engine jpeg ledger loader log papers plan search serve storage web
+# A benchmark writes its tables to docs/benchmarks/NAME.md; docs/benchmarks/README.md says when.
+BENCHES := cluster codec convert engine jpeg ledger loader log papers plan search serve storage web
 .PHONY: $(BENCHES:%=bench-%)
 $(BENCHES:%=bench-%): bench-%:
 	$(KEEP_MEMORY) cargo bench --workspace --bench $* -- $(SECTIONS)
@@ -113,7 +113,6 @@ bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))
 bench-serve: set-up-servers
 bench-convert: build set-up-seaweedfs set-up-pretrained set-up-pytorch-cpu
 bench-jpeg: set-up-turbo
-bench-design: find-for-bench
 bench-storage: set-up-python set-up-peers
 bench-web: set-up-dashboards set-up-chromium
 bench-engine: set-up-pytorch
@@ -126,18 +125,8 @@ python-release: setup
 	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host -p imgcalc-python
 	@cluster/setup/python-release.sh
 
-find-for-bench: export IMGCALC_PYTHON := $(CURDIR)/.deps/pytorch-cpu/bin/python3
-find-for-bench: export PYTHONPATH := $(CURDIR)/.deps/pretrained:$(CURDIR)/.deps/onnxruntime
-find-for-bench: build set-up-pretrained set-up-pytorch-cpu
-	@test -n "$(PHOTOS)" || { echo "give the datasets as PHOTOS='folder …'" >&2; exit 2; }
-	for photos in $(PHOTOS); do target/release/imgcalc --data-dir target/bench/design find "$$photos" \
-		--net timm/mobilenetv4_conv_small.e2400_r224_in1k || exit; done
-
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats
-
-bench-segments:
-	@$(MAKE) bench-search SECTIONS=segments
 
 $(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh

@@ -40,12 +40,12 @@ fn an_order_agrees_whatever_its_scale() {
         scores: truth.iter().map(|points| Some(slope * points)).collect(),
         truth: truth.clone(),
     };
-    assert_eq!(tau(&[run(0.5)], |_, _| true), [1.0; 3]);
-    assert_eq!(tau(&[run(0.5), run(-1.0)], |_, _| true)[0], 0.0);
+    assert_eq!(tau(&[run(0.5)]), 1.0);
+    assert_eq!(tau(&[run(0.5), run(-1.0)]), 0.0);
 }
 
 #[test]
-fn items_without_a_score_and_pairs_that_do_not_count_are_left_out() {
+fn items_without_a_score_are_left_out() {
     let run = |scores: [Option<f64>; 4]| Run {
         scores: scores.into(),
         truth: vec![0.0, 1.0, 2.0, 3.0],
@@ -55,7 +55,5 @@ fn items_without_a_score_and_pairs_that_do_not_count_are_left_out() {
         run([None, Some(1.0), Some(2.0), Some(3.0)]),
         run([Some(5.0), Some(4.0), None, None]),
     ];
-    assert_eq!(tau(&runs, |_, _| true)[0], 0.5);
-    assert_eq!(tau(&runs, |a, b| (a, b) == (0, 1))[0], -1.0);
-    assert_eq!(tau(&runs, |_, _| false)[0], 0.0);
+    assert_eq!(tau(&runs), 0.5);
 }

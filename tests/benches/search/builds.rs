@@ -6,13 +6,7 @@ use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// A space of 72 formats: two block sizes, keeps up to the block size, three quantisation factors.
-const SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = [20, 50, 100]\n\
-    [training]\npreset = \"small-images\"\nepochs = 8\nlearning_rate = 0.1\nlearning_rate_transfer = 0.05\n\
-    batch_size = 64\ntrain_images = 3000\nvalidation_images = 1000\ntest_images = 5000\n";
-
-/// Half of those formats, with pictures of eight sizes from 2×2 to 32×32, and fewer images. It names every list, because a design
-/// has other defaults.
+/// 36 formats, with pictures of eight sizes from 2×2 to 32×32. It names every list, because a design has other defaults.
 const SMALL_SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = [20, 50, 100]\n\
     keeps = { list = [1, 2, 3, 4, 6, 8] }\nshapes = [\"upper-left\"]\ndead_zones = [0]\n[baselines]\nfiles = []\n\
     [training]\npreset = \"small-images\"\ninput = \"picture\"\nlearning_rate = 0.1\nlearning_rate_transfer = 0.05\n\
@@ -69,20 +63,6 @@ fn found(builds: &Builds, name: &str, spec: &str) -> anyhow::Result<Found> {
             .json::<Priced>(&["plan", &builds.spec(name).display().to_string(), "--json"])?
             .cost_epochs,
     })
-}
-
-/// Runs a chain that samples 5 of 12 buckets, with this choice of buckets and this many epochs per link.
-pub fn chain(builds: &Builds, seed: u64, choice: &str, epochs: u32, segments: u16) -> anyhow::Result<Found> {
-    let training = format!("epochs_transfer = {epochs}\nseed = {seed}");
-    let rest = format!(
-        "[buckets]\ncount = 12\nsampled = 5\nformats_per_bucket = 2\nseed = {seed}\nchoice = \"{choice}\"\n\
-         [chain]\nsegments = {segments}"
-    );
-    found(
-        builds,
-        &format!("chain-{seed}"),
-        &format!("{SPACE}{training}\n{rest}"),
-    )
 }
 
 /// Runs a build on the space of 36 formats. In the spec, `head` comes before all tables, and `rest` continues `[training]`.

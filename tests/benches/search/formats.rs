@@ -169,7 +169,7 @@ impl Truth {
             format!("{:.2}", mean(&lost)),
             Vec::from_iter(lost.iter().map(|lost| format!("{lost:.2}"))).join(", "),
             format!("{by_bytes:.2}"),
-            format!("{:.2}", tau(&runs, |_, _| true)[0]),
+            format!("{:.2}", tau(&runs)),
             format!("{in_order:.1}"),
             format!("{cost:.2}"),
         ]

@@ -1,8 +1,6 @@
-//! `make bench-search`: compares every search with alternatives of the same cost, on Fashion-MNIST.
+//! `make bench-search`: compares searches with alternatives of the same cost, on Fashion-MNIST.
 //!
-//! - `formats`: the design and the chain, compared with brute force over a small space; see [`formats`].
-//! - `segments`: how much accuracy it costs to cut a chain into segments.
-//! - `nets`: rankings of untrained nets, compared with their accuracies after training; see [`nets`].
+//! - `formats`: the design, the chain and the embedding, compared with brute force over a small space; see [`formats`].
 //! - `hyper`: hyper-parameter searches, compared with Optuna's; see [`hyper`].
 //!
 //! `imgcalc build` runs all trainings in one data directory, so nothing is trained twice and an interrupted
@@ -13,16 +11,12 @@ mod builds;
 mod formats;
 mod hyper;
 mod measures;
-mod nets;
-mod segments;
 
 use imgcalc_bench::{Bench, Section};
 use imgcalc_tests::builds::Builds;
 
-const SECTIONS: [Section<()>; 4] = [
+const SECTIONS: [Section<()>; 2] = [
     ("formats", |bench, ()| formats::run(bench, &prepare(bench)?)),
-    ("segments", |bench, ()| segments::run(bench, &mut prepare(bench)?)),
-    ("nets", |bench, ()| nets::run(bench, &mut prepare(bench)?)),
     ("hyper", |bench, ()| hyper::run(bench)),
 ];
 

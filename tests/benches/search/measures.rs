@@ -1,13 +1,9 @@
 //! Measures how well a method orders and chooses items. The tests are in `tests/src/measures.rs`.
 
-use imgcalc_tests::dice::Dice;
-
 /// Number of time budgets; the chain has the same number of buckets.
 pub const BUDGETS: usize = 12;
 /// Differences in accuracy up to this many percentage points count as noise.
 const BAND: f64 = 2.0;
-/// Number of bootstrap resamples.
-const RESAMPLES: usize = 2000;
 
 /// The regret of a choice at each time budget. Items are in order of time. Within the budget, the item with
 /// the highest value is chosen, or the fastest one if none has a value.
@@ -44,40 +40,21 @@ pub struct Run {
     pub truth: Vec<f64>,
 }
 
-/// Kendall's tau-a (Kendall, "A new measure of rank correlation", 1938) over the pairs that `counts` accepts, averaged
-/// over runs, with its 95 % interval from a bootstrap over items. An item is never paired with itself.
-pub fn tau(runs: &[Run], counts: impl Fn(usize, usize) -> bool) -> [f64; 3] {
-    let items = runs.first().map_or(0, |run| run.truth.len());
-    // First and second item, the sum of agreements, and the number of runs with scores for both.
-    let mut pairs = Vec::new();
-    for a in 0..items {
-        for b in (a + 1..items).filter(|&b| counts(a, b)) {
-            let agreements = runs.iter().filter_map(|run| {
-                let scores = (run.scores[a]?, run.scores[b]?);
-                Some(agreement((run.truth[a], scores.0), (run.truth[b], scores.1)))
-            });
-            let (sum, all) = agreements.fold((0, 0), |(sum, all), one| (sum + one, all + 1));
-            pairs.push((a, b, f64::from(sum), f64::from(all)));
+/// Kendall's tau-a (Kendall, "A new measure of rank correlation", 1938) over the pairs with scores in all runs together.
+pub fn tau(runs: &[Run]) -> f64 {
+    let mut agreements = Vec::new();
+    for run in runs {
+        let scored = Vec::from_iter(
+            run.truth
+                .iter()
+                .zip(&run.scores)
+                .filter_map(|(truth, score)| Some((*truth, (*score)?))),
+        );
+        for (nth, a) in scored.iter().enumerate() {
+            agreements.extend(scored[nth + 1..].iter().map(|b| agreement(*a, *b)));
         }
     }
-    let weighted = |weights: &[f64]| {
-        let (mut sum, mut all) = (0.0, 0.0);
-        for (a, b, agreements, runs) in &pairs {
-            let weight = weights[*a] * weights[*b];
-            sum += weight * agreements;
-            all += weight * runs;
-        }
-        if all > 0.0 { sum / all } else { 0.0 }
-    };
-    let mut dice = Dice::new(11);
-    let resampled = (0..RESAMPLES).map(|_| {
-        let mut weights = vec![0.0; items];
-        (0..items).for_each(|_| weights[dice.below(items as u64) as usize] += 1.0);
-        weighted(&weights)
-    });
-    let resampled: Vec<f64> = resampled.collect();
-    let [low, high] = [0.025, 0.975].map(|share| imgcalc_bench::quantile(&resampled, share));
-    [weighted(&vec![1.0; items]), low, high]
+    f64::from(agreements.iter().sum::<i32>()) / agreements.len().max(1) as f64
 }
 
 /// 1 if the first values of two pairs are in the same order as the second values, -1 if in the opposite order,

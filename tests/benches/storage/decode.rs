@@ -37,7 +37,10 @@ pub fn run(bench: &Bench, storage: &mut Storage) -> anyhow::Result<Vec<Table>> {
             }
         }
     }
-    let title = format!("Decoded, thousand images/s per core, q = {QUANT} (block/keep)");
+    let title = format!(
+        "Decoded, thousand images/s per core, q = {QUANT}, medians of up to {} rounds (block/keep)",
+        storage.rounds
+    );
     let ratios_title = "The same, compared with libjpeg-turbo, medians of the rounds' ratios (block/keep)";
     let tables = [(title.as_str(), speeds), (ratios_title, ratios)].map(|(title, figures)| {
         let mut table = Table::new(title, ours::names(shapes));

@@ -15,7 +15,8 @@ const ROUNDS_MAX: usize = 3;
 
 /// Compares `imgcalc data import` with merely decoding the files.
 pub fn run(bench: &Bench, storage: &mut Storage) -> anyhow::Result<Vec<Table>> {
-    let title = "From 256×256 JPEG files, all cores, wall time, images/s";
+    let title =
+        format!("From 256×256 JPEG files, all cores, wall time, images/s, medians of {ROUNDS_MAX} rounds");
     let head = ["libjpeg-turbo decodes", "imgcalc data import", "÷ libjpeg-turbo"];
     let mut table = Table::new(title, head);
     for quality in [96, 75] {

@@ -77,10 +77,7 @@ fn prepare(bench: &mut Bench) -> anyhow::Result<Storage> {
     };
     peers.photos(bench, &cut)?;
     let rounds = bench.quick_or(3, 5);
-    bench.note(&format!(
-        "Medians of {rounds} rounds. Peers: {}.",
-        peers.versions(&PEERS)?
-    ));
+    bench.note(&format!("Peers: {}.", peers.versions(&PEERS)?));
     let crops = std::fs::read(bench.folder.join("crops.u8")).context("cannot read the crops")?;
     let length = crops.len() / cut.count as usize;
     let pictures = crops
