@@ -47,11 +47,6 @@ impl Builds {
         }
     }
 
-    /// Name of the dataset in the base.
-    pub fn dataset(&self) -> &str {
-        &self.dataset
-    }
-
     /// Runs a build to completion and returns its id. `text` is the spec without name, base, dataset and workers.
     pub fn run(&self, name: &str, text: &str) -> anyhow::Result<String> {
         let Built { build } = self.answer(name, text)?;

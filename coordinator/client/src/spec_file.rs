@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn the_example_keeps_its_hyper_parameters() {
-        let spec = Spec::parse(include_str!("../../../docs/examples/fashion-mnist.toml")).unwrap();
+        let spec = Spec::parse(include_str!("../../../docs/examples/fashion-mnist-chain.toml")).unwrap();
         let (scratch, transfer) = spec.training.hypers();
         let rates = (scratch.learning_rate, scratch.momentum, scratch.weight_decay);
         assert_eq!(rates, (0.1, 0.9, 5e-4));

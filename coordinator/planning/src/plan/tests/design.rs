@@ -242,3 +242,40 @@ fn early_nets_have_as_many_training_steps_as_the_reference() {
         plan.findings.design.as_ref().map(|design| design.shared_net)
     );
 }
+
+#[test]
+fn the_choices_of_the_demo_do_not_depend_on_measured_times() {
+    let spec = Spec::parse(include_str!("../../../../../docs/examples/fashion-mnist.toml")).unwrap();
+    let build = spec.resolve(&surroundings(32)).unwrap();
+    let answer = |seed: u32| {
+        let state = std::cell::Cell::new(seed);
+        let disturbed = |task: &Task| {
+            let mut made = serde_json::to_value(outcome(task)).unwrap();
+            slow_down(&mut made, &|| f64::from(state.replace(state.get() * 75 % 257)));
+            serde_json::from_value(made).ok()
+        };
+        let found = run_with(&build, |_| 0, disturbed)
+            .0
+            .findings
+            .confirmation
+            .unwrap();
+        (found.reference.speed.time_us, (found.used().name, found.order))
+    };
+    let [one, other] = [1, 100].map(answer);
+    assert_ne!(one.0, other.0);
+    assert_eq!(one.1, other.1);
+}
+
+fn slow_down(value: &mut serde_json::Value, factor: &dyn Fn() -> f64) {
+    value
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .for_each(|item| slow_down(item, factor));
+    for (name, field) in value.as_object_mut().into_iter().flatten() {
+        match field.as_f64() {
+            Some(time) if name.ends_with("_us") => *field = (time * factor()).into(),
+            _ => slow_down(field, factor),
+        }
+    }
+}
