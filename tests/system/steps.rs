@@ -1,6 +1,6 @@
 //! Incremental inference in three steps with an ensemble, from `imgcalc deploy` to the clients.
 
-use image::{GrayImage, Luma};
+use image::{Rgb, RgbImage};
 use imgcalc_tests::answers::{list, number, text};
 use imgcalc_tests::dice::Dice;
 use imgcalc_tests::sandbox::{Sandbox, files};
@@ -39,8 +39,8 @@ fn build(sandbox: &Sandbox) {
         for nth in 0..count as usize {
             let frequency = [1.0, 3.0, 6.0][nth % 3];
             let wave = |at: u32| ((f64::from(at % 8) + 0.5) * frequency * PI / 8.0).cos();
-            let image = GrayImage::from_fn(16, 16, |x, y| {
-                Luma([(118.0 + 80.0 * wave([x, y][nth % 2]) + 20.0 * dice.share()) as u8])
+            let image = RgbImage::from_fn(16, 16, |x, y| {
+                Rgb([(118.0 + 80.0 * wave([x, y][nth % 2]) + 20.0 * dice.share()) as u8; 3])
             });
             let folder = sandbox.path(&format!("waves/{split}/{}", nth % 2));
             std::fs::create_dir_all(&folder).unwrap();

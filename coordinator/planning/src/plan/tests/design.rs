@@ -246,7 +246,11 @@ fn early_nets_have_as_many_training_steps_as_the_reference() {
 #[test]
 fn the_choices_of_the_demo_do_not_depend_on_measured_times() {
     let spec = Spec::parse(include_str!("../../../../../docs/examples/fashion-mnist.toml")).unwrap();
-    let build = spec.resolve(&surroundings(32)).unwrap();
+    let mut around = surroundings(32);
+    around.dataset.splits.train = 50_000;
+    around.dataset.splits.validation = 10_000;
+    around.dataset.splits.test = 10_000;
+    let build = spec.resolve(&around).unwrap();
     let answer = |seed: u32| {
         let state = std::cell::Cell::new(seed);
         let disturbed = |task: &Task| {
