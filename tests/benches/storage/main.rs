@@ -3,7 +3,7 @@
 //!
 //! All sections use 1,024 distinct crops of 256×256 pixels from photographs, and sampling 1x1:
 //!
-//! - `bytes`: bytes per image for twelve formats, compared with other codings, image files and the order-0
+//! - `bytes`: bytes per image for five formats, compared with other codings, image files and the order-0
 //!   entropy.
 //! - `decode`: images decoded per second on one core, compared with the same codings and JPEG decoders, all in
 //!   turn.

@@ -11,20 +11,7 @@ pub const SIZE: Size = Size {
 pub const CHANNELS: u16 = 3;
 
 /// Block size and keep of twelve formats without sampling.
-const SHAPES: [(u16, u16); 12] = [
-    (8, 1),
-    (8, 4),
-    (8, 8),
-    (16, 8),
-    (32, 3),
-    (32, 8),
-    (32, 16),
-    (64, 32),
-    (128, 16),
-    (128, 64),
-    (256, 24),
-    (256, 128),
-];
+const SHAPES: [(u16, u16); 5] = [(8, 1), (8, 8), (16, 8), (32, 8), (256, 24)];
 const SHAPES_QUICK: [(u16, u16); 3] = [(8, 4), (32, 16), (256, 24)];
 
 /// From this block size upwards, peers get the values image by image.
