@@ -11,7 +11,7 @@ use imgcalc_planning::placement::{Busy, Last, Problem, Ready, Share, Worker, pla
 use imgcalc_planning::plan::{Planned, Results, plan};
 use imgcalc_planning::search::PARALLEL_MAX;
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::task::{Start, Task, TaskId};
+use imgcalc_shared::task::{Start, Task, TaskId, Versions};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -100,9 +100,21 @@ impl Core {
         self.not_before_ms.get(task).is_none_or(|at| *at <= now_ms)
     }
 
-    /// Whether a worker runs the version that a task of a build has.
-    fn runs(&self, worker: &str, build: &BuildId, planned: &Planned) -> bool {
-        let versions = &self.workers.known[worker].facts.versions;
+    /// The distinct versions that these workers run, each with the positions of its workers.
+    fn releases<'a>(&self, workers: impl IntoIterator<Item = &'a String>) -> Vec<(&Versions, Vec<usize>)> {
+        let mut releases: Vec<(&Versions, Vec<usize>)> = Vec::new();
+        for (at, name) in workers.into_iter().enumerate() {
+            let versions = &self.workers.known[name].facts.versions;
+            match releases.iter_mut().find(|(other, _)| *other == versions) {
+                Some((_, positions)) => positions.push(at),
+                None => releases.push((versions, vec![at])),
+            }
+        }
+        releases
+    }
+
+    /// Whether a release runs the version that a task of a build has.
+    fn runs(&self, versions: &Versions, build: &BuildId, planned: &Planned) -> bool {
         versions.takes(&planned.task, self.version(build, planned))
     }
 
@@ -116,14 +128,7 @@ impl Core {
         });
         // A worker may be able to use only one of the bases, so a task counts once for each.
         let mut seen = BTreeSet::new();
-        // One worker of each release stands for all of them.
-        let mut releases: Vec<&String> = Vec::new();
-        for worker in workers {
-            let versions = |name: &String| &self.workers.known[name].facts.versions;
-            if !releases.iter().any(|other| versions(other) == versions(worker)) {
-                releases.push(worker);
-            }
-        }
+        let releases = self.releases(workers);
         let mut of_build = |build: &BuildId| {
             let base = &self.state.builds()[build].build.base;
             let mut tasks = Vec::new();
@@ -135,7 +140,7 @@ impl Core {
                     }
                     let able = releases
                         .iter()
-                        .filter(|worker| self.runs(worker, build, planned))
+                        .filter(|(versions, _)| self.runs(versions, build, planned))
                         .count();
                     if able > 0 && self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
                         tasks.push(planned);
@@ -193,6 +198,11 @@ impl Core {
     ) -> (Problem, Vec<(&'a BuildId, &'a Task)>) {
         let mut problem = Problem::default();
         let mut tasks = Vec::new();
+        // A thousand workers and their tasks make millions of pairs, too many to check one by one in every turn.
+        let releases = self.releases(names.iter().copied());
+        let troubles = &self.exclusions.troubles;
+        let has_trouble = |at: &usize| troubles.of(names[*at]).next().is_some();
+        let troubled: Vec<usize> = (0..names.len()).filter(has_trouble).collect();
         for (index, (build, of_build)) in ready.iter().enumerate() {
             let state = &self.state.builds()[build];
             problem.builds.push(Share {
@@ -209,12 +219,14 @@ impl Core {
                     let workers = names.iter().enumerate().filter(|(_, name)| is_on_machine(name));
                     problem.failed.extend(workers.map(|(at, _)| (task, at)));
                 }
-                let troubles = &self.exclusions.troubles;
-                let kept = |name: &str| {
-                    troubles.keep_from(name, &planned.id, &base, now_ms) || !self.runs(name, build, planned)
-                };
-                let workers = names.iter().enumerate().filter(|(_, name)| kept(name));
-                problem.excluded.extend(workers.map(|(at, _)| (task, at)));
+                let unable = releases
+                    .iter()
+                    .filter(|(versions, _)| !self.runs(versions, build, planned))
+                    .flat_map(|(_, positions)| positions);
+                let kept = troubled
+                    .iter()
+                    .filter(|at| troubles.keep_from(names[**at], &planned.id, &base, now_ms));
+                problem.excluded.extend(unable.chain(kept).map(|at| (task, *at)));
                 problem.tasks.push(Ready::of(planned, index, &base));
                 tasks.push((build, &planned.task));
             }
