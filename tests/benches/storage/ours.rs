@@ -10,7 +10,7 @@ pub const SIZE: Size = Size {
 };
 pub const CHANNELS: u16 = 3;
 
-/// Block size and keep of twelve formats without sampling.
+/// Block size and keep of five formats without sampling.
 const SHAPES: [(u16, u16); 5] = [(8, 1), (8, 8), (16, 8), (32, 8), (256, 24)];
 const SHAPES_QUICK: [(u16, u16); 3] = [(8, 4), (32, 16), (256, 24)];
 
