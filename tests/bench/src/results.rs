@@ -11,7 +11,7 @@ use std::path::Path;
 #[derive(Default, Serialize, Deserialize)]
 pub struct Results(pub BTreeMap<String, Run>);
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Run {
     pub command: String,
     /// Date, commit and machine.
@@ -30,14 +30,11 @@ impl Results {
             .with_context(|| format!("cannot read {}; restore or delete it", path.display()))
     }
 
-    /// The page with these tables below the headings of their sections.
+    /// The page with these tables below the headings of their sections. A chapter keeps its number of tables, so the last ones
+    /// can be deleted from the page and stay in the data.
     pub fn on_page(&self, page: String) -> String {
         self.0.iter().fold(page, |page, (section, run)| {
-            with_chapter(
-                &page,
-                run.command.contains("SECTIONS=").then_some(section),
-                &run.to_string(),
-            )
+            with_chapter(&page, run.command.contains("SECTIONS=").then_some(section), run)
         })
     }
 }
@@ -55,13 +52,17 @@ impl fmt::Display for Run {
 
 /// Replaces the text of the chapter whose command names this section, or appends a chapter. A benchmark with a single
 /// section has a single chapter.
-fn with_chapter(file: &str, section: Option<&str>, text: &str) -> String {
+fn with_chapter(file: &str, section: Option<&str>, run: &Run) -> String {
     const HEAD: &str = "\n## ";
     let mut chapters: Vec<String> = file.split(HEAD).map(String::from).collect();
     let is_it = |old: &&mut String| section.is_none_or(|name| old.contains(&format!("SECTIONS={name}`:")));
     match chapters.iter_mut().skip(1).find(is_it) {
-        Some(old) => *old = format!("{}\n{text}", old.lines().next().unwrap_or_default()),
-        None => chapters.push(format!("{}\n{text}", section.unwrap_or("Results"))),
+        Some(old) => {
+            let mut shown = run.clone();
+            shown.tables.truncate(old.matches("\n|---").count().max(1));
+            *old = format!("{}\n{shown}", old.lines().next().unwrap_or_default());
+        }
+        None => chapters.push(format!("{}\n{run}", section.unwrap_or("Results"))),
     }
     chapters.join(HEAD)
 }
@@ -70,23 +71,25 @@ fn with_chapter(file: &str, section: Option<&str>, text: &str) -> String {
 mod tests {
     use super::*;
 
+    fn run(section: &str, titles: &[&str]) -> Run {
+        Run {
+            command: format!("make SECTIONS={section}"),
+            made: "today".into(),
+            notes: String::new(),
+            tables: titles.iter().map(|title| Table::new(*title, ["s"])).collect(),
+        }
+    }
+
     #[test]
-    fn a_chapter_replaces_only_the_text_of_its_section() {
-        let text = |section: &str, figure: u8| format!("\n`make SECTIONS={section}`: {figure}\n");
-        let page = |read: u8| {
-            format!(
-                "# Speed\n\n## Reading\n{}\n## write\n{}",
-                text("read", read),
-                text("write", 2)
-            )
-        };
-        let file = format!("# Speed\n\n## Reading\n{}", text("read", 1));
-        let file = with_chapter(&file, Some("write"), &text("write", 2));
-        assert_eq!(file, page(1));
-        assert_eq!(with_chapter(&file, Some("read"), &text("read", 3)), page(3));
-        assert_eq!(
-            with_chapter("# A\n\n## B\n\none\n", None, "\ntwo\n"),
-            "# A\n\n## B\n\ntwo\n"
-        );
+    fn a_chapter_replaces_only_the_tables_that_its_section_shows() {
+        let write = run("write", &["first", "second"]);
+        let reading = |title: &str| format!("# Speed\n\n## Reading\n{}", run("read", &[title]));
+        let page = |title: &str| format!("{}\n## write\n{write}", reading(title));
+        let file = with_chapter(&reading("old"), Some("write"), &write);
+        assert_eq!(file, page("old"));
+        assert_eq!(with_chapter(&file, Some("write"), &write), file);
+        let read = run("read", &["new", "detail"]);
+        assert_eq!(with_chapter(&file, Some("read"), &read), page("new"));
+        assert_eq!(with_chapter(&reading("old"), None, &read), reading("new"));
     }
 }

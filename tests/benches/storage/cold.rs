@@ -66,7 +66,14 @@ pub fn run(bench: &Bench, _: &mut Storage) -> anyhow::Result<Vec<Table>> {
         (TOGETHER, 2 * objects),
     ] {
         let bytes = bytes.get(kind);
-        table.row(kind, [bytes.len() as f64, least as f64, bytes.iter().sum()]);
+        table.row(
+            kind,
+            [
+                bytes.len() as f64,
+                least as f64,
+                bytes.iter().fold(0.0, |sum, one| sum + one),
+            ],
+        );
     }
     Ok(vec![table])
 }

@@ -6,7 +6,6 @@
 //! - `leader`: CPU time that an open page costs the leader while the search is running.
 //! - `first`: from opening a link with an empty cache until the first plot or table shows 6,048 formats or trials. MLflow
 //!   shows only the newest 100. Optuna's trials have no learning curves, because plotting them would take another minute.
-//! - `changes`: how long the page takes to draw a change.
 
 #[path = "../ledger/fleet.rs"]
 #[expect(dead_code, reason = "only `make bench-ledger` uses all of it")]
@@ -31,7 +30,6 @@ use imgcalc_tests::sandbox::Sandbox;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use thirtyfour::Cookie;
-use thirtyfour::prelude::{By, ElementQueryable};
 use tokio::runtime::Runtime;
 
 /// Number of formats in the published design space.
@@ -53,12 +51,9 @@ const FORMATS_SPEC: &str = "name = \"formats\"\nbase = \"b\"\ndataset = \"d\"\n\
 
 fn main() -> anyhow::Result<()> {
     let sandbox = Sandbox::new();
-    let sections: [Section<Page<'_>>; 3] = [
+    let sections: [Section<Page<'_>>; 2] = [
         ("leader", |bench, page| page.runtime.block_on(leader(bench, page))),
         ("first", |bench, page| page.runtime.block_on(first(bench, page))),
-        ("changes", |bench, page| {
-            page.runtime.block_on(changes(bench, page))
-        }),
     ];
     imgcalc_bench::run(file!(), &sections, |bench| Page::new(&sandbox, bench))
 }
@@ -255,114 +250,6 @@ async fn open(browser: &Browser, opened: &Opened) -> anyhow::Result<[f64; 5]> {
         )
         .await?;
     Ok([0, 1, 2, 3, 4].map(|at| found[at].as_f64().unwrap_or(f64::NAN)))
-}
-
-/// Changes on the page itself. Each has a name, the view in which it happens, a script that triggers it, and a budget in ms.
-/// `rows` returns the text of the table, and the change is complete once `waits` returns false.
-const CHANGES: [(&str, &str, &str, f64); 7] = [
-    (
-        "6,048 formats: the view opened, counted from the arrival of the data",
-        "formats",
-        "location.hash = `#/build/formats?turn=${Math.random()}`;
-         const plot = document.querySelector('.plot .drawing svg');
-         waits = () => {
-           from = performance.getEntriesByType('resource').findLast(file => file.name.includes('/ranked')).responseEnd;
-           return plot.isConnected || !document.querySelector('.plot .drawing svg');
-         }",
-        100.0,
-    ),
-    (
-        "6,048 formats redrawn against bytes instead of time",
-        "formats",
-        "const buttons = [...document.querySelectorAll('[aria-label=\"Horizontal axis\"] button')];
-         const plot = document.querySelector('.plot .drawing svg');
-         waits = () => plot.isConnected;
-         buttons.find(button => button.ariaPressed === 'false').click()",
-        100.0,
-    ),
-    (
-        "a slider moved, and the best format named",
-        "formats",
-        "const slider = document.getElementById('time');
-         slider.value = 60 + (slider.valueAsNumber + 37) % 100;
-         slider.dispatchEvent(new Event('input', { bubbles: true }))",
-        50.0,
-    ),
-    (
-        "100,000 tasks: the view opened",
-        "search/tasks",
-        "location.hash = `#/build/search/tasks?turn=${Math.random()}`;
-         const table = document.querySelector('tbody');
-         waits = () => table.isConnected || !rows()",
-        100.0,
-    ),
-    (
-        "100,000 tasks: the next page",
-        "search/tasks",
-        "[...document.querySelectorAll('button')].find(button => button.textContent === 'Next').click();
-         waits = () => rows() === before",
-        100.0,
-    ),
-    (
-        "100,000 tasks: sorted by another column",
-        "search/tasks",
-        // All tasks have the same state and number of attempts, so sorting by those would change nothing.
-        "const column = ['task', 'worker', 'duration'][(window.turn = (window.turn ?? -1) + 1) % 3];
-         [...document.querySelectorAll('th button')].find(button => button.textContent === column).click();
-         waits = () => rows() === before",
-        100.0,
-    ),
-    (
-        "100,000 tasks: filtered by text",
-        "search/tasks",
-        "const filter = document.querySelector('input[type=search]');
-         filter.value = filter.value === 'w1' ? 'w2' : 'w1';
-         filter.dispatchEvent(new Event('input', { bubbles: true }));
-         waits = () => rows() === before",
-        100.0,
-    ),
-];
-
-async fn changes(bench: &Bench, page: &Page<'_>) -> anyhow::Result<Vec<Table>> {
-    page.end_search(bench).await?;
-    let browser = Browser::start(page.group.sandbox).await?;
-    page.sign_in(&browser).await?;
-    let mut table = Table::new(
-        "From a click or key press until the change is painted, ms",
-        ["median", "longest", "budget"],
-    );
-    for (name, view, change, budget) in CHANGES {
-        browser.goto("about:blank").await?;
-        browser.goto(&page.url(view)).await?;
-        // Until the page shows that the search has ended, the gateway is busy reading it, which may take minutes.
-        let shown = bench.quick_or("h1 .state", "h1 .done");
-        let shown = browser
-            .query(By::Css(shown))
-            .wait(PATIENCE, Duration::from_secs(1));
-        shown.first().await?;
-        browser.until("document.querySelector('tbody')").await?;
-        browser.settled().await?;
-        let script = format!(
-            "const done = arguments[0];
-             let from = performance.now();
-             let waits = () => false;
-             const rows = () => document.querySelector('tbody')?.textContent;
-             const before = rows();
-             {change};
-             // The next frame paints what has changed. A timeout set in that frame fires after it is painted.
-             const look = () => waits() ? requestAnimationFrame(look) : setTimeout(() => done(performance.now() - from));
-             requestAnimationFrame(look);"
-        );
-        let mut all = Vec::new();
-        for _ in 0..bench.quick_or(3, 20) {
-            let took = browser.execute_async(&script, vec![]).await?;
-            all.push(took.json().as_f64().context("the page returned no time")?);
-            tokio::time::sleep(Duration::from_millis(400)).await;
-        }
-        let longest = all.iter().copied().fold(0.0, f64::max);
-        table.row(name, [median(&all), longest, budget].map(short));
-    }
-    Ok(vec![table])
 }
 
 /// Measures the leader while the search continues slowly, first without an open page and then with one.
