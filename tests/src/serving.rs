@@ -31,11 +31,15 @@ pub fn host(sandbox: &Sandbox, arguments: &[&str]) -> (Running, String) {
 /// # Panics
 /// If it does not start.
 pub fn started(command: &mut Command) -> (Running, String) {
-    let host = programs::start(command);
-    within(PATIENCE, || host.stderr().ends_with('\n'));
+    let mut host = programs::start(command);
+    within(PATIENCE, || host.is_over() || address(&host.stderr()).is_some());
     let log = host.stderr();
-    let (_, address) = log.split_once("://").unwrap_or_else(|| panic!("{log}"));
-    (host, address.trim().into())
+    (host, address(&log).unwrap_or_else(|| panic!("{log}")).into())
+}
+
+/// The address in a host's log, once its line is whole. Warnings may come before and after it.
+fn address(log: &str) -> Option<&str> {
+    Some(log.split_once("://")?.1.split_once('\n')?.0)
 }
 
 /// Writes the package `NAME.onnx` with arbitrary weights. Its class names start with its name. `first` is the name, keep
@@ -120,4 +124,17 @@ pub fn write_ppm(picture: &DynamicImage, path: &Path) {
     };
     let head = format!("{kind} {} {} 255\n", picture.width(), picture.height());
     std::fs::write(path, [head.into_bytes(), samples].concat()).expect("an image can be written");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_address_is_found_between_warnings_and_only_when_its_line_is_whole() {
+        let script = "exec >&2; echo WARN before; sleep 0.3; printf 'serving tiny on http://127.0.0.1:80'; sleep 0.3; \
+                      printf '01\\nWARN after\\n'";
+        let (_host, address) = started(Command::new("sh").args(["-c", script]));
+        assert_eq!(address, "127.0.0.1:8001");
+    }
 }

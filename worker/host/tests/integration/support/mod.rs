@@ -127,10 +127,12 @@ impl Host {
             address: ([0; 4], 0).into(),
             folder,
         };
-        eventually("the host starts", || host.log().ends_with('\n'));
-        let log = host.log();
-        let (_, address) = log.split_once("://").unwrap_or_else(|| panic!("{log}"));
-        host.address = address.trim().parse().unwrap();
+        // Warnings may come before and after the line with the address.
+        let address = |log: String| log.split_once("://")?.1.split_once('\n')?.0.parse().ok();
+        eventually("the host starts", || {
+            host.child.try_wait().unwrap().is_some() || address(host.log()).is_some()
+        });
+        host.address = address(host.log()).unwrap_or_else(|| panic!("{}", host.log()));
         host
     }
 
