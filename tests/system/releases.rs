@@ -10,6 +10,7 @@ use std::time::Duration;
 
 /// Time limit for one part of all releases together.
 const PATIENCE: Duration = Duration::from_secs(1800);
+const RELEASES: [&str; 3] = ["af1066c7: ", "e82cca72: ", "a55b8344: "];
 
 fn plain_python() -> Command {
     let mut python = Command::new("python3");
@@ -51,32 +52,50 @@ fn assert_part_holds(python: Command, part: &str, summaries: &[&str]) {
 
 #[test]
 fn released_answers_stay_the_same() {
-    assert_part_holds(plain_python(), "answers", &["af1066c7: ", "e82cca72: "]);
+    assert_part_holds(plain_python(), "answers", &RELEASES);
 }
 
 #[test]
 fn released_names_still_work() {
-    assert_part_holds(plain_python(), "surface", &["af1066c7: ", "e82cca72: "]);
+    assert_part_holds(plain_python(), "surface", &RELEASES);
 }
 
 #[test]
 fn released_builds_can_be_continued() {
-    assert_part_holds(plain_python(), "work", &["af1066c7: ", "e82cca72: "]);
+    assert_part_holds(plain_python(), "work", &RELEASES);
 }
 
 #[test]
 fn released_designs_codebooks_and_sources_still_work() {
-    assert_part_holds(plain_python(), "design", &["e82cca72: 14 of 14 "]);
+    assert_part_holds(
+        plain_python(),
+        "design",
+        &["e82cca72: 14 of 14 ", "a55b8344: 14 of 14 "],
+    );
 }
 
 #[test]
 fn released_hub_nets_are_served_trained_and_exported() {
-    assert_part_holds(full_python(), "hub", &["e82cca72: 3 of 3 "]);
+    assert_part_holds(full_python(), "hub", &["e82cca72: 3 of 3 ", "a55b8344: 3 of 3 "]);
+}
+
+#[test]
+fn released_models_and_cascades_still_work() {
+    assert_part_holds(plain_python(), "model", &["a55b8344: 10 of 10 "]);
+}
+
+#[test]
+fn released_conversions_and_dataset_versions_can_be_continued() {
+    assert_part_holds(plain_python(), "data", &["a55b8344: 11 of 11 "]);
 }
 
 #[test]
 fn python_reads_released_files_columns_and_loader_states() {
-    assert_part_holds(full_python(), "python", &["e82cca72: 5 of 5 "]);
+    assert_part_holds(
+        full_python(),
+        "python",
+        &["e82cca72: 5 of 5 ", "a55b8344: 11 of 11 "],
+    );
 }
 
 #[test]

@@ -74,15 +74,16 @@ def check_surface(release: Path, programs: Programs, source: Path, tally: Tally,
                     offered.add(f"{kind} {name}")
 
 
-def check_extra(part: str, programs: Programs, tally: Tally) -> None:
-    expected = json.loads((programs.root / extra.EXPECTED).read_text())
-    unchecked = expected.keys() - {extra.name(probe) for probes in extra.PARTS.values() for probe in probes}
-    ensure(not unchecked, f"extra.PARTS has no probes for the recorded results {sorted(unchecked)}")
-    for probe, tolerance in extra.PARTS[part].items():
+def check_extra(archive: Path, part: str, folder: Path, temporary: Path, tally: Tally) -> None:
+    parts = extra.ARCHIVES[archive.name]
+    expected = extra.expected(archive)
+    unchecked = expected.keys() - {extra.name(probe) for probes in parts.values() for probe in probes}
+    ensure(not unchecked, f"extra.ARCHIVES has no probes for the recorded results {sorted(unchecked)}")
+    for probe, programs in extra.prepared(archive, part, folder, temporary):
         # A probe may be newer than the release.
         if (name := extra.name(probe)) in expected:
             with tally.promise(name):
-                ensure_kept(expected[name], extra.result(probe, programs), tolerance)
+                ensure_kept(expected[name], extra.result(probe, programs), parts[part][probe])
 
 
 def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...], offered: set[str]) -> bool:
@@ -90,8 +91,9 @@ def check(release: Path, folder: Path, source: Path, parts: tuple[str, ...], off
     tally, temporary = Tally(), Path(tempfile.mkdtemp(prefix="imgcalc-release-"))
     for part in parts:
         if part in extra.PARTS:
-            if (release / extra.ARCHIVE).is_file():
-                check_extra(part, extra.unpack(release, part, folder, temporary / part), tally)
+            for name, its_parts in extra.ARCHIVES.items():
+                if part in its_parts and (release / name).is_file():
+                    check_extra(release / name, part, folder, temporary, tally)
             continue
         programs = unpack(release, folder, temporary / part)
         if part == "answers":
@@ -115,7 +117,7 @@ def possible_parts(releases: list[Path]) -> Iterator[str]:
     for part in PARTS:
         if not (missing := extra.missing_packages(part)):
             yield part
-        elif any((release / extra.ARCHIVE).is_file() for release in releases):
+        elif any((release / extra.EXTRA).is_file() for release in releases):
             print(f"the part {part} is left out, because this Python lacks {' and '.join(missing)}")
 
 

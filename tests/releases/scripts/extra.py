@@ -1,25 +1,30 @@
-"""The second archive of a release, and the parts in which it is checked. Each part works on a copy of its own."""
+"""The further archives of a release, and the parts in which they are checked."""
 
 import json
 import sys
-from collections.abc import Callable
+import tarfile
+from collections.abc import Callable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 import extra_programs
 import extra_python
+import model_data
+import model_programs
+import model_python
 from answers import NET_TOLERANCE, TOLERANCE
 from programs import HERE, Programs, extract
 
-ARCHIVE = "extra.tar.gz"
-# In the archive: the result of each probe, by its name.
+EXTRA = "extra.tar.gz"
+MODEL = "model.tar.gz"
+# In each archive: the result of each probe, by its name.
 EXPECTED = "expected.json"
 
 Probe = Callable[[Programs], Any]
 
 # The probes in the order in which they run, each with its tolerance.
-PARTS: dict[str, dict[Probe, float]] = {
+EXTRA_PARTS: dict[str, dict[Probe, float]] = {
     "design": {
         extra_programs.the_design_keeps_its_tables_and_scores: TOLERANCE,
         extra_programs.the_confirmation_keeps_its_answer_without_new_work: TOLERANCE,
@@ -49,6 +54,43 @@ PARTS: dict[str, dict[Probe, float]] = {
         extra_python.the_loader_keeps_its_pictures_and_augmentation: 2e-3,
     },
 }
+MODEL_PARTS: dict[str, dict[Probe, float]] = {
+    "model": {
+        model_programs.the_finished_build_keeps_its_answer_and_candidates: TOLERANCE,
+        model_programs.the_same_find_does_no_new_work: TOLERANCE,
+        model_programs.the_interrupted_find_goes_on: TOLERANCE,
+        model_programs.the_backup_is_restored: TOLERANCE,
+        model_programs.the_package_describes_itself: TOLERANCE,
+        model_programs.the_package_classifies_images_and_small_files: NET_TOLERANCE,
+        model_programs.the_codebook_writes_the_same_small_files_and_reads_them: TOLERANCE,
+        model_programs.a_new_deploy_takes_the_old_small_files: NET_TOLERANCE,
+        model_programs.the_cascade_of_three_steps_answers: NET_TOLERANCE,
+        model_programs.the_cascade_is_deployed_again_without_training: TOLERANCE,
+    },
+    "data": {
+        model_data.a_converted_folder_gets_only_what_is_new: TOLERANCE,
+        model_data.a_converted_folder_refuses_another_storage: TOLERANCE,
+        model_data.unfinished_shards_are_completed: TOLERANCE,
+        model_data.a_converted_base_keeps_its_values_through_gc: TOLERANCE,
+        model_data.a_converted_base_gets_only_what_is_new: TOLERANCE,
+        model_data.a_half_encoded_conversion_is_completed: TOLERANCE,
+        model_data.an_encoded_conversion_is_mixed_by_parts: TOLERANCE,
+        model_data.the_dataset_without_pixels_keeps_its_parts_through_gc: TOLERANCE,
+        model_data.it_knows_its_images_and_takes_more: TOLERANCE,
+        model_data.it_is_copied: TOLERANCE,
+        model_data.a_part_of_it_is_removed: TOLERANCE,
+    },
+    "python": {
+        model_python.python_decodes_small_files_to_the_same_pictures: TOLERANCE,
+        model_python.python_takes_the_steps_of_the_cascade: NET_TOLERANCE,
+        model_python.the_loader_reads_the_converted_base_by_the_name_of_its_build: 2e-3,
+        model_python.the_loader_reads_each_version: 2e-3,
+        model_python.the_loader_continues_on_the_version_of_its_state: TOLERANCE,
+        model_python.the_loader_draws_the_same_weighted_subset: TOLERANCE,
+    },
+}
+ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS}
+PARTS = tuple(EXTRA_PARTS | MODEL_PARTS)
 PACKAGES = {"hub": ("torch", "onnx"), "python": ("torch", "imgcalc")}
 
 
@@ -77,10 +119,19 @@ def programs_in(folder: Path, root: Path) -> Programs:
     return programs
 
 
-def unpack(release: Path, part: str, folder: Path, root: Path) -> Programs:
-    extract(release / ARCHIVE, root)
-    programs = programs_in(folder, root)
-    # Every part also shows that gc leaves what it needs. In "design", a probe runs it.
-    if part != "design":
-        extra_programs.collect_garbage(programs)
-    return programs
+def expected(archive: Path) -> dict[str, Any]:
+    with tarfile.open(archive) as packed:
+        return json.load(packed.extractfile(next(entry for entry in packed if Path(entry.name) == Path(EXPECTED))))
+
+
+def prepared(archive: Path, part: str, folder: Path, temporary: Path) -> Iterator[tuple[Probe, Programs]]:
+    """The probes of a part, each with the programs in an unpacked copy. Those of EXTRA share one, and build on each other."""
+    for number, probe in enumerate(ARCHIVES[archive.name][part]):
+        root = temporary / (part if archive.name == EXTRA else probe.__name__)
+        if not root.exists():
+            extract(archive, root)
+        programs = programs_in(folder, root)
+        # These parts also show that gc leaves what they need. In the others, probes run it.
+        if archive.name == EXTRA and part != "design" and number == 0:
+            extra_programs.collect_garbage(programs)
+        yield probe, programs

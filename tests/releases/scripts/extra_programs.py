@@ -33,18 +33,19 @@ def digest(data: bytes) -> str:
 
 
 def files(programs: Programs, name: str) -> dict[str, str]:
-    """The digest of each file in a folder, by its path there."""
+    """The digest of each file in a folder, by its path there. The hidden records of a conversion are left out."""
     folder = programs.root / name
-    return {str(file.relative_to(folder)): digest(file.read_bytes()) for file in sorted(filter(Path.is_file, folder.rglob("*")))}
+    paths = (str(file.relative_to(folder)) for file in sorted(filter(Path.is_file, folder.rglob("*"))))
+    return {path: digest((folder / path).read_bytes()) for path in paths if not path.startswith(".")}
 
 
-def done(programs: Programs) -> set[str]:
-    return set(work.tasks(programs, "photos", "done"))
+def done(programs: Programs, build: str = "photos") -> set[str]:
+    return set(work.tasks(programs, build, "done"))
 
 
-def confirmation(programs: Programs, options: str = "") -> Any:
+def confirmation(programs: Programs, options: str = "", build: str = "photos") -> Any:
     """Without its sentences, which may be reworded."""
-    found = ask(programs, f"imgcalc {options} status photos")["confirmation"]
+    found = ask(programs, f"imgcalc {options} status {build}")["confirmation"]
     return {field: value for field, value in found.items() if field != "lead"}
 
 

@@ -109,7 +109,7 @@ class Programs:
         return json.loads(self.run(f"{command} --json"))
 
     @contextmanager
-    def running(self, command: str) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
+    def running(self, command: str, own_group: bool = False) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
         """Starts a command, and yields its process and the file with its output. Ends it with SIGTERM."""
         program, *arguments = command.split()
         with tempfile.NamedTemporaryFile() as output:
@@ -120,6 +120,7 @@ class Programs:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
+                start_new_session=own_group,
             )
             try:
                 yield process, Path(output.name)

@@ -17,7 +17,7 @@ from answers import Asker, questions
 from check import CHECKOUT, PARTS, RELEASES, check, programs_folder, unpack
 from programs import Broken, Programs, ensure, extract
 
-ARCHIVE_BYTES_MAX = {"fixture.tar.gz": 600_000, extra.ARCHIVE: 1_200_000}
+ARCHIVE_BYTES_MAX = {"fixture.tar.gz": 600_000, extra.EXTRA: 1_200_000, extra.MODEL: 700_000}
 # `df` and `gc` treat recent files differently, so all files are old from the start.
 MODIFIED_SECONDS = 1_600_000_000
 
@@ -45,19 +45,33 @@ def pack(root: Path, archive: Path, forbidden: list[Path]) -> None:
     ensure(size <= limit, f"{archive.name} has {size} bytes; at most {limit}: shrink its builds or datasets")
 
 
+def record_probes(written: Path, archive: Path, folder: Path, temporary: Path) -> None:
+    forbidden = [temporary, CHECKOUT, folder.resolve()]
+    # The probes change their files, so they run on unpacked copies, as in a check.
+    pack(written, archive, forbidden)
+    expected = {
+        extra.name(probe): extra.result(probe, programs)
+        for part in extra.ARCHIVES[archive.name]
+        for probe, programs in extra.prepared(archive, part, folder, temporary)
+    }
+    (written / extra.EXPECTED).write_text(json.dumps(expected))
+    pack(written, archive, forbidden)
+
+
 def record_extra(release: Path, folder: Path, temporary: Path) -> None:
     written = temporary / "extra"
-    forbidden = [temporary, CHECKOUT, folder.resolve()]
     extract(extra_contents.INPUTS_ARCHIVE, written, *extra_contents.INPUTS)
     extra_contents.write(extra.programs_in(folder, written))
-    # The probes change their files, so they run on unpacked copies, as in a check.
-    pack(written, release / extra.ARCHIVE, forbidden)
-    expected = {}
-    for part, probes in extra.PARTS.items():
-        programs = extra.unpack(release, part, folder, temporary / part)
-        expected |= {extra.name(probe): extra.result(probe, programs) for probe in probes}
-    (written / extra.EXPECTED).write_text(json.dumps(expected))
-    pack(written, release / extra.ARCHIVE, forbidden)
+    record_probes(written, release / extra.EXTRA, folder, temporary)
+
+
+def record_model(release: Path, folder: Path, temporary: Path) -> None:
+    # Imported late, because it needs the packages that `record` looks for.
+    import model_contents
+
+    written = temporary / "model"
+    model_contents.write(extra.programs_in(folder, written))
+    record_probes(written, release / extra.MODEL, folder, temporary)
 
 
 def record(folder: Path, commit: str, temporary: Path) -> Path:
@@ -84,6 +98,9 @@ def record(folder: Path, commit: str, temporary: Path) -> Path:
 
     print("recording a design, a Hub net and the loader", flush=True)
     record_extra(release, folder, temporary)
+
+    print("recording models, a cascade, conversions and a dataset with versions", flush=True)
+    record_model(release, folder, temporary)
 
     ensure(check(release, folder, CHECKOUT, PARTS, set()), "the programs fail the check of their own fixture")
     return Path(shutil.move(release, RELEASES / name))
