@@ -23,6 +23,8 @@ use std::fmt;
 pub const MODEL_BYTES_MAX: u64 = (2 << 30) - 1;
 /// Prefix of the keys that map names to models.
 pub const MODEL_NAMES: &str = "models/names";
+/// The longest side of a WebP file, in pixels.
+const FILE_SIDE_MAX: f64 = 16_383.0;
 const WHAT: &str = "imgcalc-model";
 const VERSION: u32 = 1;
 
@@ -72,9 +74,11 @@ pub struct Model {
     pub std: [f64; 3],
     /// The score from which a detector's object counts.
     pub threshold: f64,
-    /// Usually, what is stored of an image is the model's input. If this is set, it is the whole image instead, which is never
-    /// enlarged in ordinary files, and has this size in formats.
+    /// Usually, a format stores the model's input. If this is set, it stores the whole image instead, at this size.
     pub whole: Option<Size>,
+    /// Whether ordinary files keep the image's proportions and borders, whatever a format stores.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub whole_files: bool,
     /// The level of 16-bit images that becomes 255, from the dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub white: Option<std::num::NonZeroU16>,
@@ -134,10 +138,59 @@ impl Model {
             .map_or(self.resize, |_| Resize::stretch(Filter::Lanczos))
     }
 
-    /// How a stored picture becomes the input.
+    /// How a format's picture becomes the input.
     pub fn reading(&self) -> Resize {
         self.whole
             .map_or(Resize::stretch(Filter::Bicubic), |_| self.resize)
+    }
+
+    /// The same model, whose ordinary files store what a format does. Bytes are compared in this way.
+    pub fn like_formats(&self) -> Model {
+        Model {
+            whole_files: false,
+            ..self.clone()
+        }
+    }
+
+    /// Whether ordinary files store the input, which must then not be preprocessed again.
+    pub fn files_store_input(&self) -> bool {
+        self.whole.is_none() && !self.whole_files
+    }
+
+    /// How an image of the size `from` becomes the picture of an ordinary file, and the size of that.
+    pub fn storing_files(&self, from: Size) -> (Resize, Size) {
+        if self.files_store_input() {
+            return (self.resize, self.size);
+        }
+        let times = |factor: f64| {
+            let [height, width] = [from.height, from.width]
+                .map(|side| ((f64::from(side) * factor).round_ties_even() as u32).max(1));
+            Size { height, width }
+        };
+        let longer = |size: Size| f64::from(size.height.max(size.width));
+        let mut size = self.resize.frame.steps(from, self.size).scaled;
+        if self.whole_files && self.resize.frame.stretches() {
+            size = times(
+                (f64::from(size.height) / f64::from(from.height))
+                    .max(f64::from(size.width) / f64::from(from.width)),
+            );
+        }
+        if size.height >= from.height && size.width >= from.width {
+            size = from;
+        }
+        if self.whole_files && longer(size) > FILE_SIDE_MAX {
+            size = times(FILE_SIDE_MAX / longer(from));
+        }
+        (Resize::stretch(self.resize.filter), size)
+    }
+
+    /// How the picture of an ordinary file becomes the input.
+    pub fn reading_files(&self) -> Resize {
+        if self.whole_files {
+            self.resize
+        } else {
+            self.reading()
+        }
     }
 
     /// Returns the reason if a setting is out of range.

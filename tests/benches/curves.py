@@ -1,6 +1,6 @@
 """Real bytes against the changed outputs of a fixed model: `curves.py IMAGES NET ANSWER.json > CURVES.json`.
 
-NET is a timm name, or a folder from `fine_tune.py`. ANSWER.json is from `imgcalc find --model NET --json`. The curves are its format at several
+NET is a timm name, or a folder from `fine_tune.py`. ANSWER.json is from `imgcalc find --model NET --store input --json`. The curves are its format at several
 factors, a flat factor, and ordinary files with the settings that `find` uses. `equal` has each of them at the format's distance, by interpolation.
 Codebooks are fitted to other images than those that are measured.
 """

@@ -2,12 +2,12 @@
 
 use image::{Rgb, RgbImage};
 use imgcalc_client::lead::python::lines;
-use imgcalc_data::files::for_model::{Coder, Original};
+use imgcalc_data::files::for_model::{Coder, Original, ordinary_file, placement};
 use imgcalc_host::model::normalise;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Kind, Model};
-use imgcalc_shared::task::Storage;
+use imgcalc_shared::task::{Files, Storage};
 use imgcalc_tests::programs::{self, PATIENCE, python_with_nets};
 use imgcalc_tests::root;
 use imgcalc_tests::sandbox::Sandbox;
@@ -16,9 +16,10 @@ use std::process::Command;
 
 const COMPARE: &str = "
 import json, os
-for name, file, code, size, expected in json.load(open('cases.json')):
+for name, file, code, size, sides, expected in json.load(open('cases.json')):
     exec(code)
     write(file, 'stored')
+    assert list(Image.open('stored').size) == sides, name
     np.testing.assert_allclose(read('stored').ravel(), expected, atol=1e-4, err_msg=name)
     assert 'png' in name or os.path.getsize('stored') == size, (name, size, os.path.getsize('stored'))
 ";
@@ -127,13 +128,32 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             threshold: 0.5,
             white: None,
             whole: None,
+            whole_files: case % 4 < 2,
         };
         model.whole = (case % 2 == 0 || !model.resize.frame.is_fixed()).then_some(size);
-        let storage = Storage::Files(files[case % 11].parse().unwrap());
+        let encoding = files[case % 11].parse().unwrap();
+        let storage = Storage::Files(Files::Encoded(encoding));
         let coder = Coder::new(storage, &model, []).unwrap();
-        let stored = coder
-            .write(&Original::decode(&std::fs::read(&file).unwrap(), &model).unwrap())
-            .unwrap();
+        let source = std::fs::read(&file).unwrap();
+        let original = Original::decode(&source, &model).unwrap();
+        assert_eq!(original.input, Coder::Source.read(&source, &model).unwrap());
+        let stored = coder.write(&original).unwrap();
+        let alike = model.like_formats();
+        assert_eq!(
+            coder.write_for(&original, &alike).unwrap(),
+            ordinary_file(&source, &alike, encoding).unwrap()
+        );
+        let from = Size { height, width };
+        let (own, placed) = placement(&model, encoding, from);
+        if model.whole_files {
+            assert_eq!([placed.source.size, placed.target.size], [from, own]);
+            assert!(
+                (own.height * width).abs_diff(own.width * height) <= height.max(width),
+                "{case}"
+            );
+            assert!(own.height <= height && own.width <= width, "{case}");
+        }
+        let own = encoding.rounded_up(own);
         let mut values = Vec::new();
         normalise(&coder.read(&stored, &model).unwrap(), &model, false, &mut values);
         cases.push(json!([
@@ -141,6 +161,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             file,
             lines(&model, storage, ""),
             stored.len(),
+            [own.width, own.height],
             values
         ]));
     }

@@ -6,7 +6,7 @@ use super::{lead, report};
 use anyhow::Context;
 use clap::ValueEnum;
 use imgcalc_client::confirm::{Forecast, request};
-use imgcalc_client::lead::Lead;
+use imgcalc_client::lead::{Lead, reading};
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
@@ -127,7 +127,11 @@ pub(super) fn print(
         lead,
     };
     output.print(&shown, |_| {
-        output::sections([lead::brief(&answer), lead::commands(&next)])
+        output::sections([
+            lead::brief(&answer),
+            reading::for_answer(&after.build, confirmation),
+            lead::commands(&next),
+        ])
     })?;
     note!("the whole answer: imgcalc explore {id} {}", target.flag());
     let report = report::save(after, &plan, &answer, report, target)?;

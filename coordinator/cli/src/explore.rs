@@ -180,8 +180,13 @@ fn of_model(arguments: &Args, answer: &Answer, model: &ModelFindings) -> anyhow:
             found.iter().map(row),
         )
     })?;
+    let alike = if model.model.whole_files {
+        ", of which files store only what a format does"
+    } else {
+        ""
+    };
     note!(
-        "estimates from {} images; `imgcalc status {}` shows what was confirmed",
+        "estimates from {} images{alike}; `imgcalc status {}` shows what was confirmed",
         model
             .choice_images
             .min(if arguments.all { SCREENED_IMAGES } else { u32::MAX }),

@@ -48,6 +48,10 @@ pub(super) struct Args {
     /// Test this model as it is, without training or labels: an ONNX file, a name on the Hugging Face Hub, or a folder of timm or transformers.
     #[arg(long, conflicts_with_all = ["net", "weights", "epochs", "fit"])]
     model: Option<PathBuf>,
+    /// What ordinary files for a model store: the whole image, which your code reads as before; or only the model's input, which is
+    /// often smaller [default: whole].
+    #[arg(long, value_name = "PART", value_parser = ["whole", "input"], requires = "model")]
+    store: Option<String>,
     /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224, or more for small objects;
     /// with --model, the model's].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]

@@ -70,7 +70,14 @@ impl AnswerArgs {
             .confirmation
             .as_ref()
             .map(|found| super::convert::next_steps(view, found, "SOURCE", target));
-        let next = lead::commands(&next.unwrap_or_default());
+        let changes = answer
+            .confirmation
+            .as_ref()
+            .map(|found| imgcalc_client::lead::reading::for_answer(&view.build, found));
+        let next = output::sections([
+            changes.unwrap_or_default(),
+            lead::commands(&next.unwrap_or_default()),
+        ]);
         if view.build.model.is_some() {
             self.output
                 .print(&value, |_| output::sections([lead::brief(&answer), next]))?;

@@ -6,6 +6,7 @@ mod estimate;
 mod headline;
 mod model;
 pub mod python;
+pub mod reading;
 
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::explore::Answer;
@@ -65,8 +66,9 @@ pub fn savings(found: &Confirmation) -> String {
         "inference"
     };
     format!(
-        "Against your files, the images are {}, and {timed} is {speed}.",
-        compared(own.bytes, reference.bytes, SIZE)
+        "Against your files, the images are {}, and {timed} is {speed}.{}",
+        compared(own.bytes, reference.bytes, SIZE),
+        model::one_geometry(found)
     )
 }
 

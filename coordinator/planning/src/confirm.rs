@@ -16,7 +16,7 @@
 //! - [`model`]: what differs for a model, which is never trained.
 //! - [`levers`]: the same check for quantisation and incremental inference.
 
-mod binomial;
+pub mod binomial;
 pub mod cascade;
 pub mod curve;
 pub mod field;

@@ -15,6 +15,7 @@ pub(crate) mod testing;
 mod training;
 
 use crate::bucket::Choice;
+use crate::confirm::model::Store;
 use crate::time_budget::TimeBudget;
 use imgcalc_shared::field::FieldError;
 use imgcalc_shared::format::{BlockShape, Sampling};
@@ -45,6 +46,9 @@ pub struct Spec {
     /// Name of a model in the base, which is tested as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
+    /// What ordinary files for that model store: `whole` or `input`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<Store>,
     /// How the formats to train are found: `chain`, `design`, `embedding` or `sensitivity`.
     #[serde(default)]
     pub method: Method,

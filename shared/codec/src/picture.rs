@@ -57,7 +57,7 @@ impl Picture {
         Ok(self.cropped(source).scaled(target.size)?.padded(target, size, 0))
     }
 
-    fn cropped(self, window: Window) -> Picture {
+    pub(crate) fn cropped(self, window: Window) -> Picture {
         if window.size == self.size {
             return self;
         }

@@ -32,8 +32,11 @@ impl Picture {
             copied,
             result,
         } = resize.frame.steps(self.size, input);
-        if [scaled, result] == [self.size; 2] {
-            return self.clone();
+        if scaled == self.size {
+            return self
+                .clone()
+                .cropped(copied.source)
+                .padded(copied.target, result, Frame::GREY);
         }
         let part = copied.source;
         let across = Taps::new(

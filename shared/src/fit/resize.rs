@@ -85,6 +85,11 @@ impl Frame {
         !matches!(self, Frame::Shorter(..) | Frame::Unchanged)
     }
 
+    /// Whether it changes an image's proportions.
+    pub fn stretches(self) -> bool {
+        matches!(self, Frame::Stretch | Frame::Squash(_))
+    }
+
     /// For an image of the size `from`.
     pub fn steps(self, from: Size, input: Size) -> Steps {
         let scaled = self.scaled(from, input);

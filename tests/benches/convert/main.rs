@@ -126,7 +126,7 @@ fn growth(bench: &Bench, own: &mut Converting) -> anyhow::Result<Vec<Table>> {
 fn core(bench: &Bench, own: &mut Converting) -> anyhow::Result<Vec<Table>> {
     own.build("training", 224)?;
     let find = format!(
-        "find photos --model {MODEL} --name model --resize stretch --filter bilinear --limit 100 --lose 50% --spec-only"
+        "find photos --model {MODEL} --name model --store input --resize stretch --filter bilinear --limit 100 --lose 50% --spec-only"
     );
     let variables = python_with_nets().map(|(name, value)| (name.into(), value));
     own.run(&find, &variables, None)?;

@@ -16,6 +16,8 @@ import oracle
 import pytest
 import tiny
 import torch
+import torchvision
+from PIL import Image, ImageOps
 
 COMMAND = [os.environ["IMGCALC"], "--data-dir", "data"]
 FORMAT = "1x1-b16-square-k16-q40-z20"
@@ -66,6 +68,24 @@ def assert_reproduced(library, answer):
     return pairs["changed"][0]
 
 
+def assert_unchanged_code_measures_the_same(library, answer):
+    """Converts to the smallest JPEG files that were tested, and reads them with timm's own Resize and CenterCrop."""
+    effect = min((one for one in answer["model"]["tested"] if one["name"].startswith("jpeg")), key=lambda one: one["bytes"])
+    run(f"convert photos --like {answer['build']} --as {effect['name']} --out small")
+    names = [image["name"] for image in listing(answer)["images"]]
+    assert all(image.width > 1.2 * image.height for image in (Image.open(f"small/{name}") for name in names))
+    folder = torchvision.datasets.ImageFolder("small", library.prepare)
+    stored = {path: picture for (path, _), (picture, _) in zip(folder.samples, folder, strict=True)}
+    inputs = [library.prepare(upright(name)) for name in names], [stored[f"small/{name}"] for name in names]
+    before, after = (library.module(torch.stack(side)).detach().double().softmax(1) for side in inputs)
+    assert (before.argmax(1) != after.argmax(1)).sum() == round(effect["changed"] * len(names))
+    assert float((before.sqrt() - after.sqrt()).norm(dim=1).mean()) / 2**0.5 == pytest.approx(effect["distance"], rel=0.01)
+
+
+def upright(name):
+    return ImageOps.exif_transpose(Image.open(Path("photos", name)))
+
+
 @contextlib.contextmanager
 def host(answer):
     """Gives a function that stores a photo with the printed lines, and posts the file."""
@@ -94,7 +114,10 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     assert (model["choice_images"], answer["images"], answer["use"], answer["decision"]) == (15, 60, "format", "holds")
     assert re.fullmatch(r"jpeg-9\d", model["only_shrunk"]) and model["other_margins"]
     assert all(any(part in one["name"] for one in model["screened"]) for part in ["avif444", "webp", "jpeg", "/2", "z20-t"])
-    assert_reproduced(oracle.Library("classifier", model), answer)
+    library = oracle.Library("classifier", model)
+    assert_reproduced(library, answer)
+    assert_unchanged_code_measures_the_same(library, answer)
+    assert answer["rival"]["input_bytes"] < answer["rival"]["bytes"]
     with host(answer) as post:
         assert all([post(image["name"])["class"]] == image["after"] for image in listing(answer)["images"])
     again = run("find photos --model classifier --lose 20%")
@@ -108,7 +131,7 @@ def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged()
     Path("flat").mkdir()
     for file in Path("photos").glob("*/*"):
         file.rename(f"flat/<b>{file.name}")
-    line = "find flat --model plain.onnx --lose 20% --for time"
+    line = "find flat --model plain.onnx --lose 20% --for time --store input"
     with subprocess.Popen(COMMAND + line.split(), stderr=subprocess.PIPE, text=True) as process:
         next(line for line in process.stderr if "started build" in line)
         for _ in range(600):
@@ -117,6 +140,7 @@ def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged()
             time.sleep(0.05)
         process.kill()
     answer = ask(line)
+    assert "input_bytes" not in answer["rival"]
     assert "% of the answers, and at most 20.0 %" in answer["lead"]["headline"]
     assert "--mean 0.485,0.456,0.406" in answer["lead"]["warnings"][0]
     shutil.rmtree("data")
@@ -137,9 +161,26 @@ def test_an_onnx_file_without_labels_survives_a_kill_and_is_packaged_unchanged()
 def test_an_embedder_keeps_its_nearest_neighbours():
     tiny.embedder("embedder")
     answer = one_format("--model embedder", "vectors")
-    assert assert_reproduced(oracle.Library("embedder", answer["model"]), answer) > 0
+    library = oracle.Library("embedder", answer["model"])
+    assert assert_reproduced(library, answer) > 0
     with host(answer) as post:
         assert len(post("red/2.jpg")["embedding"]) == 16
+
+    # What `convert --verify` asks of the worker: the build's own pairs, and then the gallery's.
+    lines = {}
+    exec(answer["lead"]["code"], lines)  # noqa: S102
+    listed = listing(answer)
+    names = [image["name"] for image in listed["images"]] + listed["gallery"]
+    for pair, name in enumerate(names):
+        before = library.processor(upright(name), do_rescale=False, do_normalize=False, return_tensors="pt").pixel_values[0]
+        Image.fromarray(before.byte().permute(1, 2, 0).numpy()).save(f"{pair}-before.png")
+        lines["write"](Path("photos", name), "stored")
+        Image.fromarray(lines["codebook"].decode_image(Path("stored").read_bytes())).save(f"{pair}-after.png")
+    fields = ["digest", "kind", "outputs", "size", "channels", "resize", "bgr", "mean", "std", "threshold"]
+    build = json.dumps([ask("inspect vectors.onnx")["dataset"], {field: answer["model"][field] for field in fields}, len(listed["gallery"])])
+    command = [f"{COMMAND[0]}-worker", "compare-pairs", "--base=data/base", f"--build={build}", f"--pairs={len(names)}", "."]
+    changed = json.loads(subprocess.check_output(command, timeout=600))
+    assert changed[:60] == [image["changed"] for image in listed["images"]] and any(changed[60:])
 
 
 def test_detr_gets_each_image_at_its_own_size():
@@ -178,6 +219,7 @@ def test_what_cannot_be_used_is_refused_with_its_cause():
         ("--net plain.onnx", "--model"),
         ("--weights plain.onnx", "--model"),
         ("--mean 0.5", "--model"),
+        ("--store input", "--model"),
     ]:
         assert cause in run(f"find photos {options}", fails=True).stderr
 
@@ -212,10 +254,11 @@ def test_images_without_labels_serve_the_embedding_but_no_training():
 def test_a_conversion_stores_what_was_confirmed():
     answer = one_format("--model classifier", "like")
     run("deploy like")
-    assert ask(f"convert photos --like like --as {FORMAT} --out converted")["new"]["images"] == 75
+    assert ask(f"convert photos --like like --as {FORMAT} --out like-converted")["new"]["images"] == 75
     lines = {}
     exec(answer["lead"]["code"], lines)  # noqa: S102
-    loader = imgcalc.Loader("converted", format="like", batch_size=75, dtype=torch.uint8, ids=True)
+    printed = re.search(r"loader = (.*\n.*)\)", run("build data/specs/like.toml").stdout)[1]
+    loader = eval(f"{printed}, ids=True)", {"imgcalc": imgcalc, "torch": torch})
     pictures, labels, ids = next(iter(loader))
     for picture, label, name in zip(pictures, labels, loader.file_names(ids), strict=True):
         lines["write"](f"photos/{name}", "stored")

@@ -185,6 +185,7 @@ fn completed(
         threshold: settings.threshold.unwrap_or(if is_yolo { 0.25 } else { 0.5 }),
         white: None,
         whole: None,
+        whole_files: false,
     };
     model.check().map_err(anyhow::Error::msg)?;
     ensure!(

@@ -2,6 +2,7 @@
 
 mod answers;
 mod loaded;
+pub mod pairs;
 mod probe;
 
 pub(super) use loaded::Loaded;
@@ -24,9 +25,16 @@ pub(super) fn run(
 ) -> Result<Outcome, Failure> {
     let mut work = || {
         let known = context.model.take().filter(|loaded| loaded.serves(task));
-        let loaded = context
-            .model
-            .insert(known.map_or_else(|| Loaded::open(&context.base, task, context.threads), Ok)?);
+        let open = || {
+            Loaded::open(
+                &context.base,
+                &task.dataset,
+                &task.model,
+                task.gallery,
+                context.threads,
+            )
+        };
+        let loaded = context.model.insert(known.map_or_else(open, Ok)?);
         match &task.step {
             ModelStep::Probe(family) => probe::run(loaded, task, *family, observer).map(Outcome::Probed),
             ModelStep::Compare { storages, groups } => {
@@ -64,7 +72,7 @@ fn compare(
         stop_if_asked(observer)?;
         let coder = loaded.coder(storage)?;
         let stored = originals.par_iter().map(|original| {
-            let file = coder.write(original)?;
+            let file = coder.write_for(original, model)?;
             let alone = if let Coder::Format(codebook) = &*coder {
                 codebook.expand(file.clone())?.len()
             } else {
@@ -77,7 +85,7 @@ fn compare(
         for (at, (image, own)) in task.images.clone().zip(loaded.predict(&pictures)?).enumerate() {
             let answer = reader.answer(image, &own);
             let [lost, gained] = reader.lost_and_gained(&references[at], &own);
-            if lost + gained > 0 || !model.kind.detects() && answer != before[at] {
+            if reader.is_changed([&before[at], &answer], [lost, gained]) {
                 row.changed.push((image, answer));
             }
             row.lost += lost;
@@ -129,7 +137,7 @@ fn time(
             Coder::Source => load_originals(&loaded.base, &loaded.manifest, task.images.clone())?,
             _ => originals
                 .par_iter()
-                .map(|original| coder.write(original).map(Into::into))
+                .map(|original| coder.write_for(original, &task.model).map(Into::into))
                 .collect::<Result<_, _>>()?,
         };
         stored.push((coder, files));

@@ -56,7 +56,8 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         .iter()
         .for_each(|warning| note!("warning: {warning}"));
 
-    let model = &setup.model;
+    // A package holds a format, so earlier hosts can serve it too.
+    let model = &setup.model.like_formats();
     let base = Base::open_existing(&build.base)?;
     let manifest = dataset::load_manifest(&base, &build.dataset)?;
     let sample = dataset::load_originals(

@@ -35,8 +35,12 @@ impl Args {
         let name = self.name.clone().unwrap_or(format!("{name}-model"));
         let cores = super::cores();
         let workers = self.workers.unwrap_or(cores.min(WORKERS_MAX));
+        let store = self
+            .store
+            .as_ref()
+            .map_or(String::new(), |store| format!("store = \"{store}\"\n"));
         let text = format!(
-            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{}\n[workers]\ncount = {workers}\nthreads = {}\n",
+            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n{store}\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{}\n[workers]\ncount = {workers}\nthreads = {}\n",
             super::spec::HEAD,
             toml::Value::from(base.url()),
             self.lose,

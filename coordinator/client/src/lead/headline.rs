@@ -23,6 +23,9 @@ fn advice(found: &Confirmation) -> (String, String) {
     let own = &found.comparison;
     let verdict = match own.decision {
         _ if !found.format.beats_guessing => "is no better than guessing",
+        Decision::Holds if found.used().input_bytes.is_some() && found.format.bytes < found.used().bytes => {
+            "costs no less for the same pixels"
+        }
         Decision::Holds => "costs no less",
         Decision::Fails => "loses too much",
         Decision::Undecided => "is undecided",

@@ -135,6 +135,8 @@ fn notes(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
         .map(|why| format!("The labels are not used: {why}."));
     let whole = if model.model.whole.is_some() {
         " The whole image is stored, so sizes are those of a typical one; a format stretches all to one size."
+    } else if model.model.whole_files {
+        " Ordinary files keep the whole image and were tested through these steps, so their sizes are those of a typical one. In estimates and curves, they store only the model's input, as a format does."
     } else {
         ""
     };
@@ -175,10 +177,25 @@ fn savings(found: &Confirmation, model: &ModelFindings) -> String {
     )
 }
 
+/// The bytes of the rival that can be compared with a format's, after a space. Empty if the table shows them.
+pub(super) fn one_geometry(found: &Confirmation) -> String {
+    let sentence = |rival: &Contender| {
+        let alike = rival
+            .input_bytes
+            .filter(|alike| (alike - rival.bytes).abs() >= 1.0)?;
+        Some(format!(
+            " Ordinary files keep the image's proportions and borders. With the pixels that a format stores, {} takes about {} bytes; `--store input` tests that.",
+            rival.name,
+            bytes(alike)
+        ))
+    };
+    found.rival.as_ref().and_then(sentence).unwrap_or_default()
+}
+
 fn against_files(found: &Confirmation, model: &ModelFindings) -> String {
     let equal = model.equal_distance.map_or(String::new(), |[formats, files]| {
         format!(
-            " With equally changed outputs, formats take about {} bytes and ordinary files {}.",
+            " With the same pixels and equally changed outputs, formats take about {} bytes and ordinary files {}.",
             bytes(formats),
             bytes(files)
         )
@@ -190,7 +207,8 @@ fn against_files(found: &Confirmation, model: &ModelFindings) -> String {
             about_avif(found, rival)
         });
     format!(
-        "The format's files share a codebook; without it they take {} bytes.{equal}{avif}",
-        bytes(found.format.file_bytes)
+        "The format's files share a codebook; without it they take {} bytes.{}{equal}{avif}",
+        bytes(found.format.file_bytes),
+        one_geometry(found)
     )
 }

@@ -25,15 +25,18 @@ pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
     if let Storage::Files(Files::Encoded(encoding)) = storage {
         write.extend(to_file(model, encoding));
         read.push(format!("image = Image.open(file).convert(\"{mode}\")"));
+        if !model.files_store_input() || encoding.divisor > 1 {
+            read.extend(resized(model.reading_files(), model.size));
+        }
     } else {
         book = format!(
             "\ncodebook = imgcalc.Codebook(\"{package}.codebook\")  # from `imgcalc deploy`; it also resizes\n"
         );
         write.push("Path(target).write_bytes(codebook.encode(np.asarray(image)))".into());
         read.push("image = Image.fromarray(codebook.decode_image(Path(file).read_bytes()))".into());
-    }
-    if model.whole.is_some() || storage.format().is_none() && storage.input().area_share(model.size) < 1.0 {
-        read.extend(resized(model.reading(), model.size));
+        if model.whole.is_some() {
+            read.extend(resized(model.reading(), model.size));
+        }
     }
     let [mean, std] = [model.mean, model.std]
         .map(|levels| Vec::from_iter(levels[..model.channels.into()].iter().map(|&level| level as f32)));
@@ -68,10 +71,16 @@ pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
 
 fn to_file(model: &Model, encoding: Encoding) -> Vec<String> {
     let mut lines = Vec::new();
-    if model.whole.is_none() {
+    if model.files_store_input() {
         lines = resized(model.resize, model.size);
     } else if model.resize.frame != Frame::Unchanged {
         lines = size_of(model.resize.frame, model.size);
+        if model.whole_files && model.resize.frame.stretches() {
+            lines.extend([
+                "factor = max(size[0] / image.width, size[1] / image.height)".into(),
+                "size = [round(side * factor) for side in image.size]".into(),
+            ]);
+        }
         lines.extend([
             "if size[0] < image.width or size[1] < image.height:".into(),
             format!("    {}", scaled(model.resize.filter)),

@@ -1,5 +1,16 @@
 //! The exact bounds of Clopper and Pearson on a share.
 
+/// The 97.5 % quantile of the normal distribution.
+const Z_TWO_SIDED: f64 = 1.959_963_985;
+
+/// The two-sided 95 % interval of a share, from `count` of `all`.
+pub fn interval(count: f64, all: f64) -> [f64; 2] {
+    [
+        1.0 - upper(all - count, all, Z_TWO_SIDED),
+        upper(count, all, Z_TWO_SIDED),
+    ]
+}
+
 /// The largest share that `count` of `all` do not rule out, at `z` standard deviations. Fractions are rounded cautiously.
 pub(super) fn upper(count: f64, all: f64, z: f64) -> f64 {
     let count = count.ceil();

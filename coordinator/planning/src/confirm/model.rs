@@ -44,6 +44,19 @@ pub struct ModelSetup {
     pub block: u16,
     /// The dataset's first image that is not for choosing.
     pub first_tested: u32,
+    /// What the spec says, if anything. Unlike [`Model::whole_files`], it is part of a build's identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<Store>,
+}
+
+/// What ordinary files store of an image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Store {
+    /// All of it, in its proportions.
+    Whole,
+    /// What a format stores: usually the model's input.
+    Input,
 }
 
 /// What only the confirmation of a model has. The field names are part of the public interface.
@@ -65,7 +78,8 @@ pub struct ModelFindings {
     pub objects: u64,
     /// The finalists on the tested images.
     pub tested: Vec<Effect>,
-    /// Estimates: all candidates on a few images, and those of the searches on the images for choosing.
+    /// Estimates: all candidates on a few images, and those of the searches on the images for choosing. In all estimates,
+    /// ordinary files store what a format does.
     pub screened: Vec<Effect>,
     pub searched: Vec<Effect>,
     /// Files like the originals, at the model's size. `None` if the originals are no larger.

@@ -148,6 +148,9 @@ pub struct Contender {
     pub file_bytes: f64,
     /// The same in a file that shares a codebook with its reader.
     pub small_file_bytes: f64,
+    /// For files that keep the whole image: about their bytes if they stored only what a format does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input_bytes: Option<f64>,
     #[serde(flatten)]
     pub speed: Speed,
     /// The training of the first seed.
@@ -340,7 +343,13 @@ impl Contender {
         if goal == Goal::Time && differs(&self.speed, &other.speed) {
             return self.speed.speedup > other.speed.speedup;
         }
-        self.bytes < other.bytes
+        self.bytes_against(other) < other.bytes_against(self)
+    }
+
+    /// A format must not win by what it cuts off.
+    fn bytes_against(&self, other: &Contender) -> f64 {
+        let alike = other.name.format().and(self.input_bytes);
+        alike.map_or(self.bytes, |bytes| bytes.min(self.bytes))
     }
 
     /// The finalist that stands for a search: the cheapest that holds, or else the safest.

@@ -61,12 +61,14 @@ impl Work {
     pub fn of_model(build: &Build, request: &Confirm) -> Work {
         let choice = request.search_images.total();
         let has_avif = request.terms.is_some_and(|terms| terms.has_avif);
+        let has_whole_files = build.model.as_ref().is_some_and(|setup| setup.model.whole_files);
         let mut work = Work::default();
         // The images of each step, the passes over them, and how many of those are AVIF of full size.
         for (images, passes, avif) in [
             (PROBED_IMAGES.min(choice), 50.0, 0.0),
             (SCREENED_IMAGES.min(choice), 104.0, 16.0),
             (choice, 20.0, 6.0),
+            (choice * u32::from(has_whole_files), 9.0, 5.0),
             (request.images.total(), 8.0, 2.5),
         ] {
             work.add(

@@ -150,6 +150,14 @@ impl Spec {
         if let Some(name) = &self.model {
             return self.resolve_model(name, surroundings);
         }
+        if let Some(store) = self.store {
+            let value = format!("\"{store:?}\"").to_lowercase();
+            return Err(FieldError::new(
+                "store",
+                value,
+                "it applies only with `model`; leave it out",
+            ));
+        }
         let mut spec = self.for_script(surroundings.script.as_ref());
         spec.leave_out_trainings(&surroundings.dataset)?;
         let design = spec.resolve_design(surroundings)?;

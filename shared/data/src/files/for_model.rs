@@ -9,7 +9,7 @@ use super::{image_file, pillow};
 use anyhow::bail;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
-use imgcalc_shared::fit::{Filter, Fit, Resize};
+use imgcalc_shared::fit::{Filter, Fit, Placement, Resize};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
@@ -21,6 +21,8 @@ pub struct Original {
     pub input: Picture,
     /// What ordinary files and formats store of it, unless that is the input.
     whole: Option<[Picture; 2]>,
+    /// What ordinary files store instead, with [`Model::whole_files`].
+    in_whole_files: Option<Picture>,
     /// The size of its file.
     pub bytes: u64,
 }
@@ -36,33 +38,23 @@ pub enum Coder {
 
 impl Original {
     pub fn decode(file: &[u8], model: &Model) -> anyhow::Result<Original> {
-        let picture = match model.white {
-            Some(_) if !pillow::is_jpeg(file) => {
-                image_file::decode_fitted(
-                    file,
-                    None,
-                    Fit::Stretch.with_white(model.white),
-                    Some(model.channels),
-                )
-                .map_err(anyhow::Error::msg)?
-                .picture
-            }
-            _ => pillow::decode(file, model.channels)?,
-        };
-        let scaled = model.resize.frame.steps(picture.size, model.size).scaled;
-        let shrinks = scaled.height < picture.size.height || scaled.width < picture.size.width;
+        let picture = upright(file, model)?;
         let whole = model.whole.map(|size| {
             [
-                picture.resized(
-                    Resize::stretch(model.resize.filter),
-                    if shrinks { scaled } else { picture.size },
-                ),
+                in_files(&picture, &model.like_formats()),
                 picture.resized(model.storing(), size),
             ]
         });
+        let in_whole_files = model.whole_files.then(|| in_files(&picture, model));
+        // Scaling takes most of the time, and may be done already.
+        let scaled = |size: Size| model.resize.frame.steps(size, model.size).scaled;
+        let done = in_whole_files
+            .as_ref()
+            .filter(|own| [picture.size, own.size].map(scaled) == [own.size; 2]);
         Ok(Original {
-            input: picture.resized(model.resize, model.size),
+            input: done.unwrap_or(&picture).resized(model.resize, model.size),
             whole,
+            in_whole_files,
             bytes: file.len() as u64,
         })
     }
@@ -77,6 +69,7 @@ impl Original {
         self.whole
             .iter()
             .flatten()
+            .chain(&self.in_whole_files)
             .chain([&self.input])
             .map(|picture| picture.samples.len())
             .sum()
@@ -97,7 +90,24 @@ impl Coder {
         })
     }
 
+    /// The file for the model with which the original was decoded.
     pub fn write(&self, original: &Original) -> anyhow::Result<Vec<u8>> {
+        match (self, &original.in_whole_files) {
+            (Coder::Files(encoding), Some(picture)) => encode(picture, *encoding),
+            _ => self.write_like_formats(original),
+        }
+    }
+
+    /// The file for that model, or for its [`Model::like_formats`].
+    pub fn write_for(&self, original: &Original, model: &Model) -> anyhow::Result<Vec<u8>> {
+        if model.whole_files {
+            self.write(original)
+        } else {
+            self.write_like_formats(original)
+        }
+    }
+
+    fn write_like_formats(&self, original: &Original) -> anyhow::Result<Vec<u8>> {
         match self {
             Coder::Format(codebook) => Ok(codebook.encode_fitted(original.in_format().clone())?),
             Coder::Files(encoding) => {
@@ -105,13 +115,7 @@ impl Coder {
                     .whole
                     .as_ref()
                     .map_or(&original.input, |[picture, _]| picture);
-                pillow::encode(
-                    &picture.resized(
-                        Resize::stretch(Filter::Lanczos),
-                        encoding.rounded_up(picture.size),
-                    ),
-                    encoding.codec,
-                )
+                encode(picture, *encoding)
             }
             Coder::Source => bail!("the originals cannot be written"),
         }
@@ -133,14 +137,49 @@ impl Coder {
         file: &[u8],
         model: &Model,
     ) -> anyhow::Result<Picture> {
-        let picture = match self {
-            Coder::Source if model.white.is_some() => return Ok(Original::decode(file, model)?.input),
-            Coder::Source => return Ok(decode(file, model.channels)?.resized(model.resize, model.size)),
-            Coder::Files(_) => decode(file, model.channels)?,
-            Coder::Format(codebook) => codebook.picture(file)?,
+        let (picture, resize) = match self {
+            Coder::Source if model.white.is_some() => (upright(file, model)?, model.resize),
+            Coder::Source => (decode(file, model.channels)?, model.resize),
+            Coder::Files(_) => (decode(file, model.channels)?, model.reading_files()),
+            Coder::Format(codebook) => (codebook.picture(file)?, model.reading()),
         };
-        Ok(picture.resized(model.reading(), model.size))
+        Ok(picture.resized(resize, model.size))
     }
+}
+
+fn upright(file: &[u8], model: &Model) -> anyhow::Result<Picture> {
+    if model.white.is_none() || pillow::is_jpeg(file) {
+        return pillow::decode(file, model.channels);
+    }
+    let fit = Fit::Stretch.with_white(model.white);
+    Ok(image_file::decode_fitted(file, None, fit, Some(model.channels))
+        .map_err(anyhow::Error::msg)?
+        .picture)
+}
+
+fn in_files(upright: &Picture, model: &Model) -> Picture {
+    let (resize, size) = model.storing_files(upright.size);
+    upright.resized(resize, size)
+}
+
+fn encode(picture: &Picture, encoding: Encoding) -> anyhow::Result<Vec<u8>> {
+    let size = encoding.rounded_up(picture.size);
+    pillow::encode(
+        &picture.resized(Resize::stretch(Filter::Lanczos), size),
+        encoding.codec,
+    )
+}
+
+/// What [`Coder::write`] gives for an original file, without the time for the model's input.
+pub fn ordinary_file(file: &[u8], model: &Model, encoding: Encoding) -> anyhow::Result<Vec<u8>> {
+    encode(&in_files(&upright(file, model)?, model), encoding)
+}
+
+/// For an upright original of the size `from`: the size of the picture that ordinary files store, before [`Encoding::rounded_up`]
+/// shrinks it, and where the original lies in it.
+pub fn placement(model: &Model, _encoding: Encoding, from: Size) -> (Size, Placement) {
+    let (resize, size) = model.storing_files(from);
+    (size, Fit::Model(resize).placement(from, size))
 }
 
 /// How many of a gallery's first images a codebook is fitted to: 128 at 224 pixels.

@@ -9,6 +9,7 @@ use imgcalc_shared::task::{Compared, ModelAnswer};
 const OVERLAP_MIN: f32 = 0.5;
 
 pub(super) struct Reader {
+    detects: bool,
     threshold: f64,
     /// Vectors of length 1.
     gallery: Vec<Vec<f64>>,
@@ -17,6 +18,7 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(model: &Model, gallery: &[Prediction]) -> Reader {
         Reader {
+            detects: model.kind.detects(),
             threshold: model.threshold,
             gallery: gallery.iter().map(direction).collect(),
         }
@@ -42,6 +44,15 @@ impl Reader {
                     .min_by(|a, b| a.1.total_cmp(&b.1));
                 Vec::from_iter(nearest.map(|(other, _)| other))
             }
+        }
+    }
+
+    /// A detector's objects may come in any order.
+    pub(super) fn is_changed(&self, [before, after]: [&ModelAnswer; 2], lost_and_gained: [u32; 2]) -> bool {
+        if self.detects {
+            lost_and_gained != [0, 0]
+        } else {
+            before != after
         }
     }
 

@@ -7,6 +7,7 @@ use imgcalc_data::{Base, dataset, nets};
 use imgcalc_host::model::ModelSession;
 use imgcalc_host::net::Prediction;
 use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::{Kind, Model};
 use imgcalc_shared::task::{Failure, FailureClass, ModelTask, Storage};
 use rayon::prelude::*;
@@ -32,18 +33,24 @@ pub(crate) struct Loaded {
 }
 
 impl Loaded {
-    pub(super) fn open(base: &Base, task: &ModelTask, threads: u16) -> anyhow::Result<Loaded> {
-        task.model.check().map_err(Failure::application)?;
+    pub(super) fn open(
+        base: &Base,
+        dataset: &Digest,
+        model: &Model,
+        gallery: u32,
+        threads: u16,
+    ) -> anyhow::Result<Loaded> {
+        model.check().map_err(Failure::application)?;
         let runtime = onnx_runtime::load(imgcalc_engine::device_memory().is_some(), threads.into());
         let runtime = runtime.map_err(|why| Failure::new(FailureClass::Machine, why.to_string()))?;
-        let manifest = dataset::load_manifest(base, &task.dataset)?;
+        let manifest = dataset::load_manifest(base, dataset)?;
         Ok(Loaded {
             base: base.clone(),
             labels: dataset::load_labels(base, &manifest)?,
             manifest,
-            model: (*task.model).clone(),
-            gallery: task.gallery,
-            session: runtime.open_model(&nets::load_model(base, &task.model.digest)?)?,
+            model: model.clone(),
+            gallery,
+            session: runtime.open_model(&nets::load_model(base, &model.digest)?)?,
             originals: BTreeMap::new(),
             references: BTreeMap::new(),
             coders: BTreeMap::new(),
@@ -51,7 +58,8 @@ impl Loaded {
     }
 
     pub(super) fn serves(&self, task: &ModelTask) -> bool {
-        (self.manifest.digest, &self.model, self.gallery) == (task.dataset, &task.model, task.gallery)
+        (self.manifest.digest, self.gallery) == (task.dataset, task.gallery)
+            && (self.model == *task.model || self.model.like_formats() == *task.model)
     }
 
     pub(super) fn predict<'a>(

@@ -67,11 +67,12 @@ impl Confirming<'_, '_> {
         );
         Ok(Confirmation {
             equal_accuracy,
-            ..self.decide(reference, sides, &sequences, &bytes, times)?
+            ..self.decide(reference, sides, &sequences, &bytes, times, |_| None)?
         })
     }
 
     /// Tests the finalists in these sequences. `bytes` and `times` are those of the reference, and then of each finalist.
+    /// `input_share` gives [`Contender::input_bytes`] as a share of the bytes.
     pub(super) fn decide(
         &self,
         reference: &Nets,
@@ -79,6 +80,7 @@ impl Confirming<'_, '_> {
         sequences: &[Vec<usize>],
         bytes: &[ImageBytes],
         times: &[Vec<InferenceTime>],
+        input_share: impl Fn(Storage) -> Option<f64>,
     ) -> Result<Confirmation, Lacking> {
         let build = self.draft.build;
         let request = self.request;
@@ -106,8 +108,8 @@ impl Confirming<'_, '_> {
             Contender {
                 name: nets.storage,
                 size: match nets.storage {
-                    Storage::Files(Files::Encoded(encoding)) if build.model.is_some() => {
-                        encoding.rounded_up(build.size)
+                    Storage::Files(Files::Encoded(encoding)) if let Some(setup) = &build.model => {
+                        encoding.rounded_up(self.typical_file(&setup.model))
                     }
                     _ => Size {
                         height: shape.height.into(),
@@ -121,6 +123,7 @@ impl Confirming<'_, '_> {
                 bytes: bytes[at].in_dataset,
                 file_bytes: bytes[at].as_file,
                 small_file_bytes: bytes[at].as_small_file,
+                input_bytes: input_share(nets.storage).map(|share| share * bytes[at].in_dataset),
                 speed: Speed::of(&times[at], &times[0], bytes[at], request),
                 task: nets.task,
                 task_accuracy: Score::of(&answers[..1], request.measure).accuracy,

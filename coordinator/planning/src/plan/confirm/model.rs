@@ -10,12 +10,24 @@ use crate::confirm::model::{Effect, ModelFindings, ModelSetup};
 use crate::confirm::result::{Avif, Confirmation};
 use crate::plan::Work;
 use choice::Choice;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
 use runs::{Run, Runner};
 use std::collections::BTreeMap;
 
 /// Maximum number of images on which decoding is timed.
 const TIMED_IMAGES: u32 = 16;
+
+impl Confirming<'_, '_> {
+    /// The size of a typical image in ordinary files that are not scaled further.
+    pub(super) fn typical_file(&self, model: &Model) -> Size {
+        let source = self.request.terms.and_then(|terms| terms.source_size);
+        source
+            .filter(|_| model.whole_files)
+            .map_or(model.stored_size(), |source| model.storing_files(source).1)
+    }
+}
 
 pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetup) -> Result<(), Lacking> {
     let request = confirming.request;
@@ -32,6 +44,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
 
     let finalists = choice.finalists.concat();
     let tested = runner.compare(
+        &setup.model,
         &finalists,
         setup.first_tested..setup.first_tested.saturating_add(request.images.total()),
     );
@@ -42,8 +55,11 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         storages,
         hardware: request.hardware.clone(),
     };
-    let (_, Outcome::ProfileAlternating { rows: times }) =
-        runner.outcome(step, 0..TIMED_IMAGES.min(request.search_images.total()))?
+    let (_, Outcome::ProfileAlternating { rows: times }) = runner.outcome(
+        &setup.model,
+        step,
+        0..TIMED_IMAGES.min(request.search_images.total()),
+    )?
     else {
         return Err(Lacking::Waits);
     };
@@ -66,7 +82,9 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     let mut order = Vec::from_iter(0..finalists.len());
     order.sort_by(|&a, &b| choice.safer(finalists[a], finalists[b]));
     let bytes = Vec::from_iter(runs.iter().map(|run| run.bytes()));
-    let found = confirming.decide(&reference, &sides, &[order], &bytes, times)?;
+    let found = confirming.decide(&reference, &sides, &[order], &bytes, times, |name| {
+        choice.input_share(name)
+    })?;
 
     let featured = found.featured().name;
     let searched = Vec::from_iter(choice.searched.values().copied());

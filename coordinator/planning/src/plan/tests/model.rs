@@ -31,6 +31,7 @@ fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> 
         threshold: 0.5,
         white: None,
         whole: None,
+        whole_files: false,
     };
     let source = SourceFacts {
         class_names: classes.iter().map(|class| class.to_string()).collect(),
@@ -173,6 +174,11 @@ fn bytes(storage: Storage) -> f64 {
 
 /// Runs a build in which a storage turns this share of the answers wrong.
 fn confirmed(build: &Build, loss: fn(Storage) -> f64, seed: u64) -> Confirmation {
+    confirmed_with(build, |storage, _| [bytes(storage), loss(storage)], seed)
+}
+
+/// `effect` gives the bytes and that share. It is told whether these are files of whole images.
+fn confirmed_with(build: &Build, effect: impl Fn(Storage, bool) -> [f64; 2], seed: u64) -> Confirmation {
     let object = ObjectRef {
         key: String::new(),
         bytes: 0,
@@ -205,12 +211,14 @@ fn confirmed(build: &Build, loss: fn(Storage) -> f64, seed: u64) -> Confirmation
                 found.labels = task.images.clone().map(|image| image as u16 % 2).collect();
                 found.answers = found.labels.iter().map(|&label| vec![label]).collect();
                 for (row, &storage) in found.rows.iter_mut().zip(storages) {
-                    row.bytes = (bytes(storage) * images) as u64;
+                    let [own_bytes, loss] =
+                        effect(storage, task.model.whole_files && storage.format().is_none());
+                    row.bytes = (own_bytes * images) as u64;
                     row.distance = images / bytes(storage);
                     row.changed = task
                         .images
                         .clone()
-                        .filter(|_| happens(loss(storage), &mut random))
+                        .filter(|_| happens(loss, &mut random))
                         .map(|image| (image, vec![1 - image as u16 % 2]))
                         .collect();
                 }
@@ -264,4 +272,47 @@ fn a_spec_with_a_model_refuses_what_only_a_training_has() {
         resolved("", 100, &["b", "a"]).unwrap().model.unwrap().outputs,
         [1, 0]
     );
+}
+
+#[test]
+fn a_format_does_not_win_by_what_it_cuts_off() {
+    for (files_factor, winner) in [(0.5, Winner::Rival), (2.0, Winner::Format)] {
+        let effect = |storage: Storage, is_whole: bool| {
+            let factor = storage.format().map_or(files_factor, |_| 1.0);
+            let own = bytes(storage);
+            [
+                own * factor * if is_whole { 4.0 } else { 1.0 },
+                f64::from(own < 500.0),
+            ]
+        };
+        let found = confirmed_with(&build(800, false), effect, 0);
+        let rival = found.rival.unwrap();
+        assert!(found.format.is_usable() && found.format.bytes < rival.bytes);
+        assert!((rival.bytes / rival.input_bytes.unwrap() - 4.0).abs() < 0.01);
+        assert_eq!(found.winner, winner);
+        let [formats, files] = found.model.unwrap().equal_distance.unwrap();
+        assert!((files / formats / files_factor - 1.0).abs() < 0.1);
+    }
+}
+
+#[test]
+fn files_are_chosen_as_they_will_be_stored() {
+    let effect = |storage: Storage, is_whole: bool| {
+        let own = bytes(storage);
+        [own, f64::from(own < if is_whole { 1000.0 } else { 500.0 })]
+    };
+    for (more, expected) in [("", 999.0..1320.0), ("store = 'input'", 499.0..660.0)] {
+        let build = resolved(more, 800, &["unlabelled"]).unwrap();
+        let rival = confirmed_with(&build, effect, 0).rival.unwrap();
+        assert!(rival.is_usable() && expected.contains(&rival.bytes), "{rival:?}");
+    }
+}
+
+#[test]
+fn a_spec_continues_its_build_of_stored_inputs_unless_it_says_what_to_store() {
+    let [mut earlier, usual, whole, input] =
+        ["", "", "store = 'whole'", "store = 'input'"].map(|more| resolved(more, 100, &["a", "b"]).unwrap());
+    earlier.model.as_mut().unwrap().model.whole_files = false;
+    assert!(usual != earlier && usual.id() == earlier.id());
+    assert!(whole.id() != usual.id() && input.id() != usual.id() && input.id() != whole.id());
 }

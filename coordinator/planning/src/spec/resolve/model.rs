@@ -2,7 +2,7 @@
 
 use super::{DatasetFacts, Surroundings};
 use crate::build::Build;
-use crate::confirm::model::{CHOICE_IMAGES_MAX, DEAD_ZONE, FACTORS, ModelSetup};
+use crate::confirm::model::{CHOICE_IMAGES_MAX, DEAD_ZONE, FACTORS, ModelSetup, Store};
 use crate::spec::{SpaceSpec, Spec, default_net};
 use imgcalc_shared::dataset::{SIDE_MAX, Subset, Truth, UNLABELLED};
 use imgcalc_shared::field::{FieldError, ensure};
@@ -44,7 +44,7 @@ impl Spec {
             &named,
             allowed,
         )?;
-        let setup = setup(facts, dataset);
+        let setup = setup(facts, dataset, self.store);
 
         // The rest of a build is that of the default spec on pictures of the stored size.
         let mut spec = Spec {
@@ -126,22 +126,25 @@ pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, 
     }
 }
 
-fn setup(facts: &ModelFacts, dataset: &DatasetFacts) -> ModelSetup {
+fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>) -> ModelSetup {
     let classes = &dataset.source.class_names;
     let outputs = if *classes == [UNLABELLED] {
         Ok(Vec::new())
     } else {
         match_labels(facts, classes)
     };
-    let (model, block) = on_images(
+    let (mut model, block) = on_images(
         Model {
             white: dataset.source.white,
             ..facts.model.clone()
         },
         dataset.source.size,
     );
+    let are_whole_anyway = model.whole.is_some() && !model.resize.frame.stretches();
+    model.whole_files = store != Some(Store::Input) && !are_whole_anyway;
     ModelSetup {
         model,
+        store,
         names: facts.names.iter().map(|name| short_name(name).into()).collect(),
         width: facts.width,
         assumed: facts.assumed.clone(),
@@ -152,7 +155,7 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts) -> ModelSetup {
     }
 }
 
-/// Decides what is stored of images of about this size, and in which blocks. That is the model's input, unless it has no fixed
+/// Decides what a format stores of images of about this size, and in which blocks. That is the model's input, unless it has no fixed
 /// size, no block tiles it, or it is larger than the images.
 fn on_images(mut model: Model, source: Option<Size>) -> (Model, u16) {
     let source = source.unwrap_or(model.size);

@@ -1,4 +1,6 @@
 //! Chooses a model's finalists. None of this sees the tested images.
+//!
+//! Candidates are ranked and compared while all store what a format does. Whether files qualify is decided as they will be stored.
 
 use super::runs::Runner;
 use crate::confirm::Goal;
@@ -9,6 +11,7 @@ use crate::confirm::model::{Effect, Margin, SCREENED_IMAGES, table_of};
 use crate::confirm::result::Avif;
 use crate::confirm::search::Tried;
 use crate::plan::confirm::{Lacking, all};
+use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -25,6 +28,8 @@ pub(super) struct Choice {
     pub(super) screened: Vec<Effect>,
     /// What has run on all images for choosing.
     pub(super) searched: BTreeMap<Storage, Effect>,
+    /// The same for files that keep the whole image.
+    whole: BTreeMap<Storage, Effect>,
     /// For formats and for files.
     pub(super) tried: [Vec<Tried>; 2],
     /// The same, each with the safest first.
@@ -76,23 +81,28 @@ impl Choice {
             .filter(|rung| rung.bytes < smallest.bytes)
             .take(LEVELLED_MAX)
         {
-            self.run(runner, rung.storage)?;
+            self.run_alike(runner, rung.storage)?;
             if self.searched[&rung.storage].distance > smallest.distance {
                 break;
             }
             found = Some(rung.storage);
         }
+        found.map(|name| self.run(runner, name)).transpose()?;
         sides[behind].extend(found);
         Ok(())
     }
 
     /// The order of the tests. Both have been searched.
     pub(super) fn safer(&self, one: Storage, other: Storage) -> Ordering {
-        let [a, b] = [one, other].map(|name| self.searched[&name]);
-        a.distance
-            .total_cmp(&b.distance)
-            .then(b.bytes.total_cmp(&a.bytes))
-            .then(one.cmp(&other))
+        let [a, b] = [one, other].map(|name| self.whole.get(&name).unwrap_or(&self.searched[&name]));
+        by_distance(a, b)
+    }
+
+    /// The share of their bytes that files of whole images would take for what a format stores.
+    pub(super) fn input_share(&self, name: Storage) -> Option<f64> {
+        self.whole
+            .get(&name)
+            .map(|whole| self.searched[&name].bytes / whole.bytes)
     }
 
     fn among_formats(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Lacking> {
@@ -156,7 +166,7 @@ impl Choice {
 
         let source = request.terms.and_then(|terms| terms.source_size);
         let area = |size: imgcalc_shared::format::Size| f64::from(size.height) * f64::from(size.width);
-        if source.is_some_and(|source| area(source) > 1.1 * area(model.stored_size())) {
+        if source.is_some_and(|source| area(source) > 1.1 * area(runner.confirming.typical_file(model))) {
             let mut like = Vec::from_iter(runner.probe()?.iter().map(|probed| probed.like_source));
             like.sort();
             self.only_shrunk = like.get(like.len() / 2).copied().map(files);
@@ -172,7 +182,11 @@ impl Choice {
     }
 
     fn screen(&mut self, runner: &mut Runner, storages: Vec<Storage>) -> Result<Vec<Effect>, Lacking> {
-        let runs = runner.compare(&storages, runner.first(SCREENED_IMAGES))?;
+        let runs = runner.compare(
+            &runner.setup.model.like_formats(),
+            &storages,
+            runner.first(SCREENED_IMAGES),
+        )?;
         let effects = Vec::from_iter(
             runs.iter()
                 .map(|run| run.effect(runner.setup, runner.confirming.request.measure)),
@@ -184,17 +198,20 @@ impl Choice {
         Ok(effects)
     }
 
-    /// Runs a candidate on all images for choosing.
+    /// Runs a candidate on what a format stores.
+    fn run_alike(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Lacking> {
+        let model = runner.setup.model.like_formats();
+        run_into(&mut self.searched, runner, &model, name)
+    }
+
+    /// Also runs it as it will be stored, and returns that.
     fn run(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Lacking> {
-        let request = runner.confirming.request;
-        let run = runner.compare(&[name], runner.first(u32::MAX))?.remove(0);
-        let effect = run.effect(runner.setup, request.measure);
-        self.searched.insert(name, effect);
-        Ok(Tried {
-            name,
-            accuracy: Some(run.accuracy(runner.setup, request.measure)),
-            qualifies: effect.loss <= request.search_loss() + 1e-9,
-        })
+        let model = &runner.setup.model;
+        let alike = self.run_alike(runner, name);
+        if !model.whole_files || name.format().is_some() {
+            return alike;
+        }
+        alike.and(run_into(&mut self.whole, runner, model, name))
     }
 
     fn bisect(
@@ -238,10 +255,10 @@ impl Choice {
         all(margins
             .iter()
             .filter_map(pick)
-            .map(|(one, _)| self.run(runner, one.storage)))?;
+            .map(|(one, _)| self.run_alike(runner, one.storage)))?;
 
         let mut ranked = Vec::from_iter(self.searched.values().copied());
-        ranked.sort_by(|a, b| self.safer(a.name, b.name));
+        ranked.sort_by(by_distance);
         let losses = rising(ranked.iter().map(|one| one.loss));
         let smallest = |lose: f64| {
             let within = ranked
@@ -254,6 +271,31 @@ impl Choice {
         };
         Ok(margins.into_iter().filter_map(smallest).collect())
     }
+}
+
+fn by_distance(a: &Effect, b: &Effect) -> Ordering {
+    a.distance
+        .total_cmp(&b.distance)
+        .then(b.bytes.total_cmp(&a.bytes))
+        .then(a.name.cmp(&b.name))
+}
+
+/// Runs a candidate on all images for choosing.
+fn run_into(
+    effects: &mut BTreeMap<Storage, Effect>,
+    runner: &mut Runner,
+    model: &Model,
+    name: Storage,
+) -> Result<Tried, Lacking> {
+    let request = runner.confirming.request;
+    let run = runner.compare(model, &[name], runner.first(u32::MAX))?.remove(0);
+    let effect = run.effect(runner.setup, request.measure);
+    effects.insert(name, effect);
+    Ok(Tried {
+        name,
+        accuracy: Some(run.accuracy(runner.setup, request.measure)),
+        qualifies: effect.loss <= request.search_loss() + 1e-9,
+    })
 }
 
 /// Candidates for a ladder. Their estimate is the negative logarithm of their distance, which is about linear in that of their bytes.

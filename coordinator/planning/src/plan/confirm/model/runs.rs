@@ -6,6 +6,7 @@ use crate::plan::confirm::{Confirming, Lacking, all};
 use crate::plan::{Stage, Work};
 use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::format::{Positions, Table};
+use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{
     Answers, Bits, Changes, Compared, Evaluated, Files, ImageBytes, ModelStep, ModelTask, Outcome, Probed,
     Storage, Task, TaskId,
@@ -39,13 +40,14 @@ impl<'a> Runner<'_, '_, 'a> {
 
     pub(super) fn outcome(
         &mut self,
+        model: &Model,
         step: ModelStep,
         images: Range<u32>,
     ) -> Result<(TaskId, &'a Outcome), Lacking> {
         let build = self.confirming.draft.build;
         let task = Task::Model(ModelTask {
             dataset: build.dataset,
-            model: self.setup.model.clone().into(),
+            model: model.clone().into(),
             gallery: build.gallery_images(),
             images,
             step,
@@ -71,19 +73,24 @@ impl<'a> Runner<'_, '_, 'a> {
     /// `passes` is the number for each image.
     fn in_parts(
         &mut self,
+        model: &Model,
         step: &ModelStep,
         passes: usize,
         images: Range<u32>,
     ) -> Result<Vec<(TaskId, &'a Outcome)>, Lacking> {
         let each = self.setup.images_per_task(passes);
-        all(images
-            .clone()
-            .step_by(each as usize)
-            .map(|first| self.outcome(step.clone(), first..images.end.min(first.saturating_add(each)))))
+        all(images.clone().step_by(each as usize).map(|first| {
+            self.outcome(
+                model,
+                step.clone(),
+                first..images.end.min(first.saturating_add(each)),
+            )
+        }))
     }
 
     pub(super) fn probe(&mut self) -> Result<Vec<&'a Probed>, Lacking> {
         let parts = self.in_parts(
+            &self.setup.model.like_formats(),
             &ModelStep::Probe(self.setup.family()),
             Table::BYTES + Positions::REGIONS,
             self.first(PROBED_IMAGES),
@@ -100,6 +107,7 @@ impl<'a> Runner<'_, '_, 'a> {
     /// One run for each storage.
     pub(super) fn compare(
         &mut self,
+        model: &Model,
         storages: &[Storage],
         images: Range<u32>,
     ) -> Result<Vec<Run<'a>>, Lacking> {
@@ -110,6 +118,7 @@ impl<'a> Runner<'_, '_, 'a> {
             .clone()
             .filter(|_| images.start > 0);
         let outcomes = self.in_parts(
+            model,
             &ModelStep::Compare {
                 storages: storages.into(),
                 groups,

@@ -1,0 +1,202 @@
+//! What must change in the user's own code before it can read converted images. The indented lines are Python.
+
+use imgcalc_planning::build::Build;
+use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_program::printable;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+
+const ENLARGED: &str =
+    "The loader interpolates this format's small pictures. The test used `Codebook.decode_image`.";
+
+const WEBP_IN_FOLDERS: &str = r#"timm finds WebP files only after:
+  timm.data.add_img_extensions(".webp")"#;
+
+const AVIF_IN_FOLDERS: &str = r#"AVIF needs Pillow 11.3. ImageFolder, timm and load_dataset("imagefolder") find it only after:
+  torchvision.datasets.folder.IMG_EXTENSIONS += (".avif",)
+  timm.data.add_img_extensions(".avif")
+  datasets.packaged_modules.imagefolder.imagefolder.IMAGE_EXTENSIONS.append(".avif")
+decode_image cannot read AVIF, even where a table made the files keep their old extensions. Use:
+  image = torchvision.transforms.functional.pil_to_tensor(PIL.Image.open(path))"#;
+
+/// For the result of a conversion, in the place `out`. `name` is that of a format's dataset. Empty if nothing must change.
+pub fn changes(build: &Build, storage: Storage, out: &str, name: &str, is_shards: bool) -> String {
+    match storage {
+        Storage::Format(_) => {
+            let is_enlarged = build.model.is_some() && storage.input().area_share(build.size) < 1.0;
+            joined([
+                Some(loader(build, out, name)),
+                is_enlarged.then(|| ENLARGED.into()),
+            ])
+        }
+        Storage::Files(Files::Encoded(encoding)) => {
+            let finding = if is_shards { in_shards } else { in_folders };
+            joined([resizing(build, encoding), finding(encoding.codec)])
+        }
+        Storage::Files(Files::Source | Files::SourceScaled) => String::new(),
+    }
+}
+
+/// For the conversion that an answer suggests. A build does not know whether its source has shards.
+pub fn for_answer(build: &Build, found: &Confirmation) -> String {
+    if found.winner == Winner::Reference && found.best_guess.is_none() {
+        return String::new();
+    }
+    let storage = found.featured().name;
+    let out = format!("{}-converted", build.name);
+    let unusual = storage
+        .input()
+        .codec()
+        .filter(|&codec| in_folders(codec).is_some());
+    let changes = changes(build, storage, &out, &build.name, false);
+    joined([Some(changes), unusual.and_then(in_shards)])
+}
+
+fn joined(parts: [Option<String>; 2]) -> String {
+    Vec::from_iter(parts.into_iter().flatten()).join("\n")
+}
+
+/// A conversion names the format after the build.
+fn loader(build: &Build, out: &str, name: &str) -> String {
+    let [out, name, format] = [out, name, &build.name].map(literal);
+    let start = format!("  loader = imgcalc.Loader({out}, {name},\n      format={format}, batch_size=256");
+    let Some(setup) = &build.model else {
+        return format!("To train on the format, replace your DataLoader:\n{start})");
+    };
+    let Size { height, width } = setup.model.stored_size();
+    let rest = if setup.model.whole.is_some() {
+        "preprocess its pictures as before"
+    } else {
+        "normalise its pictures, but do not resize or crop"
+    };
+    format!(
+        "To read the format, replace your DataLoader, and {rest}:\n{start}, size=({height}, {width}), dtype=torch.uint8)"
+    )
+}
+
+fn resizing(build: &Build, encoding: Encoding) -> Option<String> {
+    let is_scaled = encoding.divisor > 1;
+    let (why, Size { height, width }) = match build.model.as_ref().map(|setup| &setup.model) {
+        Some(model) => {
+            let crops_again = model.resize.frame.steps(model.size, model.size).scaled != model.size;
+            (model.files_store_input() && (crops_again || is_scaled))
+                .then_some(("The files hold only the model's input", model.size))?
+        }
+        None => is_scaled.then_some((
+            "The net runs at the size of the files",
+            encoding.rounded_up(build.size),
+        ))?,
+    };
+    Some(format!(
+        "{why}, so replace your resizing, cropping and padding with:\n  resize = torchvision.transforms.Resize(({height}, {width}), PIL.Image.BICUBIC)"
+    ))
+}
+
+/// `None` for what a conversion does not write.
+fn extension(codec: Codec) -> Option<&'static str> {
+    match codec {
+        Codec::Jpeg(_) | Codec::Jpeg444(_) => Some("jpg"),
+        Codec::Webp(_) | Codec::WebpSharp(_) => Some("webp"),
+        Codec::Avif(_) | Codec::Avif444(_) => Some("avif"),
+        Codec::Png => Some("png"),
+        Codec::JpegScaled(_)
+        | Codec::JpegDct(_)
+        | Codec::JpegDctTop { .. }
+        | Codec::Tfrecord(_)
+        | Codec::Jxl
+        | Codec::Npz
+        | Codec::Raw
+        | Codec::Gzip => None,
+    }
+}
+
+fn in_folders(codec: Codec) -> Option<String> {
+    let own = extension(codec)?;
+    let known = [("webp", WEBP_IN_FOLDERS), ("avif", AVIF_IN_FOLDERS)];
+    known
+        .into_iter()
+        .find_map(|(extension, lines)| (extension == own).then(|| lines.into()))
+}
+
+fn in_shards(codec: Codec) -> Option<String> {
+    let field = extension(codec)?;
+    if field == "jpg" {
+        return Some(
+            "In shards, a field such as `png` becomes `jpg`, unless a table names the images.".into(),
+        );
+    }
+    Some(format!(
+        r#"In shards, the field `jpg` becomes `{field}`, unless a table names the images. To get it back:
+  shards = shards.rename(jpg="{field}")  # WebDataset, before .decode("pil")
+  rows = rows.rename_column("{field}", "jpg").cast_column("jpg", datasets.Image())  # Hugging Face"#
+    ))
+}
+
+/// A string of Python that is also safe to print.
+fn literal(text: &str) -> String {
+    let escaped = text.chars().map(|letter| {
+        let own = letter.to_string();
+        if matches!(letter, '"' | '\\') {
+            format!("\\{letter}")
+        } else if letter.is_control() || printable(&own) != own {
+            format!("\\U{:08x}", u32::from(letter))
+        } else {
+            own
+        }
+    });
+    format!("\"{}\"", String::from_iter(escaped))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_planning::plan::testing;
+    use serde_json::json;
+
+    fn for_model(resize: &str, whole_files: bool) -> Build {
+        let build = testing::build();
+        let model = json!({
+            "digest": build.dataset, "kind": "classifier", "outputs": [], "size": Size { height: 32, width: 24 }, "channels": 3,
+            "resize": resize, "bgr": false, "mean": [0, 0, 0], "std": [1, 1, 1], "threshold": 0.5, "whole_files": whole_files,
+        });
+        let setup = json!({"model": model, "names": [], "width": 2, "assumed": [], "outputs": [], "block": 8, "first_tested": 4});
+        Build {
+            model: serde_json::from_value(setup).unwrap(),
+            ..build
+        }
+    }
+
+    #[test]
+    fn there_are_lines_only_where_code_must_change() {
+        let trained = testing::build();
+        let whole = for_model("crop-40:bilinear", true);
+        let cropped = for_model("crop-40:bilinear", false);
+        let stretched = for_model("stretch:bilinear", false);
+        for (build, files, is_shards, expected) in [
+            (&trained, "jpeg-75", false, ""),
+            (&whole, "jpeg-75/2", false, ""),
+            (&stretched, "png", false, ""),
+            (&trained, "jpeg-75/2", false, "Resize("),
+            (&stretched, "png/2", false, "Resize((32, 24)"),
+            (&cropped, "jpeg-75", false, "Resize((32, 24)"),
+            (&trained, "webp-75", false, "add_img_extensions(\".webp\")"),
+            (&whole, "avif444-50", false, "decode_image cannot"),
+            (&cropped, "avif-50", true, "rename(jpg=\"avif\")"),
+        ] {
+            let text = changes(build, Storage::Files(files.parse().unwrap()), "", "", is_shards);
+            assert!(
+                text.contains(expected) && text.is_empty() == expected.is_empty(),
+                "{files}: {text}"
+            );
+            assert!(text.lines().all(|line| line.len() <= 100), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_place_stays_text() {
+        assert_eq!(
+            literal("é\\\"); exit()\n\u{1b}\u{202e}"),
+            r#""é\\\"); exit()\U0000000a\U0000001b\U0000202e""#
+        );
+    }
+}
