@@ -51,7 +51,8 @@ pools: []
 #   max: 16
 #   threads: 8
 #   idle_seconds: 300
-#   worker: [--base, "s3://images/base"]
+#   # Tasks reach only the base and the allowed places, such as the source of a conversion.
+#   worker: [--base, "s3://images/base", --allow, "s3://images/originals"]
 #   # Labels for each Job, for example for Kueue.
 #   labels: { kueue.x-k8s.io/queue-name: vision }
 #   # Without a request or a limit for cpu, a pod requests threads × devices × workers_per_machine.

@@ -13,6 +13,7 @@ pub mod envelope;
 pub mod field;
 #[cfg(unix)]
 pub mod location;
+pub mod release;
 
 pub mod format;
 

@@ -49,6 +49,7 @@ use crate::dataset::{ObjectRef, Subset};
 use crate::digest::Digest;
 use crate::format::{Family, Format, Size, Table};
 use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess, InferenceTime};
+use crate::release::Release;
 use kind::Kind;
 use serde::{Deserialize, Serialize};
 
@@ -197,6 +198,19 @@ impl Task {
         }
     }
 
+    /// The first release that can read it.
+    pub fn release(&self) -> Release {
+        Release::first_to_read(|release| match release {
+            Release::Af1066c7 => true,
+            Release::E82cca72 => self.has_later_inputs(),
+            Release::A55b8344 => self.has_revised_inputs(),
+            Release::V0_3 => {
+                matches!(self, Task::Convert(task) if task.run.is_some())
+                    || matches!(self, Task::Model(task) if task.model.whole_files)
+            }
+        })
+    }
+
     /// Whether it has inputs that a worker of release af1066c7 cannot read, although that worker runs its kind.
     pub fn has_later_inputs(&self) -> bool {
         let is_moved = |images: Subset| images != images.at_start();
@@ -268,6 +282,11 @@ impl Task {
     /// Hashes the inputs and a version of the kind.
     pub fn id_at(&self, version: u32) -> TaskId {
         TaskId(Digest::of_value(&("imgcalc-task", version, self)))
+    }
+
+    /// See [`ConvertTask::is_beside`].
+    pub fn is_beside(&self, other: &ConvertTask) -> bool {
+        matches!(self, Task::Convert(task) if task.is_beside(other))
     }
 
     /// The dataset that the task reads, if any.

@@ -298,7 +298,11 @@ fn a_group_with_tls_builds_and_refuses_strangers() {
         text: "refused a call",
         why: "coordinators log calls from unknown callers or with the wrong role",
     };
-    assert_quiet(&group, &[refused]);
+    let unlimited = Expected {
+        text: "has no --base",
+        why: "workers with credentials warn if they have no limit",
+    };
+    assert_quiet(&group, &[refused, unlimited]);
 }
 
 #[test]

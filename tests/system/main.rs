@@ -24,6 +24,7 @@ mod odd_images;
 mod operations;
 mod photos;
 mod python;
+mod reach;
 mod refine;
 mod releases;
 mod search;

@@ -43,6 +43,7 @@ use notice::Notice;
 use reporter::Reporter;
 use sequence::Sequence;
 use shutdown::Shutdown;
+pub use shutdown::end_of_stdin;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -67,6 +68,8 @@ pub struct Options {
     pub machine: Option<String>,
     /// URL of the only base that the worker uses. Defaults to any base.
     pub base: Option<String>,
+    /// The places that tasks may reach besides that base.
+    pub allow: Vec<String>,
     /// Number of threads that a training or a profile may use.
     pub threads: u16,
     pub device: Device,
@@ -135,6 +138,7 @@ impl From<CallError> for AgentError {
 /// Runs the workers until they are told to shut down or have been idle for too long. If one fails, the others continue,
 /// and its error is returned at the end. Must be called within a tokio runtime.
 pub async fn run(options: Options) -> Result<(), AgentError> {
+    home::limit_reach(&options).map_err(AgentError::Base)?;
     cpus::warn_if_too_few(options.threads, options.devices, options.workers);
     let clock = IdleClock::new();
     let notice = Notice::watch(options.notice);

@@ -3,8 +3,8 @@
 use anyhow::Context as _;
 use bytesize::ByteSize;
 use clap::{Args, Parser, Subcommand};
-use imgcalc_data::Cache;
 use imgcalc_data::local_files::ignore_closed_pipe;
+use imgcalc_data::{Cache, Reach};
 use imgcalc_program::logging;
 use imgcalc_shared::field::SECONDS_MAX;
 use imgcalc_worker::gpus::Division;
@@ -56,9 +56,14 @@ struct AgentArgs {
     /// Machine that this worker runs on; a profile has exclusive use of its machine [default: its host name].
     #[arg(long = "host")]
     machine: Option<String>,
-    /// The only base that this worker accepts, checked at startup [default: the base that each task names].
+    /// The only base that this worker accepts, checked at startup. Tasks then reach nothing else, not even through a
+    /// link [default: any place that a task names].
     #[arg(long, env = "IMGCALC_BASE")]
     base: Option<String>,
+    /// Further folders or URLs that tasks may read and write, such as the source and the --out of a conversion; separated by commas.
+    #[arg(long, value_name = "PLACE", value_delimiter = ',', requires = "base")]
+    #[arg(env = "IMGCALC_ALLOW")]
+    allow: Vec<String>,
     /// Number of threads that a training or profile may use [default: all cores, divided by --workers].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     threads: Option<u16>,
@@ -183,6 +188,9 @@ enum Verb {
         /// URL of the base.
         #[arg(long)]
         base: String,
+        /// A place that jobs may reach [default: any].
+        #[arg(long)]
+        reach: Vec<String>,
         /// Number of threads to compute with.
         #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
         threads: u16,
@@ -207,6 +215,9 @@ enum Verb {
     /// Check a model and add it to a base; started by `imgcalc find` and `imgcalc nets add`.
     #[command(hide = true)]
     AddModel(add::model::Args),
+    /// Compare a model's answers to pairs of inputs; started by `imgcalc convert --verify`.
+    #[command(hide = true)]
+    ComparePairs(imgcalc_worker::stages::pairs::Args),
     /// Check weights and add them to a base; started by `imgcalc weights add`.
     #[command(hide = true)]
     AddWeights(add::weights::Args),
@@ -273,6 +284,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         None => run_agent(cli.agent, cli.device),
         Some(Verb::Runner {
             base,
+            reach,
             threads,
             devices: DevicesArgs { devices },
             hardware: registered,
@@ -281,6 +293,9 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             cadence,
             measure,
         }) => {
+            if !reach.is_empty() {
+                Reach::of(&reach)?.enforce();
+            }
             runner::ignore_signals().context("cannot handle signals")?;
             let loaded = hardware::load(registered.as_deref().map_or(cli.device, Device::of_class));
             imgcalc_engine::set_threads(threads.into());
@@ -312,6 +327,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         }
         Some(Verb::AddNet(args)) => answer(&add::net::add(&args)?),
         Some(Verb::AddModel(args)) => answer(&add::model::add(&args)?),
+        Some(Verb::ComparePairs(args)) => answer(&imgcalc_worker::stages::pairs::changed(&args, cores())?),
         Some(Verb::CanPackage(needs)) => answer(&package::check(&needs)?),
         Some(Verb::Package(args)) => {
             // If `imgcalc deploy` is killed, nobody takes the package.
@@ -360,6 +376,7 @@ fn run_agent(args: AgentArgs, device: Device) -> anyhow::Result<()> {
         name: args.name,
         machine: args.machine,
         base: args.base,
+        allow: args.allow,
         threads: args.threads.unwrap_or_else(|| (cores() / args.workers).max(1)),
         devices: args.devices.devices,
         workers: args.workers,
@@ -384,21 +401,11 @@ fn run_agent(args: AgentArgs, device: Device) -> anyhow::Result<()> {
         tokio::select! {
             result = agent::run(options) => result.map_err(anyhow::Error::from),
             // Dropping the agent kills its runner.
-            () = end_of_stdin(), if args.exit_with_stdin => Ok(()),
+            () = agent::end_of_stdin(), if args.exit_with_stdin => Ok(()),
         }
     });
     runtime.shutdown_background();
     ended
-}
-
-async fn end_of_stdin() {
-    let (sender, ended) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || {
-        // The input is ignored; only its end matters.
-        let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
-        let _ = sender.send(());
-    });
-    let _ = ended.await;
 }
 
 /// Why this machine must not run tasks, or `None` if it still has the registered hardware class. Without this check,

@@ -34,6 +34,7 @@ use std::time::Duration;
 use steady::Steady;
 
 pub use imgcalc_shared::attempt::Progress;
+pub use model::pairs;
 pub use steady::MEASURE_LIMIT;
 pub(crate) use train::Silent;
 pub use train::{Cadence, accompany, tidy};
@@ -244,7 +245,7 @@ fn run_once(
         Task::Score(task) => design::score(&context.base, task, attempt, observer),
         Task::Table(task) => design::learn(&context.base, task, attempt, observer),
         Task::Model(task) => model::run(task, context, observer),
-        Task::Convert(task) => convert::run(task, observer),
+        Task::Convert(task) => convert::run(&context.base, task, observer),
         Task::Sizes(task) => sizes::run(&context.base, task, observer),
         Task::ProfileAlternating(task) => alternating::run(
             &context.base,

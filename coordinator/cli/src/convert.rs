@@ -1,6 +1,8 @@
 //! `imgcalc convert`: stores a whole source in the way that a build recommends.
 
-use crate::amendment::{HowArgs, amend};
+mod answers;
+mod group;
+
 use crate::data::progress::Display;
 use crate::data::source::SourceArgs;
 use crate::output::{self, Output};
@@ -10,12 +12,10 @@ use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
 use imgcalc_data::convert::{Conversion, Recipe, Request, Tally, check_apart};
-use imgcalc_planning::build::Amendment;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_program::{note, printable, printable_path};
 use imgcalc_shared::task::{Portion, Storage};
 use serde_json::json;
-use std::num::NonZeroU8;
 use tokio::task::block_in_place;
 
 /// Maximum number of skipped images that the text names. The JSON names all.
@@ -41,12 +41,18 @@ pub(super) struct Args {
     /// workers do the work; otherwise all is done here].
     #[arg(long, value_name = "I/N")]
     part: Option<Portion>,
+    /// Stop the group's work on the conversion to --out. The build continues, and what is done is kept.
+    #[arg(long, conflicts_with = "part")]
+    withdraw: bool,
     #[command(flatten)]
     output: Output,
 }
 
 pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let mut view = target.view(Some(&arguments.like)).await?;
+    let view = target.view(Some(&arguments.like)).await?;
+    if arguments.withdraw {
+        return group::withdraw(&view, &arguments.out, &arguments.output, target).await;
+    }
     let request = block_in_place(|| arguments.request(&view))?;
     let storage = request.recipe.storage;
     let name = request.name.clone();
@@ -57,41 +63,17 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .iter()
         .for_each(|warning| note!("warning: {}", printable(warning)));
     for &step in conversion.steps() {
-        let left = || block_in_place(|| conversion.left(step));
-        if target.is_local() || arguments.part.is_some() {
-            let work = || conversion.work(step, arguments.part.unwrap_or(Portion::WHOLE), &Display::new());
-            block_in_place(work)?;
-        } else if let [all, missing] = left()?
-            && missing > 0
-        {
-            let tasks = u8::try_from(all)
-                .ok()
-                .and_then(NonZeroU8::new)
-                .unwrap_or(NonZeroU8::MAX);
-            let amendment = Amendment::Convert {
-                out: out.url().into(),
-                request: block_in_place(|| conversion.hand_out())?,
-                step,
-                tasks,
-            };
-            let after = amend(
-                target.source().await?,
-                &view,
-                &amendment,
-                "convert",
-                &HowArgs::waiting(1),
-                target,
-            )
-            .await?;
-            view = *after.context("stopped waiting; the same command continues")?;
+        if !target.is_local() && arguments.part.is_none() {
+            group::work(&conversion, step, out.url(), &view.id, target).await?;
+            continue;
         }
-        if let [all, left] = left()?
+        block_in_place(|| conversion.work(step, arguments.part.unwrap_or(Portion::WHOLE), &Display::new()))?;
+        if let [all, left] = block_in_place(|| conversion.left(step))?
             && left > 0
         {
-            let id = &view.id;
             ensure!(
                 arguments.part.is_some(),
-                "{left} of {all} units are not done; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again. With --part 0/1 they are done here"
+                "{left} of {all} units are not done; the same command continues"
             );
             let next = if conversion.steps().last() == Some(&step) {
                 "the last to end completes the result"
@@ -263,9 +245,9 @@ pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, t
                 && !source.contains(" --");
             let labels = if is_unlabelled { " --no-labels" } else { "" };
             format!(
-                "imgcalc convert {source}{labels} --like {id}{} --out {}-converted {flag}",
+                "imgcalc convert {source}{labels} --like {id}{} --out {} {flag}",
                 chosen("as"),
-                view.build.name
+                group::suggested_out(&view.build, target)
             )
         }
     };

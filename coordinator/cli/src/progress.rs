@@ -7,9 +7,23 @@ use imgcalc_planning::explore::BytesRead;
 use imgcalc_planning::plan::{Plan, Stage};
 use imgcalc_program::printable;
 use imgcalc_shared::attempt::Reads;
+use imgcalc_shared::task::Task;
 
 /// Progress of the stages in one line.
 pub(super) fn stage_words(plan: &Plan) -> String {
+    let converting = plan
+        .tasks
+        .iter()
+        .filter(|planned| matches!(planned.task, Task::Convert(_)));
+    let own = own_stage_words(plan, plan.tasks.len() - converting.clone().count());
+    match converting.filter(|planned| !planned.has_ended()).count() {
+        0 => own,
+        left => format!("{own}, parts left to convert: {left}"),
+    }
+}
+
+/// `tasks` is the number of the build's tasks without those of conversions.
+fn own_stage_words(plan: &Plan, tasks: usize) -> String {
     let (profiled, profiles) = plan.progress(Stage::Profile);
     if profiled < profiles {
         return format!("profiling {profiled}/{profiles}");
@@ -22,7 +36,7 @@ pub(super) fn stage_words(plan: &Plan) -> String {
     let (baseline, baselines) = plan.progress(Stage::Baseline);
     // The build of a model has no other stage.
     if let (done, known @ 1..) = plan.progress(Stage::Confirm)
-        && known == plan.tasks.len()
+        && known == tasks
     {
         return format!("confirmation {done}/{known}");
     }

@@ -67,6 +67,13 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
         .iter()
         .any(|worker| ready.iter().any(|planned| can_run(planned, worker)))
     {
+        let kind = ready[0].task.kind_name();
+        let mut releases = suitable.iter().flat_map(|worker| &worker.versions);
+        if releases.any(|versions| versions.runs(kind, version(ready[0]))) {
+            return Some(format!(
+                "a worker of a newer release: the registered ones cannot read these `{kind}` tasks, so upgrade them"
+            ));
+        }
         return Some(format!(
             "a worker that runs version {} of `{}` tasks: the registered workers are of other releases, see `imgcalc workers list`",
             version(ready[0]),

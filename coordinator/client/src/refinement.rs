@@ -80,6 +80,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
                 | Amendment::Repeat { .. }
                 | Amendment::Columns { .. }
                 | Amendment::Convert { .. }
+                | Amendment::Withdraw { .. }
                 | Amendment::Confirm(_) => None,
             })
             .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))

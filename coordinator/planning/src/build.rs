@@ -1,6 +1,7 @@
 //! A build: a spec resolved against its dataset and hardware. Nothing else influences the outcome.
 
 mod amendment;
+mod conversions;
 
 pub use amendment::Amendment;
 
@@ -19,6 +20,7 @@ use imgcalc_shared::dataset::{Subset, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::check_shape;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::space::Space;
 use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start};
 use imgcalc_shared::training::{Hyper, InputShape, Measure, Net, Representation};
@@ -126,12 +128,29 @@ impl Build {
                 has_avif: false,
                 ..design
             }),
+            model: self.model.clone().map(|setup| ModelSetup {
+                model: setup.model.like_formats(),
+                ..setup
+            }),
             amendments: Vec::new(),
             versions: BuildVersions::default(),
             ..self.clone()
         };
         let digest = Digest::of_value(&("imgcalc-build", 1, &identity)).to_string();
         BuildId(format!("{}-{}", self.name, &digest[..8]))
+    }
+
+    /// The first release that can read it.
+    pub fn release(&self) -> Release {
+        Release::first_to_read(|release| match release {
+            Release::Af1066c7 => true,
+            Release::E82cca72 => self.has_later_inputs(),
+            Release::A55b8344 => self.has_revised_inputs(),
+            Release::V0_3 => self
+                .model
+                .as_ref()
+                .is_some_and(|setup| setup.model.whole_files || setup.store.is_some()),
+        })
     }
 
     /// Whether release af1066c7 cannot read it.
@@ -284,6 +303,7 @@ impl Build {
             | Amendment::Repeat { .. }
             | Amendment::Columns { .. }
             | Amendment::Convert { .. }
+            | Amendment::Withdraw { .. }
             | Amendment::Confirm(_) => budget,
         };
         self.amendments.iter().fold(budget, raise)

@@ -308,6 +308,7 @@ impl Core {
             self.expire(now_ms);
             self.workers.expire_questions(now_ms);
             self.raise_versions(now_ms);
+            self.withdraw_conversions(now_ms);
         }
         if std::mem::take(&mut self.must_assign) || time_passed {
             let planned = self.replan(now_ms);

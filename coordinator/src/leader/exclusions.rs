@@ -2,6 +2,7 @@
 //! tasks that succeed elsewhere. A new leader derives the excluded workers from the ledger and starts with no excluded
 //! machines.
 
+use super::conversions::FailingConversions;
 use super::held::Held;
 use super::request::WorkerId;
 use super::troubles::{Tried, Troubles};
@@ -22,6 +23,7 @@ const LOST_MAX: usize = 2;
 #[derive(Debug)]
 pub(super) struct Exclusions {
     pub(super) troubles: Troubles,
+    pub(super) conversions: FailingConversions,
     second_opinion_ms: u64,
     machines: Machines,
 }
@@ -56,6 +58,7 @@ impl Exclusions {
     pub(super) fn new(second_opinion: Duration) -> Exclusions {
         Exclusions {
             troubles: Troubles::default(),
+            conversions: FailingConversions::default(),
             second_opinion_ms: second_opinion.as_millis() as u64,
             machines: Machines::default(),
         }
@@ -66,6 +69,12 @@ impl Exclusions {
         let (Some(failure), Some(at_ms)) = (&attempt.failure, attempt.failed_at_ms) else {
             return;
         };
+        if self
+            .conversions
+            .note(&state.tasks()[&task].task, attempt, failure)
+        {
+            return;
+        }
         if suggests_other_machine(failure.class, &state.tasks()[&task], &attempt.worker) {
             self.machines.failed(task, &attempt.machine);
         }

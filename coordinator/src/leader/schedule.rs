@@ -31,7 +31,10 @@ impl Core {
     /// Whether a running build wants a task: the build it was leased for, or any other. While a plan is
     /// missing the answer is yes, because that plan may contain the task.
     pub(super) fn is_wanted(&self, build: &BuildId, task: TaskId) -> bool {
-        self.is_running(build)
+        // A conversion can be withdrawn from a build that continues.
+        let record = self.state.tasks().get(&task);
+        let converts = record.is_some_and(|record| matches!(record.task, Task::Convert(_)));
+        self.is_running(build) && !converts
             || self.running_agendas().any(|(_, agenda)| agenda.wants(&task))
             || self.unplanned().any(|build| self.is_running(build))
     }
@@ -145,7 +148,8 @@ impl Core {
                     if able > 0 && self.is_due(&planned.id, now_ms) && seen.insert((base, planned.id)) {
                         tasks.push(planned);
                         // A task that may not suit every worker does not count.
-                        let has_failed = self.exclusions.failed_on(&planned.id).next().is_some();
+                        let has_failed = self.exclusions.failed_on(&planned.id).next().is_some()
+                            || !self.exclusions.conversions.unable(&planned.task).is_empty();
                         left -= usize::from(able == releases.len() && !has_failed);
                     }
                 }
@@ -227,6 +231,13 @@ impl Core {
                     .iter()
                     .filter(|at| troubles.keep_from(names[**at], &planned.id, &base, now_ms));
                 problem.excluded.extend(unable.chain(kept).map(|at| (task, *at)));
+                let failed = self.exclusions.conversions.unable(&planned.task);
+                if !failed.is_empty() {
+                    let has_failed = |at: &usize| failed.contains(&self.workers.known[names[*at]].facts.id);
+                    problem
+                        .excluded
+                        .extend((0..names.len()).filter(has_failed).map(|at| (task, at)));
+                }
                 problem.tasks.push(Ready::of(planned, index, &base));
                 tasks.push((build, &planned.task));
             }

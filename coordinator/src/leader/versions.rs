@@ -72,12 +72,17 @@ impl Core {
         reasons
     }
 
+    /// Whether the workers have had time to register with this leader.
+    pub(super) fn knows_all_workers(&self, now_ms: u64) -> bool {
+        let registering_ms = (REGISTERING_HEARTBEATS * self.terms.heartbeat).as_millis() as u64;
+        now_ms.saturating_sub(self.began_at_ms) >= registering_ms
+    }
+
     /// Moves builds to this release's version of a kind of task, if that is the only way for them to continue.
     pub(super) fn raise_versions(&mut self, now_ms: u64) {
         // The clock may have been set back.
         self.began_at_ms = self.began_at_ms.min(now_ms);
-        let registering_ms = (REGISTERING_HEARTBEATS * self.terms.heartbeat).as_millis() as u64;
-        if self.state.format() == FIRST_FORMAT || now_ms - self.began_at_ms < registering_ms {
+        if self.state.format() == FIRST_FORMAT || !self.knows_all_workers(now_ms) {
             return;
         }
         let running = self.running_agendas().map(|(id, _)| id);

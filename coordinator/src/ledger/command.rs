@@ -3,6 +3,7 @@
 use super::{FIRST_FORMAT, State};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::versions::Raise;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId};
 use serde::{Deserialize, Serialize};
 
@@ -106,22 +107,16 @@ impl Command {
     /// The first format of the ledger that can hold this command.
     pub fn format(&self) -> u32 {
         match self {
-            Command::Submit { build, .. } if build.has_revised_inputs() => 3,
-            Command::Amend { amendment, .. } if amendment.has_revised_inputs() => 3,
-            Command::Adopt { records, .. }
-                if records.iter().any(|record| record.task.has_revised_inputs()) =>
-            {
-                3
+            Command::Submit { build, .. } => build.release().ledger_format(),
+            Command::Amend { amendment, .. } => amendment.release().ledger_format(),
+            Command::Adopt { records, .. } => {
+                let latest = records.iter().map(|record| record.task.release()).max();
+                latest.map_or(FIRST_FORMAT, Release::ledger_format)
             }
-            Command::Submit { build, .. } if build.has_later_inputs() => 2,
-            Command::Amend { amendment, .. } if amendment.has_later_inputs() => 2,
-            Command::Submit { .. }
-            | Command::Direct { .. }
-            | Command::Amend { .. }
+            Command::Direct { .. }
             | Command::Retry { .. }
             | Command::Finish { .. }
             | Command::Remove { .. }
-            | Command::Adopt { .. }
             | Command::Lease { .. }
             | Command::Complete { .. }
             | Command::Fail { .. } => FIRST_FORMAT,

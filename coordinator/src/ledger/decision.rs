@@ -6,12 +6,13 @@
 use super::{Command, Record, State, TaskRecord};
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::Results;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, TaskId, Versions};
 use serde::{Deserialize, Serialize};
 
 /// The highest format of the ledger that this release reads. It is the version of log entries, snapshots and backups.
 /// A group uses a format once all of its peers read it.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = Release::V0_3.ledger_format();
 /// The format of a new ledger, until its first [`Command::Upgrade`].
 pub const FIRST_FORMAT: u32 = 1;
 

@@ -1,5 +1,6 @@
 //! A single peer with simulated workers: leases, fencing, restarts, shared results.
 
+mod conversions;
 mod removed;
 mod workers;
 

@@ -62,7 +62,7 @@ fn router(gateway: Arc<Gateway>, access: Arc<Access>) -> Router {
     let changes = changes::router(gateway.clone()).layer(may_change);
     let calls = builds::router()
         .merge(charts::router())
-        .merge(spec::router())
+        .merge(spec::router(access.read_only))
         .merge(changes);
     let allowed = Json(Allowed {
         read_only: access.read_only,
@@ -188,6 +188,36 @@ mod tests {
             status(false, request("POST", "/api/session", &[bearer])).await,
             StatusCode::NO_CONTENT
         );
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_read_only_page_looks_into_no_base_that_its_builds_do_not_use() {
+        let folder = tempfile::tempdir().unwrap();
+        let token = "t".repeat(32);
+        let spec = format!(
+            "name = 'n'\ndataset = 'd'\nbase = {:?}",
+            folder.path().join("private")
+        );
+        for (read_only, said) in [(false, "no such folder"), (true, "read-only")] {
+            let access = Access::new(&Token::parse(&token).unwrap(), 1, read_only);
+            let router = router(
+                Arc::new(Gateway::new(Target::in_folder(folder.path()))),
+                Arc::new(access),
+            );
+            let request = request(
+                "POST",
+                "/api/plan",
+                &[("authorization", &format!("Bearer {token}"))],
+            );
+            let answer = router
+                .oneshot(request.map(|_| Body::from(spec.clone())))
+                .await
+                .unwrap();
+            let body = axum::body::to_bytes(answer.into_body(), usize::MAX)
+                .await
+                .unwrap();
+            assert!(String::from_utf8_lossy(&body).contains(said), "{body:?}");
+        }
     }
 
     /// The response to a request for one of the page's files.

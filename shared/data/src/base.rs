@@ -13,6 +13,7 @@ mod credentials;
 pub mod earlier;
 mod errors;
 mod explain;
+mod folder;
 mod google;
 pub mod hub;
 pub(crate) mod lease;
@@ -24,6 +25,7 @@ mod odd_keys;
 mod open;
 mod program;
 mod proxy;
+pub(crate) mod reach;
 mod read;
 mod reason;
 mod remote;
@@ -36,6 +38,7 @@ pub(crate) mod unreadable;
 
 use bytes::Bytes;
 use cache::Cache;
+use folder::Folder;
 use futures::TryStreamExt;
 use imgcalc_shared::attempt::Reads;
 use imgcalc_shared::dataset::ObjectRef;
@@ -43,7 +46,6 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::location::Cloud;
 use imgcalc_shared::task::Failure;
 use meter::Meter;
-use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Error as StoreError, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use open::{Opened, Remote};
@@ -80,7 +82,7 @@ struct Inner {
     url: String,
     store: Box<dyn ObjectStore>,
     /// The same location without fsync. Set only for a folder on disk.
-    unsynced: Option<LocalFileSystem>,
+    unsynced: Option<Folder>,
     /// Set for stores that use sockets. Disk and memory need no runtime: when called outside one, they do their
     /// work on the calling thread, and profiles rely on that.
     remote: Option<Remote>,

@@ -18,7 +18,7 @@ mod state;
 pub use recipe::Recipe;
 pub use state::Tally;
 
-use crate::observer::{Observer, Step};
+use crate::observer::{Observer, Progress, Step};
 use crate::sources::options::{Labels, Options};
 use crate::{Base, dataset};
 use anyhow::{Context, ensure};
@@ -168,6 +168,24 @@ impl Conversion {
                 ConvertStep::Mix => mix::Mixer::new(self)?.parts,
             };
             Ok([all, all.saturating_sub(self.state.noted(step)?.len())])
+        })
+    }
+
+    /// What all processes together have done of a step. `units` is the first number of [`Conversion::left`].
+    pub fn progress(&self, step: ConvertStep, units: usize) -> anyhow::Result<Progress> {
+        let noted = self.state.noted(step)?;
+        let (step, done, all) = match step {
+            ConvertStep::Read => {
+                let files = noted.iter().map(|&unit| self.plan.unit(unit).len()).sum();
+                ("converting files of the source", files, self.plan.items.len())
+            }
+            ConvertStep::Mix => ("mixing parts", noted.len(), units),
+        };
+        Ok(Progress {
+            step,
+            done: done as u64,
+            all: all as u64,
+            resumed: done as u64,
         })
     }
 

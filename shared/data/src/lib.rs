@@ -32,6 +32,7 @@ mod sources;
 mod upkeep;
 
 pub use base::cache::{Cache, CacheError};
+pub use base::reach::Reach;
 pub use base::{Base, Limits, Object, attempts, earlier, hub, nets};
 pub use dataset::{append, columns, pixels, sizes};
 pub use files::decode::decode;

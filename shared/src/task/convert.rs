@@ -5,7 +5,7 @@ use super::{Guess, Outcome, Start};
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::str::FromStr;
 
 /// See the module documentation.
@@ -20,6 +20,9 @@ pub struct ConvertTask {
     pub step: ConvertStep,
     /// How much of it.
     pub portion: Portion,
+    /// Differs each time that a user asks, so that what became of earlier tasks does not count. Release a55b8344 has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<NonZeroU64>,
 }
 
 /// The steps of a conversion, in their order.
@@ -40,6 +43,16 @@ pub struct Portion {
     pub index: u32,
     /// The number of shares.
     pub count: NonZeroU32,
+}
+
+impl ConvertTask {
+    /// Whether both are portions of the same work.
+    pub fn is_beside(&self, other: &ConvertTask) -> bool {
+        self.run == other.run
+            && self.step == other.step
+            && self.out == other.out
+            && self.request == other.request
+    }
 }
 
 impl Portion {

@@ -1,24 +1,18 @@
 //! The version of each kind of task. It is part of a task's id, so the results of different versions are never confused.
 
 use super::Task;
+use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-/// Not a kind of task. Workers list it if they can read tasks with [`Task::has_later_inputs`].
-const LATER_INPUTS: &str = "later_inputs";
-/// The same for [`Task::has_revised_inputs`].
-const REVISED_INPUTS: &str = "revised_inputs";
-
 /// The versions that this release runs. Raise one whenever a change to the code of that kind changes its outcomes.
-const CURRENT: [(&str, u32); 18] = [
+const CURRENT: [(&str, u32); 16] = [
     ("columns", 1),
     ("convert", 1),
     ("embed", 1),
     ("evaluate", 1),
     ("model", 1),
-    (LATER_INPUTS, 1),
-    (REVISED_INPUTS, 1),
     ("profile_access", 2),
     ("profile_alternating", 1),
     ("score", 1),
@@ -55,7 +49,7 @@ pub struct Versions(pub BTreeMap<String, u32>);
 impl Versions {
     /// The versions that this program runs.
     pub fn current() -> &'static Versions {
-        RUNNING.get_or_init(|| Versions::from_table(&CURRENT))
+        RUNNING.get_or_init(Versions::of_this_release)
     }
 
     /// The versions of a build or a worker that states none.
@@ -69,7 +63,7 @@ impl Versions {
     /// If the program has already used its versions.
     #[cfg(debug_assertions)]
     pub fn pretend_raised(kind: &str) {
-        let raised = RUNNING.set(Versions::from_table(&CURRENT).raised(kind));
+        let raised = RUNNING.set(Versions::of_this_release().raised(kind));
         raised.expect("the versions have not been used yet");
     }
 
@@ -85,9 +79,7 @@ impl Versions {
 
     /// Whether a worker with these versions can read this task, and run it at this version.
     pub fn takes(&self, task: &Task, version: u32) -> bool {
-        self.runs(task.kind_name(), version)
-            && (self.runs(LATER_INPUTS, 1) || !task.has_later_inputs())
-            && (self.runs(REVISED_INPUTS, 1) || !task.has_revised_inputs())
+        self.runs(task.kind_name(), version) && task.release().mark().is_none_or(|mark| self.runs(mark, 1))
     }
 
     /// The same versions, without the newer kinds that are still at their first version. [`Versions::of`] implies those,
@@ -102,6 +94,13 @@ impl Versions {
     pub fn raised(mut self, kind: &str) -> Versions {
         self.0.insert(kind.into(), self.of(kind) + 1);
         self
+    }
+
+    fn of_this_release() -> Versions {
+        let mut versions = Versions::from_table(&CURRENT);
+        let marks = Release::ALL.into_iter().filter_map(Release::mark);
+        versions.0.extend(marks.map(|mark| (mark.into(), 1)));
+        versions
     }
 
     fn from_table(table: &[(&str, u32)]) -> Versions {

@@ -115,6 +115,11 @@ impl Runtime {
         };
         // Spinning threads would take the cores from the codecs, which run between the batches.
         let builder = self.builder()?.with_intra_op_spinning(false);
+        // A model could name any file below the working directory as one of its arrays.
+        let builder = builder.map_err(ort::Error::<()>::from)?.with_config_entry(
+            "session.model_external_initializers_file_folder_path",
+            "/dev/null",
+        );
         ModelSession::new(
             builder
                 .map_err(ort::Error::<()>::from)?

@@ -3,6 +3,7 @@
 
 use crate::runner::protocol::{self, Event, LINE_BYTES_MAX, Request};
 use crate::stages::Cadence;
+use imgcalc_data::Reach;
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -79,9 +80,11 @@ impl Runner {
             .cache
             .iter()
             .flat_map(|folder| ["--cache".as_ref(), folder.as_os_str()]);
+        let reach = Reach::enforced().into_iter().flat_map(Reach::urls);
         let mut child = Command::new(&recipe.program)
             .arg("runner")
             .args(cache)
+            .args(reach.map(|url| format!("--reach={url}")))
             .args(["--cache-bytes-max", &recipe.cache_bytes_max.to_string()])
             .args(["--threads", &threads, "--base", base])
             .args(["--devices", &recipe.devices.to_string()])

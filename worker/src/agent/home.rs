@@ -1,6 +1,7 @@
 //! The only base that a worker uses, if it is limited to one.
 
-use imgcalc_data::Base;
+use super::Options;
+use imgcalc_data::{Base, Reach};
 use imgcalc_shared::task::Failure;
 
 /// A folder of the base that is always empty. Listing it is the cheapest way to find out whether the worker
@@ -12,6 +13,25 @@ const EMPTY_FOLDER: &str = "nothing";
 pub(super) struct Home {
     /// As shown in messages and sent to coordinators.
     url: String,
+}
+
+/// Limits this process and its runners to the base and the allowed places, or says that there is no limit.
+pub(super) fn limit_reach(options: &Options) -> Result<(), Failure> {
+    let Some(base) = &options.base else {
+        let words = "this worker has no --base, so every client can have it read and write any file or store that it can";
+        // Without credentials, all clients are on this machine, as with the workers that a command starts for itself.
+        if options.credentials.is_some() {
+            tracing::warn!("{words}");
+        } else {
+            tracing::info!("{words}");
+        }
+        return Ok(());
+    };
+    let places = [std::slice::from_ref(base), &options.allow].concat();
+    let reach = Reach::of(&places)?.with_links_followed();
+    tracing::info!("tasks may reach only {}", reach.urls().join(", "));
+    reach.enforce();
+    Ok(())
 }
 
 impl Home {

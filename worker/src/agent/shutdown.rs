@@ -97,6 +97,17 @@ impl Shutdown {
     }
 }
 
+/// Returns when stdin is closed.
+pub async fn end_of_stdin() {
+    let (sender, ended) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        // The input is ignored; only its end matters.
+        let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
+        let _ = sender.send(());
+    });
+    let _ = ended.await;
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

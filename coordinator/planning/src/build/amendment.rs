@@ -7,10 +7,11 @@ use imgcalc_shared::dataset::{Splits, Subset};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::net::check_shape;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{ConvertStep, Files, Input, Storage, TaskId};
 use imgcalc_shared::training::Net;
 use serde::{Deserialize, Serialize};
-use std::num::NonZeroU8;
+use std::num::{NonZeroU8, NonZeroU64};
 
 /// Maximum number of nets in one [`Amendment::Repeat`].
 const REPEATS_MAX: usize = 64;
@@ -65,6 +66,15 @@ pub enum Amendment {
         request: String,
         step: ConvertStep,
         tasks: NonZeroU8,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        run: Option<NonZeroU64>,
+    },
+    /// Takes the tasks of an [`Amendment::Convert`] out of the plan.
+    Withdraw {
+        /// Its position among the build's amendments.
+        conversion: usize,
+        /// Worded to follow "because".
+        why: String,
     },
 }
 
@@ -93,6 +103,15 @@ impl Build {
                 Some("a refinement needs at least one format".into())
             }
             Amendment::Refine { .. } | Amendment::Convert { .. } | Amendment::Columns { .. } => None,
+            Amendment::Withdraw { conversion, .. } => {
+                let exists = matches!(self.amendments.get(*conversion), Some(Amendment::Convert { .. }));
+                (!exists).then(|| {
+                    format!(
+                        "amendment {conversion} of build {} is not a conversion",
+                        self.id()
+                    )
+                })
+            }
             Amendment::Repeat { nets, .. } if nets.len() > REPEATS_MAX => Some(format!(
                 "{} nets are requested, but at most {REPEATS_MAX} are allowed",
                 nets.len()
@@ -167,6 +186,7 @@ impl Build {
             | Amendment::Columns { .. }
             | Amendment::Convert { .. }
             | Amendment::Repeat { .. }
+            | Amendment::Withdraw { .. }
             | Amendment::Confirm(_) => None,
         })
     }
@@ -237,6 +257,7 @@ impl Build {
             | Amendment::Deploy { .. }
             | Amendment::Convert { .. }
             | Amendment::Columns { .. } => self.amendments.contains(amendment),
+            Amendment::Withdraw { conversion, .. } => self.withdrawal(*conversion).is_some(),
             Amendment::Confirm(request) => {
                 // A refinement may lead to other finalists.
                 let latest_first = self.amendments.iter().rev();
@@ -262,6 +283,19 @@ impl Build {
 }
 
 impl Amendment {
+    /// The first release that can read it.
+    pub fn release(&self) -> Release {
+        Release::first_to_read(|release| match release {
+            Release::Af1066c7 => true,
+            Release::E82cca72 => self.has_later_inputs(),
+            Release::A55b8344 => self.has_revised_inputs(),
+            Release::V0_3 => matches!(
+                self,
+                Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. }
+            ),
+        })
+    }
+
     /// Whether release af1066c7 cannot read it.
     pub fn has_later_inputs(&self) -> bool {
         matches!(
@@ -316,6 +350,7 @@ impl std::fmt::Display for Amendment {
                 write!(f, "the equal training of further nets ({})", nets.len())
             }
             Amendment::Convert { step, .. } => write!(f, "the step “{step}” of a conversion"),
+            Amendment::Withdraw { why, .. } => write!(f, "the withdrawal of a conversion, because {why}"),
             Amendment::Confirm(request) => write!(f, "a confirmation for {}", request.goal.name()),
         }
     }

@@ -256,7 +256,8 @@ impl Rounds<'_, '_> {
                 | Amendment::Deploy { .. }
                 | Amendment::Repeat { .. }
                 | Amendment::Columns { .. }
-                | Amendment::Convert { .. } => continue,
+                | Amendment::Convert { .. }
+                | Amendment::Withdraw { .. } => continue,
             };
             if formats.is_empty() {
                 continue;

@@ -3,7 +3,7 @@
 use super::draft::Draft;
 use super::{Readiness, Stage};
 use crate::build::Amendment;
-use imgcalc_shared::task::{ColumnsTask, ConvertTask, Portion, Task};
+use imgcalc_shared::task::{ColumnsTask, Task};
 
 /// Minimum number of row groups in a task, and maximum number of tasks for one format.
 const GROUPS_MIN: u32 = 2;
@@ -11,30 +11,14 @@ const TASKS_MAX: u32 = 256;
 
 pub(super) fn plan(draft: &mut Draft) {
     let build = draft.build;
-    for amendment in &build.amendments {
-        if let Amendment::Convert {
-            out,
-            request,
-            step,
-            tasks,
-        } = amendment
+    for (position, amendment) in build.amendments.iter().enumerate() {
+        if let Some(mut task) = amendment.first_task()
+            && build.withdrawal(position).is_none()
         {
             // The answer of the build lacks nothing if these fail. The command sees what is left.
-            for index in 0..tasks.get() {
-                let portion = Portion {
-                    index: index.into(),
-                    count: (*tasks).into(),
-                };
-                draft.want_after(
-                    None,
-                    Task::Convert(ConvertTask {
-                        out: out.clone(),
-                        request: request.clone(),
-                        step: *step,
-                        portion,
-                    }),
-                    Stage::Columns,
-                );
+            for index in 0..task.portion.count.get() {
+                task.portion.index = index;
+                draft.want_after(None, Task::Convert(task.clone()), Stage::Columns);
             }
         }
         let Amendment::Columns {

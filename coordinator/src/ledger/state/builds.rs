@@ -64,6 +64,7 @@ impl State {
             return refused(format!("there is no build {id}"));
         };
         match &state.phase {
+            BuildPhase::Cancelled if matches!(amendment, Amendment::Withdraw { .. }) => {}
             BuildPhase::Cancelled => return refused(format!("build {id} is cancelled: resume it first")),
             BuildPhase::Ended {
                 ending: Ending::Refused(why),

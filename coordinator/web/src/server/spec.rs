@@ -9,15 +9,18 @@ use axum::routing::post;
 use imgcalc_client::dry_run;
 use imgcalc_client::spec_file::{self, SpecFile};
 use imgcalc_planning::spec::SpecError;
-use imgcalc_shared::field::FieldError;
+use imgcalc_shared::field::{FieldError, ensure};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
-pub(super) fn router() -> Router<Arc<Gateway>> {
-    Router::new().route("/plan", post(dry_run))
+pub(super) fn router(read_only: bool) -> Router<Arc<Gateway>> {
+    Router::new().route(
+        "/plan",
+        post(move |gateway, text| dry_run(gateway, text, read_only)),
+    )
 }
 
 #[derive(Serialize)]
@@ -28,9 +31,12 @@ struct Planned {
 }
 
 /// Shows what a spec would do and cost. The text of the spec is the body of the request.
-async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
+async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String, read_only: bool) -> Answer {
     let found = async {
         let file = parse(&text, None)?;
+        if read_only {
+            refuse_other_base(&gateway, &file).await?;
+        }
         let earlier = gateway.build(&file.spec.name, true).await.ok();
         // Planning takes a while, and so does access to a base.
         while_awaited(move |is_abandoned| {
@@ -48,6 +54,17 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String) -> Answer {
         plan: found.value,
         facts: found.facts,
     })
+}
+
+/// Those who may only look at builds must not look into other places with this program's rights.
+async fn refuse_other_base(gateway: &Gateway, file: &SpecFile) -> Result<(), FieldError> {
+    let needs = async { gateway.source().await?.needs().await }.await;
+    ensure(
+        needs.is_ok_and(|needs| needs.builds.iter().any(|build| build.base == file.base)),
+        "base",
+        format!("{:?}", file.spec.base),
+        "this page is read-only, so it plans only in the bases of the builds that it shows",
+    )
 }
 
 /// Runs `work` on a thread of its own. Its argument returns true once nothing waits for the result: the server drops a

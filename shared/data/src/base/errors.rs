@@ -1,10 +1,12 @@
 //! Turns errors from the store into failures that name the base and the key.
 
 use super::Base;
-use super::reason::{Kind, Reason, cause};
+use super::reason::{Kind, Reason, cause, innermost};
 use imgcalc_shared::task::Failure;
 use std::io;
 use std::ops::Range;
+
+const RETRIED: &str = "it was retried for up to";
 
 impl Base {
     pub(super) fn missing(&self, key: &str) -> Failure {
@@ -20,6 +22,10 @@ impl Base {
             Some(io::ErrorKind::QuotaExceeded) => Failure::storage(format!(
                 "the base {url} is full: the disk quota does not allow {key} to be written; raise the quota, then try again"
             )),
+            // A store's message is shortened, but that of a worker's reach ends with what to do.
+            Some(io::ErrorKind::PermissionDenied) if !self.is_remote() => {
+                Failure::storage(format!("cannot {verb} {key} in {url}: {}", innermost(&error)))
+            }
             _ => self.explained(verb, key, &Reason::of(&error)),
         }
     }
@@ -31,6 +37,15 @@ impl Base {
             .starts_with(&format!("the base {} is full", self.url()))
     }
 
+    /// Whether a failure, in any place, says that the store which also holds this base does not respond.
+    pub fn shares_outage(&self, failure: &Failure) -> bool {
+        let says = |text: &str| failure.message.contains(text);
+        says(RETRIED)
+            && self
+                .cloud()
+                .is_some_and(|cloud| says(&format!(" in {}://", cloud.scheme())))
+    }
+
     fn explained(&self, verb: &str, key: &str, reason: &Reason) -> Failure {
         if reason.kind == Kind::NoObject {
             return self.missing(key);
@@ -38,7 +53,7 @@ impl Base {
         let mut message = format!("cannot {verb} {key} in {}: {}", self.url(), reason.text);
         if self.is_remote() && reason.is_transient() {
             let seconds = self.inner.limits.retries_total_max.as_secs();
-            message += &format!("; it was retried for up to {seconds} s");
+            message += &format!("; {RETRIED} {seconds} s");
         }
         if !reason.advice.is_empty() {
             message += &format!("; {}", reason.advice);

@@ -1,7 +1,9 @@
 //! Opens the store behind a URL.
 
 use super::credentials::Renew;
+use super::folder::Folder;
 use super::limits::Limits;
+use super::reach::Reach;
 use super::remote::{Connection, Target};
 use super::settings::Setting;
 use crate::files::local_files::create_folder;
@@ -9,7 +11,6 @@ use imgcalc_program::arguments;
 use imgcalc_shared::location::{Cloud, Location};
 use imgcalc_shared::task::Failure;
 use object_store::ObjectStore;
-use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -22,7 +23,7 @@ const RUNTIME_THREADS: usize = 2;
 pub(super) struct Opened {
     pub url: String,
     pub store: Box<dyn ObjectStore>,
-    pub unsynced: Option<LocalFileSystem>,
+    pub unsynced: Option<Folder>,
     pub remote: Option<Remote>,
 }
 
@@ -34,13 +35,22 @@ pub(super) struct Remote {
     pub credentials: Arc<dyn Renew>,
 }
 
-pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool) -> Result<Opened, Failure> {
-    let location = arguments::base(text, Path::new("")).map_err(|why| {
+pub(super) fn location(text: &str) -> Result<Location, Failure> {
+    arguments::base(text, Path::new("")).map_err(|why| {
         Failure::storage(format!(
             "the base {:?} cannot be opened: {why}",
             without_secret(text)
         ))
-    })?;
+    })
+}
+
+pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool) -> Result<Opened, Failure> {
+    let location = location(text)?;
+    if let Some(reach) = Reach::enforced() {
+        reach
+            .check_location(&location)
+            .map_err(|why| Failure::storage(why.to_string()))?;
+    }
     let url = location.to_string();
     let cannot = |why| Failure::storage(format!("the base {url} cannot be opened: {why}"));
     match location {
@@ -90,7 +100,7 @@ pub(super) fn open(text: &str, settings: &[Setting], limits: &Limits, make: bool
     }
 }
 
-fn folder(path: &Path, text: &str, make: bool) -> Result<LocalFileSystem, String> {
+fn folder(path: &Path, text: &str, make: bool) -> Result<Folder, String> {
     if let Some(meant) = taken_literally(text, path) {
         return Err(format!(
             "it refers to the folder {}; if you meant {}, use that plain path or {}",
@@ -107,8 +117,7 @@ fn folder(path: &Path, text: &str, make: bool) -> Result<LocalFileSystem, String
         ErrorKind::NotFound => "there is no such folder on this machine; is its disk mounted?".to_string(),
         _ => format!("{} cannot be read: {error}", path.display()),
     })?;
-    let store = LocalFileSystem::new_with_prefix(path).map_err(|error| error.to_string())?;
-    Ok(store.with_automatic_cleanup(true))
+    Folder::open(path, Reach::enforced()).map_err(|error| error.to_string())
 }
 
 /// The folder that the user probably meant by `file://$PWD/base`, if the name of the current folder contains `%20`.

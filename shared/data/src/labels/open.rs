@@ -2,6 +2,7 @@
 
 use super::{coco, samples};
 use crate::Observer;
+use crate::base::reach;
 use crate::sources::budget::Budget;
 use crate::sources::classes::check_class;
 use crate::sources::containers::{self, Rows, Spool, shards};
@@ -50,6 +51,10 @@ fn open(
     observer: &dyn Observer,
 ) -> anyhow::Result<Source> {
     let labels = &options.labels;
+    // The others are names within the source.
+    for file in labels.files.iter().filter(|file| file.is_absolute()) {
+        reach::check(file)?;
+    }
     if options.source.is_dir()
         && let Some(mut source) = idx::open(&options.source, options)?
     {

@@ -1,6 +1,7 @@
 //! Where the bytes of a source's files are: on disk, in an object store, or inside a container in either.
 
 use crate::Base;
+use crate::base::reach;
 use bytes::Bytes;
 use flate2::CrcReader;
 use flate2::read::DeflateDecoder;
@@ -79,7 +80,7 @@ impl Blob {
             file.read_exact_at(&mut part, start).map(|()| part)
         };
         match &self.place {
-            Place::File(path) => of_file(&File::open(path)?),
+            Place::File(path) => of_file(&reach::open(path)?),
             Place::Spool(file) => of_file(file),
             Place::Object(store, key) => store.read(key, range).map(Vec::from),
             Place::Memory(bytes) => Ok(bytes[start as usize..end as usize].to_vec()),

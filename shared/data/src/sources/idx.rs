@@ -17,6 +17,7 @@ use super::note::Findings;
 use super::options::Options;
 use super::scan::changed;
 use super::source::{Candidate, Part, Pixels, Shape, Source};
+use crate::base::reach;
 use crate::files::local_files::entries;
 use anyhow::{Context, bail, ensure};
 use files::Files;
@@ -43,6 +44,7 @@ struct Images {
 
 /// Opens the IDX files of a folder. `None` if it holds no IDX training images.
 pub(crate) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<Source>> {
+    reach::check(source)?;
     let Some(folder) = find_folder(source)? else {
         return Ok(None);
     };
@@ -98,7 +100,9 @@ pub(crate) fn open(source: &Path, options: &Options) -> anyhow::Result<Option<So
 /// The folder with the IDX files: the source itself, or the folder `raw` that torchvision makes in it or one
 /// level below.
 fn find_folder(source: &Path) -> anyhow::Result<Option<PathBuf>> {
-    let holds = |folder: &PathBuf| folder.is_dir() && files::has_training_images(folder).unwrap_or(false);
+    let holds = |folder: &PathBuf| {
+        folder.is_dir() && reach::check(folder).is_ok() && files::has_training_images(folder).unwrap_or(false)
+    };
     if files::has_training_images(source)? {
         return Ok(Some(source.into()));
     }

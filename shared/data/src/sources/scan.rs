@@ -107,6 +107,7 @@ impl Scan {
 
     /// A file on this machine, under the name that it has among `known` if it is one of them.
     pub(crate) fn file(path: &Path, known: &[Entry]) -> Option<Entry> {
+        crate::base::reach::check(path).ok()?;
         let (metadata, whole) = (std::fs::metadata(path).ok()?, path.canonicalize().ok()?);
         let is_it = |entry: &&Entry| matches!(&entry.blob.place, Place::File(own) if own.canonicalize().is_ok_and(|own| own == whole));
         let name = printable(path.file_name()?.as_encoded_bytes());

@@ -1,5 +1,6 @@
 //! Reads one IDX file.
 
+use crate::base::reach;
 use crate::sources::budget::Budget;
 use anyhow::{Context, bail, ensure};
 use flate2::bufread::MultiGzDecoder;
@@ -47,7 +48,7 @@ impl Values {
 /// Reads the array in a file, which must have this many dimensions.
 pub(super) fn read(path: &Path, dimensions: u8, budget: &Budget) -> anyhow::Result<Array> {
     let open = || -> anyhow::Result<Array> {
-        let mut file = BufReader::new(File::open(path)?);
+        let mut file = BufReader::new(reach::open(path)?);
         // Recognised by content, because decompressed files often keep their .gz extension.
         if file.fill_buf()?.starts_with(&[0x1F, 0x8B]) {
             parse(&mut MultiGzDecoder::new(file), dimensions, None, budget)

@@ -1,6 +1,7 @@
 //! Lists a folder or a file on this machine.
 
 use super::{Entry, Scan, is_clutter};
+use crate::base::reach;
 use crate::files::local_files::entries;
 use crate::sources::blob::{Blob, Place};
 use anyhow::{Context, ensure};
@@ -27,6 +28,7 @@ struct Walk<'a> {
 }
 
 pub(super) fn list(root: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+    reach::check(root)?;
     let metadata = std::fs::metadata(root).context("it cannot be read")?;
     if !metadata.is_dir() {
         ensure!(metadata.is_file(), "it is neither a folder nor a regular file");
@@ -63,6 +65,9 @@ impl Walk<'_> {
             let path = found.path();
             if is_clutter(&found.file_name().to_string_lossy()) {
                 continue;
+            }
+            if !found.file_type().is_ok_and(|kind| kind.is_file()) {
+                reach::check(&path)?;
             }
             match std::fs::metadata(&path) {
                 Ok(metadata) if metadata.is_dir() => {

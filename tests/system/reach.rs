@@ -1,0 +1,162 @@
+//! A worker reaches only what its operator allows, and a conversion that it cannot do harms nothing else.
+
+use image::ImageFormat;
+use imgcalc_tests::group::Group;
+use imgcalc_tests::images::class_folders;
+use imgcalc_tests::processes::within;
+use imgcalc_tests::programs::{PATIENCE, Running};
+use imgcalc_tests::sandbox::{Sandbox, files};
+use imgcalc_tests::spec::Spec;
+use rustix::process::Signal;
+use serde_json::json;
+use std::fs;
+use std::os::unix::fs::symlink;
+
+const FILES: &str = "--as jpeg-75";
+const COLUMNS: &str = "--as 1x1-b8-k5-q20";
+
+/// A group that has finished a build. Its worker may reach the folders `base` and `shared`.
+fn limited(sandbox: &Sandbox) -> Group<'_> {
+    class_folders(&sandbox.path("shared/photos"), 60, ImageFormat::Png);
+    let import = "data import shared/photos --base base --name photos --size 32";
+    sandbox.imgcalc(&Vec::from_iter(import.split(' '))).ok();
+    let spec = sandbox.spec(
+        "spec.toml",
+        &Spec::smallest().with("name", "small").with("dataset", "photos"),
+    );
+    let mut group = Group::new(sandbox, 1, &["--lease-seconds", "2"]);
+    group.start();
+    group.start_worker("limited", &["--base", "base", "--allow", "shared"]);
+    group.wait_for_worker("limited");
+    group.ask(&["submit", &spec, "--wait"]).ok();
+    group
+}
+
+fn convert(group: &Group, storage: &str, rest: &str) -> Running {
+    group.asking(&Vec::from_iter(
+        format!("convert {rest} {storage} --like small --json").split(' '),
+    ))
+}
+
+#[test]
+fn a_client_can_neither_read_nor_replace_a_workers_files() {
+    let sandbox = Sandbox::new();
+    let group = limited(&sandbox);
+    let path = |name: &str| sandbox.path(name);
+    let refuses = |storage: &str, rest: &str, place: &str| {
+        let why = convert(&group, storage, rest).finish(PATIENCE).refused();
+        assert!(
+            why.contains(&format!("{place} is outside")) && why.contains("--allow"),
+            "{why}"
+        );
+    };
+    fs::create_dir(path("private")).unwrap();
+    fs::write(path("private/000.jpg"), "secret").unwrap();
+
+    class_folders(&path("shared/linked"), 2, ImageFormat::Png);
+    symlink(path("private/000.jpg"), path("shared/linked/notes.md")).unwrap();
+    refuses(FILES, "shared/linked --out shared/copy", "notes.md");
+    assert!(!path("shared/copy/notes.md").exists());
+
+    // This part has no work, and only claims the folder.
+    convert(&group, FILES, "shared/photos --out shared/claimed --part 1/2")
+        .finish(PATIENCE)
+        .ok();
+    symlink(path("private"), path("shared/claimed/checks")).unwrap();
+    refuses(FILES, "shared/photos --out shared/claimed", "claimed/checks");
+    assert_eq!(files(&path("private")).len(), 1);
+    assert_eq!(fs::read(path("private/000.jpg")).unwrap(), b"secret");
+
+    class_folders(&path("shared-not"), 2, ImageFormat::Png);
+    refuses(FILES, "shared/../shared-not --out shared/other", "shared-not");
+
+    let row = |number: usize| {
+        format!(
+            "{}/{number:03}.png,{}\n",
+            ["checks", "stripes"][number % 2],
+            ["stripes", "checks"][number % 2]
+        )
+    };
+    fs::write(
+        path("private/labels.csv"),
+        format!("file,label\n{}", String::from_iter((0..60).map(row))),
+    )
+    .unwrap();
+    refuses(
+        COLUMNS,
+        "shared/photos --labels private/labels.csv --out shared/labelled",
+        "labels.csv",
+    );
+
+    fs::create_dir(path("shared/idx")).unwrap();
+    let images = [
+        &[0, 0, 8, 3, 0, 0, 0, 20, 0, 0, 0, 8, 0, 0, 0, 8][..],
+        &[9; 20 * 64],
+    ]
+    .concat();
+    let labels = [vec![0, 0, 8, 1, 0, 0, 0, 20], [0, 1].repeat(10)].concat();
+    fs::write(path("private/images"), images).unwrap();
+    fs::write(path("shared/idx/train-labels-idx1-ubyte"), labels).unwrap();
+    symlink(path("private/images"), path("shared/idx/train-images-idx3-ubyte")).unwrap();
+    refuses(
+        COLUMNS,
+        "shared/idx --classes checks,stripes --out shared/digits",
+        "idx3-ubyte",
+    );
+}
+
+#[test]
+fn a_wrong_out_pauses_no_worker_and_can_be_withdrawn_or_mended() {
+    let sandbox = Sandbox::new();
+    let mut group = limited(&sandbox);
+    let wrong = "shared/photos --out elsewhere";
+    let assert_unharmed = |group: &Group| {
+        let tasks = group.ask(&["status", "--tasks"]).ok().stdout;
+        assert!(!tasks.contains("abandoned"), "{tasks}");
+        assert!(within(PATIENCE, || !group
+            .ask(&["ls"])
+            .ok()
+            .stdout
+            .contains("running")));
+    };
+    let why = convert(&group, FILES, wrong).finish(PATIENCE).refused();
+    assert!(
+        why.contains("withdrawn") && why.contains("elsewhere is outside"),
+        "{why}"
+    );
+    assert_eq!(group.workers()[0]["troubles"], json!([]));
+    assert_unharmed(&group);
+
+    let right = convert(&group, COLUMNS, "shared/photos --out base/converted/small")
+        .finish(PATIENCE)
+        .ok();
+    assert!(
+        right.stderr.contains("60 of 60") && !right.stderr.contains("chain"),
+        "{}",
+        right.stderr
+    );
+    assert!(
+        !group
+            .end_worker("limited", Signal::TERM)
+            .stderr
+            .contains("no --base")
+    );
+
+    let waiting = convert(&group, FILES, wrong);
+    assert!(within(PATIENCE, || waiting
+        .stderr()
+        .contains("waiting for a worker")));
+    let withdraw =
+        |out: &str| convert(&group, FILES, &format!("gone --out {out} --withdraw")).finish(PATIENCE);
+    assert!(withdraw("misspelt").refused().contains("elsewhere"));
+    withdraw("elsewhere").ok();
+    assert!(waiting.finish(PATIENCE).refused().contains("a user asked"));
+    assert_unharmed(&group);
+
+    group.start_worker("free", &[]);
+    assert_eq!(
+        convert(&group, FILES, wrong).finish(PATIENCE).json()["new"]["images"],
+        60
+    );
+    assert!(group.worker("free").stderr().contains("no --base"));
+}
