@@ -116,7 +116,10 @@ pub(super) async fn work(
         {
             // The build's other tasks may run on workers that cannot take these.
             view.running.clear();
-            if let Some(worker) = waits_for(&view, &plan, &source.overview().await?) {
+            let overview = source.overview().await?;
+            let are_busy = overview.workers.iter().all(|worker| worker.task.is_some());
+            let free = are_busy.then(|| "a free worker".into());
+            if let Some(worker) = waits_for(&view, &plan, &overview).or(free) {
                 watch.say_once(format!("the conversion is waiting for {worker}"));
             }
         }
