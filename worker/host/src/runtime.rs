@@ -67,6 +67,17 @@ impl Runtime {
         Ok(runtime)
     }
 
+    /// The same library on another device. A process can load it only once.
+    pub fn on(&self, device: Device) -> anyhow::Result<Runtime> {
+        let runtime = Runtime {
+            environment: self.environment.clone(),
+            device,
+            threads: self.threads,
+        };
+        runtime.builder()?;
+        Ok(runtime)
+    }
+
     /// Runs one convolution. cuDNN is loaded only then.
     pub fn check(&self) -> anyhow::Result<()> {
         let run = || {
