@@ -3,6 +3,17 @@
 use anyhow::Context;
 use imgcalc_host::runtime::{Device, Runtime};
 use std::path::PathBuf;
+use std::sync::OnceLock;
+
+/// Like [`load`], which works only once in a process. The arguments of the first call that succeeds count.
+pub(crate) fn kept(wants_gpu: bool, threads: usize) -> anyhow::Result<&'static Runtime> {
+    static KEPT: OnceLock<Runtime> = OnceLock::new();
+    if let Some(runtime) = KEPT.get() {
+        return Ok(runtime);
+    }
+    let runtime = load(wants_gpu, threads)?;
+    Ok(KEPT.get_or_init(|| runtime))
+}
 
 /// On the GPU if that is wanted and the installed runtime can use it, and otherwise on the CPU.
 pub(crate) fn load(wants_gpu: bool, threads: usize) -> anyhow::Result<Runtime> {

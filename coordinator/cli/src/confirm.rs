@@ -121,6 +121,7 @@ pub(super) fn print(
         )
     })?;
     let next = super::convert::next_steps(after, confirmation, source, target);
+    let out = reading::suggested_out(&after.build, target);
     let shown = Shown {
         build: id,
         confirmation,
@@ -129,7 +130,7 @@ pub(super) fn print(
     output.print(&shown, |_| {
         output::sections([
             lead::brief(&answer),
-            reading::for_answer(&after.build, confirmation),
+            reading::for_answer(&after.build, confirmation, &out),
             lead::commands(&next),
         ])
     })?;

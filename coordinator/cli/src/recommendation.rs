@@ -70,10 +70,11 @@ impl AnswerArgs {
             .confirmation
             .as_ref()
             .map(|found| super::convert::next_steps(view, found, "SOURCE", target));
+        let out = imgcalc_client::lead::reading::suggested_out(&view.build, target);
         let changes = answer
             .confirmation
             .as_ref()
-            .map(|found| imgcalc_client::lead::reading::for_answer(&view.build, found));
+            .map(|found| imgcalc_client::lead::reading::for_answer(&view.build, found, &out));
         let next = output::sections([
             changes.unwrap_or_default(),
             lead::commands(&next.unwrap_or_default()),

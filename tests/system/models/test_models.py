@@ -166,7 +166,7 @@ def test_an_embedder_keeps_its_nearest_neighbours():
     with host(answer) as post:
         assert len(post("red/2.jpg")["embedding"]) == 16
 
-    # What `convert --verify` asks of the worker: the build's own pairs, and then the gallery's.
+    # What `convert --verify` asks of the worker: the build's own pairs, and then an image of the gallery beside its neighbour.
     lines = {}
     exec(answer["lead"]["code"], lines)  # noqa: S102
     listed = listing(answer)
@@ -176,11 +176,15 @@ def test_an_embedder_keeps_its_nearest_neighbours():
         Image.fromarray(before.byte().permute(1, 2, 0).numpy()).save(f"{pair}-before.png")
         lines["write"](Path("photos", name), "stored")
         Image.fromarray(lines["codebook"].decode_image(Path("stored").read_bytes())).save(f"{pair}-after.png")
+    vectors = torch.stack([library.run(library.prepare(upright(name))) for name in listed["gallery"]])
+    nearest = 1 + int(torch.cosine_similarity(vectors[1:], vectors[:1]).argmax())
+    shutil.copy(f"{60 + nearest}-before.png", "60-after.png")
     fields = ["digest", "kind", "outputs", "size", "channels", "resize", "bgr", "mean", "std", "threshold"]
     build = json.dumps([ask("inspect vectors.onnx")["dataset"], {field: answer["model"][field] for field in fields}, len(listed["gallery"])])
-    command = [f"{COMMAND[0]}-worker", "compare-pairs", "--base=data/base", f"--build={build}", f"--pairs={len(names)}", "."]
+    command = [f"{COMMAND[0]}-worker", "compare-pairs", "--base=data/base", f"--build={build}", "--pairs=61", "."]
     changed = json.loads(subprocess.check_output(command, timeout=600))
-    assert changed[:60] == [image["changed"] for image in listed["images"]] and any(changed[60:])
+    assert changed[:60] == [image["changed"] for image in listed["images"]]
+    assert changed[60:] == [False], "an image of the gallery is never its own neighbour"
 
 
 def test_detr_gets_each_image_at_its_own_size():

@@ -1,5 +1,6 @@
 //! What must change in the user's own code before it can read converted images. The indented lines are Python.
 
+use crate::target::Target;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_program::printable;
@@ -15,7 +16,7 @@ const WEBP_IN_FOLDERS: &str = r#"timm finds WebP files only after:
 const AVIF_IN_FOLDERS: &str = r#"AVIF needs Pillow 11.3. ImageFolder, timm and load_dataset("imagefolder") find it only after:
   torchvision.datasets.folder.IMG_EXTENSIONS += (".avif",)
   timm.data.add_img_extensions(".avif")
-  datasets.packaged_modules.imagefolder.imagefolder.IMAGE_EXTENSIONS.append(".avif")
+  datasets.packaged_modules.imagefolder.IMAGE_EXTENSIONS.append(".avif")
 decode_image cannot read AVIF, even where a table made the files keep their old extensions. Use:
   image = torchvision.transforms.functional.pil_to_tensor(PIL.Image.open(path))"#;
 
@@ -24,8 +25,9 @@ pub fn changes(build: &Build, storage: Storage, out: &str, name: &str, is_shards
     match storage {
         Storage::Format(_) => {
             let is_enlarged = build.model.is_some() && storage.input().area_share(build.size) < 1.0;
+            // A conversion names the format after the build.
             joined([
-                Some(loader(build, out, name)),
+                Some(loader(build, [out, name, &build.name])),
                 is_enlarged.then(|| ENLARGED.into()),
             ])
         }
@@ -37,28 +39,39 @@ pub fn changes(build: &Build, storage: Storage, out: &str, name: &str, is_shards
     }
 }
 
-/// For the conversion that an answer suggests. A build does not know whether its source has shards.
-pub fn for_answer(build: &Build, found: &Confirmation) -> String {
+/// For the conversion to `out` that an answer suggests. A build does not know whether its source has shards.
+pub fn for_answer(build: &Build, found: &Confirmation, out: &str) -> String {
     if found.winner == Winner::Reference && found.best_guess.is_none() {
         return String::new();
     }
     let storage = found.featured().name;
-    let out = format!("{}-converted", build.name);
+    if storage.format().is_some() && build.net.detector().is_some() {
+        // Its answer stores the columns in the build's own dataset.
+        return loader(build, [&build.base, &build.dataset_name, &storage.to_string()]);
+    }
     let unusual = storage
         .input()
         .codec()
         .filter(|&codec| in_folders(codec).is_some());
-    let changes = changes(build, storage, &out, &build.name, false);
+    let changes = changes(build, storage, out, &build.name, false);
     joined([Some(changes), unusual.and_then(in_shards)])
+}
+
+/// The `--out` to suggest. The base is the only place that all workers of a group are sure to reach.
+pub fn suggested_out(build: &Build, target: &Target) -> String {
+    if target.is_local() {
+        format!("{}-converted", build.name)
+    } else {
+        format!("{}/converted/{}", build.base, build.name)
+    }
 }
 
 fn joined(parts: [Option<String>; 2]) -> String {
     Vec::from_iter(parts.into_iter().flatten()).join("\n")
 }
 
-/// A conversion names the format after the build.
-fn loader(build: &Build, out: &str, name: &str) -> String {
-    let [out, name, format] = [out, name, &build.name].map(literal);
+fn loader(build: &Build, arguments: [&str; 3]) -> String {
+    let [out, name, format] = arguments.map(literal);
     let start = format!("  loader = imgcalc.Loader({out}, {name},\n      format={format}, batch_size=256");
     let Some(setup) = &build.model else {
         return format!("To train on the format, replace your DataLoader:\n{start})");
