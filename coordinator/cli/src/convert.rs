@@ -7,6 +7,7 @@ use crate::data::progress::Display;
 use crate::data::source::SourceArgs;
 use crate::output::{self, Output};
 use anyhow::{Context, ensure};
+use imgcalc_client::lead::reading::suggested_out;
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
@@ -247,7 +248,7 @@ pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, t
             format!(
                 "imgcalc convert {source}{labels} --like {id}{} --out {} {flag}",
                 chosen("as"),
-                group::suggested_out(&view.build, target)
+                suggested_out(&view.build, target)
             )
         }
     };

@@ -9,7 +9,7 @@ use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::{BuildView, TaskAttempts, TaskStatus};
 use imgcalc_data::convert::Conversion;
 use imgcalc_data::{Observer, Progress};
-use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::build::{Amendment, BuildId};
 use imgcalc_planning::plan::{Plan, Planned, Readiness};
 use imgcalc_program::{arguments, note, now_ms, printable};
 use imgcalc_proto::to_wire;
@@ -25,15 +25,6 @@ use tokio::task::block_in_place;
 const POLL: Duration = Duration::from_millis(500);
 /// Counting lists the conversion's notes, which may take a store many requests.
 const COUNT_EVERY: Duration = Duration::from_secs(3);
-
-/// The `--out` to suggest. The base is the only place that all workers of a group are sure to reach.
-pub(super) fn suggested_out(build: &Build, target: &Target) -> String {
-    if target.is_local() {
-        format!("{}-converted", build.name)
-    } else {
-        format!("{}/converted/{}", build.base, build.name)
-    }
-}
 
 /// Has the workers do what is missing of a step, and waits for that. `out` is the URL of the result.
 pub(super) async fn work(
