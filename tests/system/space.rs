@@ -99,11 +99,30 @@ fn a_removed_build_frees_what_only_it_needs_and_the_other_continues() {
 
     // As if the removal had been interrupted: the builds are gone, but their objects are not.
     copy(&sandbox.path("base"), &sandbox.path("copy"));
+    copy(&sandbox.path("data/logs"), &sandbox.path("texts/logs"));
+    copy(&sandbox.path("data/reports"), &sandbox.path("texts/reports"));
     sandbox
         .ask("data", &["rm", "build", "tiny", "second", "--yes"])
         .ok();
     assert!(weights().is_empty());
     copy(&sandbox.path("copy"), &sandbox.path("base"));
+    copy(&sandbox.path("texts"), &sandbox.path("data"));
+    let foreign = [
+        "logs/sales-20240131.log",
+        "logs/a-0123456789a.txt",
+        "reports/sales-20240131.html",
+    ];
+    let foreign = foreign.map(|name| sandbox.path("data").join(name));
+    for file in &foreign {
+        std::fs::write(file, "mine").unwrap();
+    }
+    let texts = || {
+        files(&sandbox.path("data"))
+            .into_iter()
+            .filter(of_second_build)
+            .count()
+    };
+    assert_eq!(texts(), 2, "a log and a report");
     let gc = ["gc", "--base", &base, "--older-than", "0s", "--columns", "--json"];
     let unused = sandbox.ask("data", &gc).json();
     assert!(
@@ -112,6 +131,8 @@ fn a_removed_build_frees_what_only_it_needs_and_the_other_continues() {
     );
     assert!(!weights().is_empty());
     sandbox.ask("data", &[&gc[..], &["--yes"]].concat()).ok();
+    assert_eq!(texts(), 0);
+    assert!(foreign.iter().all(|file| file.exists()));
     assert!(weights().is_empty());
     sandbox
         .imgcalc(&["data", "verify", "fashion", "--base", &base])

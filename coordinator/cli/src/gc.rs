@@ -11,9 +11,14 @@ use imgcalc_data::space::{Case, Needs, delete};
 use imgcalc_program::note;
 use serde_json::json;
 use std::ffi::OsStr;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::task::block_in_place;
+
+/// How much of a log or a report is read to recognise it, in bytes.
+const START_BYTES: u64 = 1 << 16;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -39,7 +44,8 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     for url in bases(&arguments.base, target.needs().await?.as_ref())? {
         let read = block_in_place(|| {
             let base = Base::open_existing(&url)?;
-            space::contents(&base).map(|contents| (base, contents))
+            let contents = space::contents(&base)?;
+            contents.check_is_base().map(|()| (base, contents))
         });
         let (base, contents) = match read {
             Ok(read) => read,
@@ -115,21 +121,40 @@ pub(super) fn bases(named: &[String], needs: Option<&Needs>) -> anyhow::Result<V
 /// sizes. Removing a build deletes its log only on the leader. `needs` comes from the ledger in this directory.
 fn unused_files(data_dir: &DataDir, needs: Option<&Needs>, before_ms: u64) -> Vec<(PathBuf, u64)> {
     let folders = [data_dir.logs(), data_dir.reports()];
-    let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok());
+    let entries = folders
+        .iter()
+        .filter(|folder| !folder.is_symlink())
+        .filter_map(|folder| std::fs::read_dir(folder).ok());
     let is_unused = |path: &Path| {
         let name = path.file_stem().and_then(OsStr::to_str).unwrap_or_default();
         let digits = name.rsplit_once('-').map_or("", |(_, digits)| digits);
         let is_build = digits.len() == 8 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
         let is_removed = |needs: &Needs| is_build && needs.builds.iter().all(|build| build.build != name);
-        pool_of(name).is_some() || needs.is_some_and(is_removed)
+        // The name of a user's `sales-20240131.log` looks like that of a build, so the contents must agree.
+        if path == data_dir.logs().join(format!("{name}.log")) {
+            pool_of(name).is_some() || (needs.is_some_and(is_removed) && start_has(path, "Z coordinator: "))
+        } else {
+            path == data_dir.reports().join(format!("{name}.html"))
+                && needs.is_some_and(is_removed)
+                && start_has(path, ": image formats</title>")
+        }
     };
     let size = |path: PathBuf| {
-        let facts = std::fs::metadata(&path).ok()?;
+        let facts = path.symlink_metadata().ok().filter(std::fs::Metadata::is_file)?;
         let modified = facts.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
         (modified.as_millis() < before_ms.into()).then_some((path, facts.len()))
     };
     let paths = entries.flatten().flatten().map(|entry| entry.path());
-    paths.filter(|path| is_unused(path)).filter_map(size).collect()
+    paths
+        .filter_map(size)
+        .filter(|(path, _)| is_unused(path))
+        .collect()
+}
+
+fn start_has(path: &Path, words: &str) -> bool {
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(START_BYTES).read_to_end(&mut start));
+    read.is_ok() && String::from_utf8_lossy(&start).contains(words)
 }
 
 #[cfg(test)]

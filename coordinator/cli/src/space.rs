@@ -111,6 +111,14 @@ pub(super) fn contents(base: &Base) -> Result<Contents, Failure> {
     for why in contents.damaged.values() {
         note!("warning: {why}; anything it may refer to will be kept");
     }
+    if let Some(first) = contents.linked.first() {
+        note!(
+            "warning: objects behind symbolic links are never deleted; {} has {}, such as {}",
+            base.url(),
+            contents.linked.len(),
+            imgcalc_program::printable(first)
+        );
+    }
     Ok(contents)
 }
 

@@ -14,7 +14,7 @@ use std::io::{self, ErrorKind};
 
 const KIND: &str = "imgcalc-roster";
 const VERSION: u32 = 1;
-const FILE: &str = "roster";
+pub(super) const FILE: &str = "roster";
 /// Maximum length of the file, in bytes; enough for tens of thousands of peers.
 const BYTES_MAX: u64 = 1 << 20;
 /// No peer has this id. Its entry says that the group has run without rosters, so that any voter may have taken part.

@@ -10,5 +10,6 @@ pub mod image_file;
 pub mod local_files;
 pub mod npy;
 mod pillow;
+pub(crate) mod shape;
 
 pub use container::*;

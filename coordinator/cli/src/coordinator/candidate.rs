@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::peer::Peer;
 use imgcalc_coordinator::peer::admission::{Admission, Past, Standing, admit};
+use imgcalc_coordinator::replica::log::FolderDisk;
 use imgcalc_coordinator::replica::{Identity, PeerId, Step, stamp};
 use imgcalc_coordinator::server;
 use imgcalc_program::note;
@@ -123,9 +124,10 @@ impl Candidate<'_> {
         let (id, data_dir) = (self.identity.id, &self.target.data_dir);
         let folder = data_dir.0.display();
         let (what, otherwise) = if self.is_empty {
-            // The directory stays free for a peer with another id.
-            std::fs::remove_dir_all(data_dir.ledger())?;
-            Identity::release(&data_dir.0)?;
+            // The directory stays free for a peer with another id, unless the user has put something in the ledger's folder.
+            if FolderDisk::at(data_dir.ledger()).remove_log().is_ok() && !data_dir.ledger().exists() {
+                Identity::release(&data_dir.0)?;
+            }
             let what = format!("peer {id} has taken part in this group before, but {folder} holds no ledger");
             (
                 what,

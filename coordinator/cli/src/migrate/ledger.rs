@@ -101,7 +101,7 @@ impl NewLedger {
         Identity::alone().claim(&self.dir.0, &self.dir.ledger())?;
         let unfinished = self.dir.0.join("ledger.migrating");
         if unfinished.exists() {
-            std::fs::remove_dir_all(&unfinished)?;
+            FolderDisk::at(&unfinished).remove_log()?;
         }
         let entry = |(index, command)| Entry {
             index,

@@ -329,3 +329,72 @@ fn exported_boxes_and_masks_are_imported_as_they_were() {
     place.ok("data export scenes --base base --out again");
     assert_eq!(import("again"), expected);
 }
+
+#[test]
+fn the_users_files_in_a_base_outlast_every_deletion() {
+    let place = Place::new();
+    place.ok(&format!("data columns d --base base --format {F}"));
+    place.ok(&format!("data columns d --base base --format {G}"));
+    let objects = place.base("base").objects().unwrap();
+    let keys = objects.iter().map(|object| &object.key);
+    let unfinished: Vec<String> = keys.clone().map(|key| format!("{key}#1")).collect();
+    let copied = keys.filter(|key| !key.starts_with("builds/") && !key.contains("/names/"));
+    let others = [
+        "invoice #12",
+        "builds/invoice #12",
+        "scratch/thesis/one.tex",
+        "datasets/imports/2024/list.csv",
+        "datasets/leases/flat.pdf",
+        "datasets/conversions/d/files/scratch/take#2",
+        "datasets/conversions/d/rows.parquet",
+    ];
+    let foreign: Vec<String> = copied
+        .map(|key| format!("{key}.bak"))
+        .chain(others.map(String::from))
+        .collect();
+    let path = |key: &String| place.path("base").join(key);
+    for file in foreign.iter().chain(&unfinished).map(path) {
+        write(&file, b"mine");
+        std::fs::File::open(file)
+            .unwrap()
+            .set_modified(std::time::UNIX_EPOCH)
+            .unwrap();
+    }
+    place.ok(&format!("rm columns d --base base --format {G} --yes"));
+    place.ok("data drop-pixels d --base base --yes");
+    assert_eq!(place.images("d", "base"), 12);
+    place.ok("rm dataset d --base base --yes");
+    for key in objects
+        .iter()
+        .map(|object| &object.key)
+        .chain(&unfinished)
+        .chain(&foreign)
+    {
+        assert_eq!(path(key).exists(), foreign.contains(key), "{key}");
+    }
+
+    write(&place.path("src/scratch/1.png"), b"mine");
+    write(&place.path("src/builds/1.png"), b"mine");
+    place.says("gc --base src --older-than 0s --yes", 1, "is not a base");
+}
+
+#[test]
+fn nothing_is_deleted_through_a_link() {
+    let place = Place::new();
+    place.ok(&format!("data columns d --base base --format {F}"));
+    let before = place.base("base").objects().unwrap();
+    let other = place.base("other");
+    let link =
+        |name| std::os::unix::fs::symlink(place.path("base").join(name), place.path("other").join(name));
+    link("columns").unwrap();
+    place.says("gc --base other --older-than 0s --yes", 0, "nothing to delete");
+    other.sweep(&Vec::from_iter(&before)).unwrap();
+    link("datasets").unwrap();
+    place.says("rm dataset d --base other --yes", 1, "is behind a symbolic link");
+    assert_eq!(place.base("base").objects().unwrap(), before);
+
+    // The base itself may be a link.
+    std::os::unix::fs::symlink("base", place.path("alias")).unwrap();
+    place.ok("rm dataset d --base alias --yes");
+    assert_eq!(place.base("base").objects().unwrap(), []);
+}

@@ -62,6 +62,25 @@ impl FolderDisk {
         }
     }
 
+    /// Deletes the files of the log, and then the folder, unless it holds others.
+    pub fn remove_log(&self) -> io::Result<()> {
+        if self.folder.is_symlink() {
+            return Err(io::Error::other(format!(
+                "{} is a symbolic link, through which nothing is deleted",
+                self.folder.display()
+            )));
+        }
+        for name in self.list()? {
+            if name == LOCK || super::recover::is_own(&name) {
+                self.remove(&name)?;
+            }
+        }
+        match std::fs::remove_dir(&self.folder) {
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+            removed => removed,
+        }
+    }
+
     /// Sets the length of segments; short ones keep tests fast.
     pub fn with_segment_bytes(self, segment_bytes: u64) -> FolderDisk {
         FolderDisk {
@@ -71,6 +90,7 @@ impl FolderDisk {
     }
 }
 
+const LOCK: &str = "lock";
 /// Number of bytes written at a time when allocating a file.
 const ZEROS_BYTES: usize = 1 << 18;
 
@@ -98,7 +118,7 @@ impl Disk for FolderDisk {
             .write(exclusive)
             .create(exclusive)
             .truncate(false)
-            .open(self.path("lock"));
+            .open(self.path(LOCK));
         let file = match opened {
             // A reader creates no lock file. If there is none, no process holds the lock.
             Err(error) if error.kind() == io::ErrorKind::NotFound && !exclusive => return Ok(Some(None)),
@@ -178,5 +198,26 @@ impl DiskFile for File {
         // Syncing the data is enough, because it also persists a change in length. The length never changes after the
         // first sync of a new file.
         self.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::log::{Log, UNFINISHED};
+
+    #[test]
+    fn other_files_outlast_a_log() {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = FolderDisk::at(folder.path().join("ledger")).with_segment_bytes(1 << 16);
+        drop(Log::open(disk.clone()).unwrap());
+        let other = format!("thesis{UNFINISHED}");
+        disk.create(&other, 1).unwrap();
+        drop(Log::open(disk.clone()).unwrap());
+        disk.remove_log().unwrap();
+        assert_eq!(disk.list().unwrap(), [other.as_str()]);
+        disk.remove(&other).unwrap();
+        disk.remove_log().unwrap();
+        assert!(!disk.path("").exists());
     }
 }

@@ -6,6 +6,7 @@ use super::record::Record;
 use super::segment::{BATCHES_AT, SEGMENT_BYTES_MAX, Segment};
 use super::snapshot;
 use super::{Entry, LogError, Recovered, UNFINISHED};
+use crate::replica::roster;
 use std::collections::BTreeSet;
 
 /// This file shows that a log was created here, so that a log without any segments is not mistaken for a new one.
@@ -114,20 +115,29 @@ struct Names {
 
 impl Names {
     fn add(&mut self, name: String) {
-        let number = |prefix: &str, of: fn(u64) -> String| {
-            let number = name.strip_prefix(prefix)?.parse().ok()?;
-            (of(number) == name).then_some(number)
-        };
-        if let Some(sequence) = number("segment-", segment_name) {
+        if let Some(sequence) = number(&name, "segment-", segment_name) {
             self.segments.insert(sequence);
-        } else if let Some(number) = number("snapshot-", snapshot::file_name) {
+        } else if let Some(number) = number(&name, "snapshot-", snapshot::file_name) {
             self.snapshots.insert(number);
         } else if name == MADE {
             self.made = true;
-        } else if name.ends_with(UNFINISHED) {
+        } else if name.ends_with(UNFINISHED) && is_own(&name) {
             self.unfinished.push(name);
         }
     }
+}
+
+fn number(name: &str, prefix: &str, of: fn(u64) -> String) -> Option<u64> {
+    let number = name.strip_prefix(prefix)?.parse().ok()?;
+    (of(number) == name).then_some(number)
+}
+
+/// Whether a coordinator writes a file with this name in the folder of its log.
+pub(super) fn is_own(name: &str) -> bool {
+    let name = name.strip_suffix(UNFINISHED).unwrap_or(name);
+    [MADE, roster::FILE].contains(&name)
+        || number(name, "segment-", segment_name).is_some()
+        || number(name, "snapshot-", snapshot::file_name).is_some()
 }
 
 fn read_segment<D: Disk>(disk: &D, sequence: u64) -> Result<Segment, LogError> {

@@ -2,6 +2,7 @@
 //!
 //! Different ledgers issue different tokens, so a token also identifies which ledger an object belongs to.
 
+use crate::files::shape::{is_digest, is_number};
 use imgcalc_shared::task::TaskId;
 
 /// The folder with everything that the attempts at a task wrote.
@@ -14,11 +15,16 @@ pub fn key(task: TaskId, token: u64, name: &str) -> String {
     format!("{}/attempt-{token}/{name}", folder(task))
 }
 
-/// The task, the token and the name in a key; `None` if the key is not of this form.
+/// The task, the token and the name in a key; `None` if no attempt writes such a key.
 pub fn parse(key: &str) -> Option<(TaskId, u64, &str)> {
     let (task, rest) = key.strip_prefix("tasks/")?.split_once("/attempt-")?;
     let (token, name) = rest.split_once('/')?;
-    Some((TaskId(task.parse().ok()?), token.parse().ok()?, name))
+    let is_written = match name.strip_suffix(".safetensors")?.split_once('-')? {
+        ("weights" | "state", digest) => is_digest(digest),
+        (_, position) => is_checkpoint(name) && position.splitn(2, '-').all(|number| is_number(number, 1)),
+    };
+    let parsed = (TaskId(task.parse().ok()?), token.parse().ok()?, name);
+    (is_written && is_digest(task) && is_number(token, 1)).then_some(parsed)
 }
 
 /// Whether two tokens come from the same ledger. Each ledger starts at a random number, and issues fewer than 2³² tokens.

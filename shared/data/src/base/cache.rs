@@ -10,6 +10,7 @@ mod copy;
 mod room;
 
 use crate::base::object_version::ObjectVersion;
+use crate::files::shape::{is_digest, is_hex, is_number};
 use copy::Fault;
 use imgcalc_shared::digest::Digest;
 use room::Room;
@@ -25,6 +26,8 @@ pub(crate) use copy::Copy;
 /// Extensions of finished files and of those that are still being written.
 const FINISHED: &str = "cached";
 const UNFINISHED: &str = "part";
+/// Starts the name of the file that tests whether the folder can be written.
+const PROBE: &str = "probe";
 
 /// Why a folder cannot be used as a cache.
 #[derive(Debug, thiserror::Error)]
@@ -79,7 +82,7 @@ impl Cache {
             given_up: AtomicBool::new(false),
             damage_reported: AtomicBool::new(false),
         };
-        let probe = cache.unfinished("probe");
+        let probe = cache.unfinished(PROBE);
         let tried = fs::create_dir_all(folder)
             .and_then(|()| fs::write(&probe, b"imgcalc"))
             .and_then(|()| fs::remove_file(&probe));
@@ -167,6 +170,18 @@ impl Cache {
     fn unfinished(&self, name: &str) -> PathBuf {
         let (mark, count) = (self.mark, self.count.fetch_add(1, Relaxed));
         self.folder.join(format!("{name}-{mark:x}-{count}.{UNFINISHED}"))
+    }
+}
+
+/// Whether a cache writes files with such a name. The user may keep others in its folder.
+fn is_own(file: &str) -> bool {
+    match file.split_once('.') {
+        Some((name, FINISHED)) => is_digest(name),
+        Some((stem, UNFINISHED)) => matches!(
+            Vec::from_iter(stem.split('-'))[..],
+            [name, mark, count] if (name == PROBE || is_digest(name)) && is_hex(mark, 1..=16) && is_number(count, 1)
+        ),
+        _ => false,
     }
 }
 

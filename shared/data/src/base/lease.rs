@@ -10,6 +10,7 @@
 //! measured against the lister's own lease, so only the store's clock counts.
 
 use super::{Base, Object};
+use crate::files::shape::is_hex;
 use imgcalc_program::now_ms;
 use imgcalc_shared::task::Failure;
 use std::hash::{BuildHasher, RandomState};
@@ -31,6 +32,19 @@ const QUIET_POLLS: u64 = 10;
 /// The starts of the names. The lease with the later name gives way, so writers go first.
 const COMMIT: &str = "commit";
 const DELETE: &str = "delete";
+
+pub(crate) fn is_key(key: &str) -> bool {
+    let random = |purpose| {
+        key.strip_prefix(LEASES)?
+            .strip_prefix('/')?
+            .strip_prefix(purpose)?
+            .strip_prefix('-')
+    };
+    [COMMIT, DELETE]
+        .into_iter()
+        .filter_map(random)
+        .any(|random| is_hex(random, 16..=16))
+}
 
 pub(crate) struct Lease {
     base: Base,
@@ -119,6 +133,7 @@ impl Lease {
     /// Also deletes the leases that have expired.
     fn first_conflict(&self) -> Result<Option<Object>, Failure> {
         let mut others = self.base.objects_in(Some(LEASES))?;
+        others.retain(|other| is_key(&other.key));
         let Some(own) = others.iter().position(|lease| lease.key == self.key) else {
             return Err(Failure::storage(format!(
                 "{} does not list {}, which has just been written; a base needs a store with consistent listings",

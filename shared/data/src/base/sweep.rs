@@ -54,14 +54,20 @@ impl Base {
         Ok(found.into_iter().map(object).collect())
     }
 
-    /// Deletes objects in order, several at a time, except those that have been rewritten since they were listed.
+    /// Deletes objects in order, several at a time, except those that have been rewritten since they were listed, and those
+    /// behind a link.
     pub fn sweep(&self, objects: &[&Object]) -> Result<(), Failure> {
-        let (files, objects): (Vec<&Object>, Vec<&Object>) =
-            objects.iter().partition(|object| is_unfinished(&object.key));
-        for file in files {
-            let root = self.folder().unwrap_or_default();
+        let root = self.folder();
+        let (files, objects): (Vec<&Object>, Vec<&Object>) = objects
+            .iter()
+            .filter(|object| !self.is_linked(&object.key))
+            .partition(|object| root.is_some() && is_unfinished(&object.key));
+        for file in files
+            .iter()
+            .filter_map(|file| Some(root.as_ref()?.join(&file.key)))
+        {
             // Another process may have finished or deleted it.
-            let _ = std::fs::remove_file(root.join(&file.key));
+            let _ = std::fs::remove_file(file);
         }
         for step in objects.chunks(STEP) {
             let paths = step.iter().map(|object| path(&object.key));
@@ -85,6 +91,16 @@ impl Base {
             .as_ref()?
             .path_to_filesystem(&Path::from("any"));
         Some(any.ok()?.parent()?.to_path_buf())
+    }
+
+    /// Whether an object, or a folder between the base and it, is a symbolic link. It may then belong to another base.
+    pub(crate) fn is_linked(&self, key: &str) -> bool {
+        self.folder().is_some_and(|mut path| {
+            key.split('/').any(|name| {
+                path.push(name);
+                path.is_symlink()
+            })
+        })
     }
 
     async fn delete_unchanged(&self, path: &Path, object: &Object) -> object_store::Result<()> {

@@ -3,6 +3,7 @@
 
 use crate::Base;
 use crate::base::unreadable;
+use crate::files::shape::{is_build_id, is_digest};
 use imgcalc_shared::dataset::{Manifest, is_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::envelope;
@@ -49,12 +50,13 @@ fn key(dataset: &Manifest, build: &str) -> String {
 
 /// The dataset in the key of such a note, or of the one that an import leaves.
 pub(crate) fn dataset_of(key: &str) -> Option<Digest> {
-    let rest = key.strip_prefix("datasets/")?;
-    rest.split_once("/formats/")
-        .or(rest.split_once("/sources/"))?
-        .0
-        .parse()
-        .ok()
+    let (dataset, rest) = key.strip_prefix("datasets/")?.split_once('/')?;
+    let is_note = match rest.split_once('/')? {
+        ("formats", build) => is_name(build) || is_build_id(build),
+        ("sources", source) => is_digest(source),
+        _ => false,
+    };
+    dataset.parse().ok().filter(|_| is_note && is_digest(dataset))
 }
 
 /// Notes that the dataset is stored in this format for this build.

@@ -185,8 +185,10 @@ fn key(name: &str, digest: &Digest, version: u32) -> String {
 }
 
 /// The name, the first part and the version in the key of a record.
-pub(crate) fn parse_key(key: &str) -> Option<(&str, Digest, u32)> {
-    let (digest, rest) = key.strip_prefix("datasets/")?.split_once("/records/")?;
+pub(crate) fn parse_key(text: &str) -> Option<(&str, Digest, u32)> {
+    let (digest, rest) = text.strip_prefix("datasets/")?.split_once("/records/")?;
     let (name, version) = rest.split_once('/')?;
-    Some((name, digest.parse().ok()?, version.parse().ok()?))
+    let digest = digest.parse().ok()?;
+    let version = version.parse().ok()?;
+    (key(name, &digest, version) == text).then_some((name, digest, version))
 }

@@ -9,6 +9,7 @@
 use crate::Base;
 use crate::base::unreadable;
 use crate::dataset::CONTENT;
+use crate::files::shape::is_row_group;
 use crate::sources::loaded::Remarks;
 use crate::sources::options::Options;
 use crate::sources::source::{Part, Shape};
@@ -119,7 +120,10 @@ impl Records {
 
     pub(super) fn clear(&self, base: &Base) -> Result<(), Failure> {
         for (key, _) in base.list(&self.folder)? {
-            base.delete(&key)?;
+            let name = key.strip_prefix(&format!("{}/", self.folder));
+            if name.is_some_and(is_row_group) {
+                base.delete(&key)?;
+            }
         }
         Ok(())
     }

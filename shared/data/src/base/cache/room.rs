@@ -1,6 +1,6 @@
 //! Keeps a folder below its size limit by evicting the least recently used files.
 
-use super::{FINISHED, UNFINISHED};
+use super::{FINISHED, UNFINISHED, is_own};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -103,6 +103,9 @@ impl Room {
             let (Some(extension), Ok(meta)) = (path.extension(), entry.metadata()) else {
                 continue;
             };
+            if !meta.is_file() || !entry.file_name().to_str().is_some_and(is_own) {
+                continue;
+            }
             let used = meta.modified().unwrap_or(SystemTime::UNIX_EPOCH);
             if extension == UNFINISHED && used.elapsed().is_ok_and(|age| age > UNFINISHED_MAX) {
                 let _ = fs::remove_file(&path);

@@ -215,10 +215,26 @@ fn a_folder_that_can_no_longer_be_written_is_given_up_without_an_error() {
 }
 
 #[test]
+fn other_files_in_the_folder_are_never_evicted() {
+    let folder = tempfile::tempdir().unwrap();
+    let others = ["film.part", "film-1-2.part", "thesis.cached"].map(|name| folder.path().join(name));
+    for other in &others {
+        fs::write(other, content(5000)).unwrap();
+        File::open(other)
+            .unwrap()
+            .set_modified(SystemTime::UNIX_EPOCH)
+            .unwrap();
+    }
+    let cache = Cache::open(folder.path(), 2000).unwrap();
+    cache.put(&name(1), &content(500), b"");
+    assert!(cache.find(&name(1)).is_some() && others.iter().all(|other| other.exists()));
+}
+
+#[test]
 fn abandoned_unfinished_files_are_removed() {
     let folder = tempfile::tempdir().unwrap();
     let cache = Cache::open(folder.path(), 1 << 30).unwrap();
-    let (old, new) = (cache.unfinished("old"), cache.unfinished("new"));
+    let [old, new] = [2, 3].map(|number| cache.unfinished(&name(number).0.to_string()));
     fs::write(&old, b"half").unwrap();
     fs::write(&new, b"half").unwrap();
     let long_ago = SystemTime::now() - Duration::from_secs(100_000);

@@ -32,6 +32,8 @@ pub struct Contents {
     pub(super) notes: BTreeMap<String, Note>,
     /// Names, records, manifests and notes that are damaged or from a newer release, each with a sentence that says so.
     pub damaged: BTreeMap<String, String>,
+    /// Keys of our objects that are reached through a symbolic link, and therefore stay.
+    pub linked: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -53,11 +55,16 @@ impl Contents {
             replaceable: BTreeMap::new(),
             notes: BTreeMap::new(),
             damaged: BTreeMap::new(),
+            linked: BTreeSet::new(),
         };
         for object in &contents.objects {
             let key = &object.key;
             let damaged = &mut contents.damaged;
-            let name = match Key::of(key) {
+            let kind = Key::of(key);
+            if kind != Key::Unknown && base.is_linked(key) {
+                contents.linked.insert(key.clone());
+            }
+            let name = match kind {
                 Key::DatasetName => read(base, key, damaged, open_name)?,
                 Key::ScriptName => read(base, key, damaged, open_script)?.map(|facts| facts.digest),
                 Key::ModelName => {
@@ -98,6 +105,27 @@ impl Contents {
         }
         contents.replaceable = contents.replaceable();
         Ok(contents)
+    }
+
+    /// Fails if there are files, but none that this program has written.
+    pub fn check_is_base(&self) -> Result<(), Failure> {
+        let is_own = |object: &Object| match Key::of(&object.key) {
+            Key::Note => notes::is_key(&object.key),
+            kind => kind != Key::Unknown,
+        };
+        if self.objects.is_empty() || self.objects.iter().any(is_own) {
+            return Ok(());
+        }
+        Err(Failure::bad_data(format!(
+            "{} is not a base: it holds files, but no dataset, net or training; `imgcalc df` lists the bases of your builds",
+            self.url
+        )))
+    }
+
+    pub(super) fn unlinked(&self) -> impl Iterator<Item = &Object> {
+        self.objects
+            .iter()
+            .filter(|object| !self.linked.contains(&object.key))
     }
 
     /// Pixels count only if a record promises them and they are really there.

@@ -38,6 +38,24 @@ pub fn remove(base: &Base, before: &Case, after: &Case) -> Result<(), Failure> {
     let lease = Lease::for_deletion(base)?;
     let contents = Contents::read(base)?;
     let is_removed = |name: &str| after.without.contains(&name_key(name));
+    // Records, from the oldest version on, then names, then manifests: after an interruption, nothing refers to a missing object.
+    let records = contents.objects.iter().map(|object| &object.key).filter(|key| {
+        record::parse_key(key).is_some_and(|(name, digest, _)| {
+            if contents.names.get(&name_key(name)) == Some(&digest) {
+                is_removed(name)
+            } else {
+                is_removed(&former_name(name, &digest))
+            }
+        })
+    });
+    let of_parts = contents.names_of_removed_parts(&after.without);
+    let names: Vec<&String> = records.chain(&of_parts).chain(&after.without).collect();
+    if let Some(key) = names.iter().find(|key| contents.linked.contains(key.as_str())) {
+        return Err(Failure::bad_data(format!(
+            "{key} in {} is behind a symbolic link, through which nothing is deleted; name the base that really holds it",
+            base.url()
+        )));
+    }
     for dataset in contents
         .catalogue
         .datasets
@@ -55,20 +73,7 @@ pub fn remove(base: &Base, before: &Case, after: &Case) -> Result<(), Failure> {
             return Err(Failure::application(why));
         }
     }
-    // Records, from the oldest version on, then names, then manifests: after an interruption, nothing refers to a missing object.
-    let records = contents.objects.iter().map(|object| &object.key).filter(|key| {
-        record::parse_key(key).is_some_and(|(name, digest, _)| {
-            if contents.names.get(&name_key(name)) == Some(&digest) {
-                is_removed(name)
-            } else {
-                is_removed(&former_name(name, &digest))
-            }
-        })
-    });
-    for key in records
-        .chain(&contents.names_of_removed_parts(&after.without))
-        .chain(&after.without)
-    {
+    for key in names {
         lease.check()?;
         base.delete(key)?;
     }

@@ -3,6 +3,7 @@
 use super::BuildNeeds;
 use crate::Base;
 use crate::base::unreadable::check_replaceable;
+use crate::files::shape::{is_build_id, is_hex};
 use imgcalc_shared::envelope::{self, BadEnvelope};
 use imgcalc_shared::task::Failure;
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,11 @@ pub fn noted(base: &Base, build: &str, ledger: u64) -> Option<Note> {
     open(&base.get(&key(build, ledger)).ok()?).ok()
 }
 
-fn key(build: &str, ledger: u64) -> String {
+pub(super) fn is_key(key: &str) -> bool {
+    matches!(Vec::from_iter(key.split('/'))[..], [FOLDER, build, ledger] if is_build_id(build) && is_hex(ledger, 1..=16))
+}
+
+pub(super) fn key(build: &str, ledger: u64) -> String {
     format!("{FOLDER}/{build}/{ledger:x}")
 }
 

@@ -170,7 +170,7 @@ impl Shrink {
             }
         }
         let mut freed = Sorted::new();
-        for object in contents.objects.iter().filter(|_| contents.damaged.is_empty()) {
+        for object in contents.unlinked().filter(|_| contents.damaged.is_empty()) {
             let name = || self.after.name.clone();
             let what = match Key::of(&object.key) {
                 Key::Content if pixels.contains(&object.key) => What::Dataset { name: name() },

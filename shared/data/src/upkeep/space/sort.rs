@@ -2,7 +2,7 @@
 
 use super::contents::Contents;
 use super::key::Key;
-use super::{Needs, Unused, What};
+use super::{Needs, Unused, What, notes};
 use crate::base::{Object, attempts};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Format;
@@ -72,7 +72,7 @@ impl Contents {
                     What::IdleColumns { .. } => with_columns && !self.is_kept(object),
                     _ => false,
                 };
-                is_garbage && object.modified_ms < case.recent_ms
+                is_garbage && object.modified_ms < case.recent_ms && !self.linked.contains(&object.key)
             });
             !objects.is_empty()
         });
@@ -88,7 +88,7 @@ impl Contents {
         };
         let (before, after) = (Sorter::new(self, before), Sorter::new(self, after));
         let mut freed = Sorted::new();
-        for object in &self.objects {
+        for object in self.unlinked() {
             let what = before.what(object);
             if idleness(&after.what(object), object) > idleness(&what, object) {
                 freed.entry(what).or_default().push(object);
@@ -165,7 +165,10 @@ impl<'a> Sorter<'a> {
             | Key::ModelName
             | Key::WeightsName => What::Names,
             Key::Note => match self.contents.notes.get(&object.key) {
-                Some(note) if !self.may_exist(note.ledger, &note.place, &note.needs.build) => {
+                Some(note)
+                    if object.key == notes::key(&note.needs.build, note.ledger)
+                        && !self.may_exist(note.ledger, &note.place, &note.needs.build) =>
+                {
                     unused(Unused::Remains)
                 }
                 _ => What::Names,

@@ -115,6 +115,8 @@ fn a_replaced_dataset_is_unused_only_once_it_is_named_and_no_build_uses_it() {
         Contents::read(&base).unwrap().users(&first, None),
         ["other of host:/data"]
     );
+    base.put("builds/other/7.bak", base.get("builds/other/7").unwrap())
+        .unwrap();
     let gone = Case {
         gone: BTreeSet::from(["host:/data".into()]),
         ..old(None)
@@ -157,24 +159,27 @@ fn removing_a_name_frees_what_only_its_dataset_uses() {
 fn only_own_attempts_without_a_use_are_unused() {
     let base = Base::open("memory://").unwrap();
     let task = |name: &[u8]| TaskId(Digest::of(name));
+    let digest = Digest::of(b"x");
+    let weights = format!("weights-{digest}.safetensors");
     let key = |name: &[u8], token, object| attempts::key(task(name), token, object);
     let [done, open, removed] = [b"done", b"open", b"gone"].map(|name| name.as_slice());
     let kept = [
-        key(done, 101, "weights-x.safetensors"),
+        key(done, 101, weights.as_str()),
         key(open, 102, "checkpoint-1.safetensors"),
-        key(open, 103, "weights-x.safetensors"),
+        key(open, 103, weights.as_str()),
         // These belong to other ledgers.
-        key(done, 99, "weights-x.safetensors"),
-        key(removed, 111, "weights-x.safetensors"),
+        key(done, 99, weights.as_str()),
+        key(removed, 111, weights.as_str()),
         "notes of a person.txt".into(),
+        key(removed, 105, "weights-best.safetensors"),
     ];
     let freed = [
         key(done, 101, "checkpoint-9.safetensors"),
-        key(done, 100, "weights-x.safetensors"),
-        key(removed, 105, "weights-x.safetensors"),
-        format!("{SCRATCH}/1"),
-        "datasets/imports/x/rg-00000".into(),
-        format!("{}/x", crate::dataset::CONTENT),
+        key(done, 100, weights.as_str()),
+        key(removed, 105, weights.as_str()),
+        format!("{SCRATCH}/18f5a3c29d4e7b10-2f-0-1"),
+        format!("datasets/imports/{digest}/rg-00000"),
+        format!("{}/{digest}", crate::dataset::CONTENT),
         format!("nets/{}.pt", Digest::of(b"")),
     ];
     for key in kept.iter().chain(&freed) {
