@@ -8,6 +8,7 @@ mod others;
 mod per_image;
 mod segmentation;
 mod voc;
+mod yaml;
 mod yolo;
 
 pub(super) use others::{other_form, suspects};

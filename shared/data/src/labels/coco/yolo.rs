@@ -91,7 +91,7 @@ pub(super) fn labelling(
 ) -> anyhow::Result<Labelling> {
     let mut settings = Settings::default();
     if let Some((file, text)) = settings_file(scan) {
-        settings = serde_yaml_ng::from_str(&text).with_context(|| format!("repair {}", file.name))?;
+        settings = super::yaml::parse(&text).with_context(|| format!("repair {}", file.name))?;
         findings.notes.add("classes and splits are read from", &file.name);
     }
     let names = match settings.names.take() {
