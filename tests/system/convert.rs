@@ -109,11 +109,14 @@ fn ordinary_files_keep_their_names_and_are_those_that_a_build_measures() {
         assert!(why.contains(said), "{why}");
     }
     assert_eq!(contents(&sandbox, "photos"), source);
+    let verify = || run(&sandbox, &format!("{line} --verify"));
+    assert!(verify().refused().contains("1 of its 61 files"));
     std::fs::write(sandbox.path("photos/checks/bad.png"), jpeg(0)).unwrap();
     assert_eq!(
         [(); 2].map(|()| run(&sandbox, line).json()["new"]["images"].clone()),
         [1, 0]
     );
+    assert_eq!(verify().json()["account"]["converted"], 61);
 
     run(&sandbox, "convert shards --like small --as webp-75 --out tars").ok();
     let mut tar = tar::Archive::new(std::fs::File::open(sandbox.path("tars/train-0000.tar")).unwrap());

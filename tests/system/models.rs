@@ -144,7 +144,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             ordinary_file(&source, &alike, encoding).unwrap()
         );
         let from = Size { height, width };
-        let (own, placed) = placement(&model, encoding, from);
+        let (own, placed) = placement(&model, from);
         if model.whole_files {
             assert_eq!([placed.source.size, placed.target.size], [from, own]);
             assert!(

@@ -1,26 +1,23 @@
 //! `imgcalc convert`: stores a whole source in the way that a build recommends.
 
+mod account;
 mod answers;
 mod group;
 
 use crate::data::progress::Display;
 use crate::data::source::SourceArgs;
-use crate::output::{self, Output};
+use crate::output::Output;
 use anyhow::{Context, ensure};
-use imgcalc_client::lead::reading::suggested_out;
+use imgcalc_client::lead::reading;
 use imgcalc_client::target::Target;
-use imgcalc_client::units;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
-use imgcalc_data::convert::{Conversion, Recipe, Request, Tally, check_apart};
+use imgcalc_data::convert::{Conversion, Recipe, Request, Summary, check_apart};
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
-use imgcalc_program::{note, printable, printable_path};
+use imgcalc_program::{note, now_ms, printable, printable_path};
 use imgcalc_shared::task::{Portion, Storage};
 use serde_json::json;
 use tokio::task::block_in_place;
-
-/// Maximum number of skipped images that the text names. The JSON names all.
-const SHOWN_MAX: usize = 20;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -42,6 +39,13 @@ pub(super) struct Args {
     /// workers do the work; otherwise all is done here].
     #[arg(long, value_name = "I/N")]
     part: Option<Portion>,
+    /// Change nothing, but check every result against the source, and say what deleting the source would lose. The status is 0 only
+    /// if nothing is missing.
+    #[arg(long, conflicts_with_all = ["part", "withdraw"])]
+    verify: bool,
+    /// Copy label files as they are if their positions cannot be made to fit the converted images, instead of stopping.
+    #[arg(long)]
+    copy_labels: bool,
     /// Stop the group's work on the conversion to --out. The build continues, and what is done is kept.
     #[arg(long, conflicts_with = "part")]
     withdraw: bool,
@@ -55,60 +59,120 @@ pub(super) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         return group::withdraw(&view, &arguments.out, &arguments.output, target).await;
     }
     let request = block_in_place(|| arguments.request(&view))?;
+    if arguments.verify {
+        return block_in_place(|| arguments.verify(request, &view));
+    }
     let storage = request.recipe.storage;
     let name = request.name.clone();
     let out = block_in_place(|| Base::open(&arguments.out))?;
-    let conversion = block_in_place(|| Conversion::open(out.clone(), request, &Display::new()))?;
-    conversion
-        .warnings()
-        .iter()
-        .for_each(|warning| note!("warning: {}", printable(warning)));
-    for &step in conversion.steps() {
-        if !target.is_local() && arguments.part.is_none() {
-            group::work(&conversion, step, out.url(), &view.id, target).await?;
-            continue;
+    let mut conversion = block_in_place(|| Conversion::open(out.clone(), request, &Display::new()))?;
+    warn(&conversion.warnings());
+    loop {
+        if !arguments.work(&conversion, &out, &view, target).await? {
+            return Ok(());
         }
-        block_in_place(|| conversion.work(step, arguments.part.unwrap_or(Portion::WHOLE), &Display::new()))?;
-        if let [all, left] = block_in_place(|| conversion.left(step))?
-            && left > 0
-        {
-            ensure!(
-                arguments.part.is_some(),
-                "{left} of {all} units are not done; the same command continues"
-            );
-            let next = if conversion.steps().last() == Some(&step) {
-                "the last to end completes the result"
-            } else {
-                "once all have ended, run them all again to mix the images"
-            };
-            return arguments
-                .output
-                .print(&json!({"complete": false, "step": step, "left": left}), |_| {
-                    format!("This part is done. The others have {left} of {all} units left; {next}.")
-                });
+        block_in_place(|| conversion.finish())?;
+        if arguments.part.is_some() || !block_in_place(|| conversion.go_on())? {
+            break;
         }
     }
-    let new = block_in_place(|| conversion.finish())?;
-    let value = json!({"complete": true, "storage": storage, "out": out.url(), "name": storage.format().map(|_| &name), "new": new, "earlier": conversion.earlier, "changed": conversion.changed});
+    let summary = block_in_place(|| conversion.close(&Display::new()))?;
+    warn(&summary.warnings);
+    let Summary {
+        new,
+        earlier,
+        account,
+        ..
+    } = &summary;
+    let value = json!({
+        "complete": true, "storage": storage, "out": out.url(), "name": storage.format().map(|_| &name),
+        "new": new, "earlier": earlier, "changed": account.changed, "account": account,
+    });
+    let lines = reading::changes(&view.build, storage, out.url(), &name, conversion.has_shards());
     arguments
         .output
-        .print(&value, |_| summary(storage, &out, &new, &conversion))?;
-    ensure!(
-        new.images + conversion.earlier.images > 0,
-        "there is no usable image"
-    );
+        .print(&value, |_| account::of_run(storage, out.url(), &summary, &lines))?;
+    ensure!(new.images + earlier.images > 0, "there is no usable image");
     if storage.format().is_some() {
         block_in_place(|| conversion.name_format(&view.build.name))?;
-        note!(
-            "train on them with imgcalc.Loader({:?}, {name:?}, format={:?}, batch_size=256)",
-            out.url(),
-            view.build.name
-        );
     }
     Ok(())
 }
 
+fn warn(warnings: &[String]) {
+    warnings
+        .iter()
+        .for_each(|warning| note!("warning: {}", printable(warning)));
+}
+
 impl Args {
+    /// Does the steps of a round. Returns false if other parts are still to do theirs.
+    async fn work(
+        &self,
+        conversion: &Conversion,
+        out: &Base,
+        view: &BuildView,
+        target: &Target,
+    ) -> anyhow::Result<bool> {
+        for &step in conversion.steps() {
+            if !target.is_local() && self.part.is_none() {
+                group::work(conversion, step, out.url(), &view.id, target).await?;
+                continue;
+            }
+            block_in_place(|| conversion.work(step, self.part.unwrap_or(Portion::WHOLE), &Display::new()))?;
+            if let [all, left] = block_in_place(|| conversion.left(step))?
+                && left > 0
+            {
+                ensure!(
+                    self.part.is_some(),
+                    "{left} of {all} units are not done; the same command continues"
+                );
+                let next = if conversion.steps().last() == Some(&step) {
+                    "the last to end completes the result"
+                } else {
+                    "once all have ended, run them all again to mix the images"
+                };
+                self.output
+                    .print(&json!({"complete": false, "step": step, "left": left}), |_| {
+                        format!("This part is done. The others have {left} of {all} units left; {next}.")
+                    })?;
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn verify(&self, request: Request, view: &BuildView) -> anyhow::Result<()> {
+        let storage = request.recipe.storage;
+        let out = Base::open_existing(&self.out)?;
+        let (account, sample) =
+            imgcalc_data::convert::verify(out.clone(), request, now_ms(), &Display::new())?;
+        let answers = (!sample.is_empty())
+            .then(|| answers::compare(view, &sample))
+            .transpose()?;
+        let is_answered = !answers.as_ref().is_some_and(|answers| answers.contradicts);
+        let value = json!({
+            "verified": account.is_whole() && is_answered, "storage": storage, "out": out.url(), "account": account, "answers": answers,
+        });
+        let sentence = answers.map(|answers| answers.sentence());
+        // A closed pipe must not hide the verdict.
+        let printed = self.output.print(&value, |_| {
+            account::of_verification(storage, out.url(), &account, sentence)
+        });
+        ensure!(
+            account.is_whole(),
+            "keep the source: {} of its {} files have no right result, and {} other results are damaged",
+            account.missing.len(),
+            account.files,
+            account.damaged.len()
+        );
+        ensure!(
+            is_answered,
+            "keep the source: too many of the model's answers change"
+        );
+        printed
+    }
+
     fn request(&self, view: &BuildView) -> anyhow::Result<Request> {
         let build = &view.build;
         let mut options = self.source.options(String::new());
@@ -154,6 +218,7 @@ impl Args {
             labels: options.labels,
             classes: options.classes,
             prefix: options.prefix,
+            copy_labels: self.copy_labels,
         })
     }
 }
@@ -179,47 +244,6 @@ fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
     Ok(found.used().name)
 }
 
-fn summary(storage: Storage, out: &Base, new: &Tally, conversion: &Conversion) -> String {
-    let line = |tally: &Tally| {
-        format!(
-            "{} images, from {} to {}",
-            units::grouped(tally.images),
-            units::bytes(tally.source_bytes as f64),
-            units::bytes(tally.bytes as f64)
-        )
-    };
-    let mut facts = vec![
-        ("stored as", storage.to_string()),
-        ("in", out.url().into()),
-        ("converted", line(new)),
-    ];
-    facts.extend((conversion.earlier.images > 0).then(|| ("by earlier runs", line(&conversion.earlier))));
-    facts.push(("skipped", new.skipped.len().to_string()));
-    facts.extend(
-        new.skipped
-            .iter()
-            .take(SHOWN_MAX)
-            .map(|one| ("", printable(format!("{}: {}", one.name, one.reason)))),
-    );
-    facts.extend(
-        (new.skipped.len() > SHOWN_MAX).then(|| ("", "the same command with --json lists all".into())),
-    );
-    let changed = |first: &String| {
-        format!(
-            "{} files, such as {}; the dataset keeps their old images. For the new ones, use another --name",
-            conversion.changed.len(),
-            printable(first)
-        )
-    };
-    facts.extend(
-        conversion
-            .changed
-            .first()
-            .map(|first| ("changed", changed(first))),
-    );
-    output::facts(facts).to_string()
-}
-
 /// The commands that act on a confirmation; empty if it says to keep the files. `source` is as a shell takes it.
 pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, target: &Target) -> String {
     let guess = found
@@ -238,20 +262,15 @@ pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, t
     let chosen = |option: &str| guess.map_or(String::new(), |guess| format!(" --{option} {guess}"));
     let id = &view.id;
     let flag = target.flag();
-    let store = match storage.format().filter(|_| view.build.net.detector().is_some()) {
-        Some(format) => format!("{} {format} {flag}", crate::data::command_to_store(&view.build)),
-        None => {
-            let is_unlabelled = found.model.as_ref().is_some_and(|model| !model.labelled)
-                && storage.format().is_some()
-                && !source.contains(" --");
-            let labels = if is_unlabelled { " --no-labels" } else { "" };
-            format!(
-                "imgcalc convert {source}{labels} --like {id}{} --out {} {flag}",
-                chosen("as"),
-                suggested_out(&view.build, target)
-            )
-        }
-    };
+    let is_unlabelled = found.model.as_ref().is_some_and(|model| !model.labelled)
+        && storage.format().is_some()
+        && !source.contains(" --");
+    let labels = if is_unlabelled { " --no-labels" } else { "" };
+    let out = reading::suggested_out(&view.build, target);
+    let store = format!(
+        "imgcalc convert {source}{labels} --like {id}{} --out {out} {flag}",
+        chosen("as")
+    );
     match storage.format() {
         Some(_) => format!(
             "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
@@ -260,7 +279,9 @@ pub(super) fn next_steps(view: &BuildView, found: &Confirmation, source: &str, t
         None if view.build.net.detector().is_some()
             && !storage.input().codec().is_some_and(|codec| codec.is_avif()) =>
         {
-            format!("{heading}, package the net:\n  imgcalc deploy {id} --files {storage} {flag}")
+            format!(
+                "{heading}, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
+            )
         }
         None => format!("{heading}, convert all images:\n  {store}"),
     }

@@ -32,6 +32,7 @@ mod remote;
 mod s3;
 mod seen;
 mod settings;
+mod stream;
 mod sweep;
 mod transfer;
 pub(crate) mod unreadable;

@@ -1,35 +1,60 @@
 //! Converts a whole source in the way that a build has confirmed. Any number of processes can share the work.
 //!
 //! ```text
-//! source ─▶ plan of what is new ─▶ units ─┬▶ files or shards
+//! source ─▶ plan of what lacks  ─▶ units ─┬▶ files or shards
 //!                                         └▶ pieces, sorted by a hash ─▶ mixed parts ─▶ dataset
 //! ```
 //!
 //! A unit is a shard, or a few hundred files. Everything that is written follows from the plan alone, and a note is written after
 //! each unit and part. So a process may be killed, or do the work of another, without changing the result.
+//! A round ends with a receipt for each file, by which later runs and a verification compare the source with the result.
 
-mod files;
+mod account;
+mod history;
 mod input;
+mod inventory;
+mod maker;
+mod mend;
 mod mix;
 mod pieces;
+mod plan;
+mod receipt;
 mod recipe;
+mod shard;
 mod state;
+mod stored;
+mod target;
+#[cfg(test)]
+pub(crate) mod tests;
+mod units;
+mod verify;
 
+pub use account::Account;
+pub(crate) use history::left_out;
+pub use receipt::Others;
 pub use recipe::Recipe;
 pub use state::Tally;
+pub use verify::{Pair, verify};
 
 use crate::observer::{Observer, Progress, Step};
+use crate::sources::blob::Blob;
 use crate::sources::options::{Labels, Options};
+use crate::sources::scan::CAPTURES;
+use crate::sources::source::readers;
 use crate::{Base, dataset};
 use anyhow::{Context, ensure};
+use history::History;
 use imgcalc_shared::dataset::{NAME_RULE, is_name};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{ConvertStep, Portion};
 use input::Input;
+use maker::Maker;
 use recipe::Converter;
 use serde::{Deserialize, Serialize};
-use state::{Plan, State};
-use std::collections::HashMap;
+use state::{Piece, Plan, Round, State, Unit};
+use std::collections::HashSet;
+use std::sync::OnceLock;
+use target::Target;
 
 /// What a user asks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,19 +68,35 @@ pub struct Request {
     pub labels: Labels,
     pub classes: Vec<String>,
     pub prefix: Option<String>,
+    /// Whether files with positions that cannot be moved are copied, instead of stopping the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copy_labels: bool,
 }
 
-/// One round of a conversion: all that was new in the source when the round began.
+/// One round of a conversion: all that the result lacked when the round began.
 pub struct Conversion {
     request: Request,
     converter: Converter,
     input: Input,
     state: State,
+    history: History,
+    target: Target,
+    threads: rayon::ThreadPool,
     plan: Plan,
-    /// What earlier rounds have done.
+    /// Whether an earlier run made the plan.
+    is_resumed: bool,
+    units: OnceLock<(Unit, Vec<Piece>)>,
+    /// What the rounds have done that this value has finished.
+    new: Tally,
+}
+
+/// The end of a run.
+pub struct Summary {
+    pub new: Tally,
+    /// What earlier runs have done.
     pub earlier: Tally,
-    /// Files of the source that have changed since their images went into columns.
-    pub changed: Vec<String>,
+    pub account: Account,
+    pub warnings: Vec<String>,
 }
 
 impl Request {
@@ -96,6 +137,18 @@ pub fn check_apart(source: &str, out: &str) -> anyhow::Result<()> {
 impl Conversion {
     /// Continues the round that has not ended, or else plans the next one.
     pub fn open(out: Base, request: Request, observer: &dyn Observer) -> anyhow::Result<Conversion> {
+        let mut conversion = Conversion::survey(out, request, false, observer)?;
+        conversion.begin()?;
+        Ok(conversion)
+    }
+
+    /// Lists the source and the result, and writes nothing.
+    fn survey(
+        out: Base,
+        request: Request,
+        must_exist: bool,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<Conversion> {
         ensure!(
             is_name(&request.name),
             "{:?} cannot be the name of a dataset: {NAME_RULE}",
@@ -103,51 +156,88 @@ impl Conversion {
         );
         check_apart(&request.source, out.url())?;
         let converter = Converter::new(&request.recipe)?;
-        let has_columns = request.recipe.storage.format().is_some();
-        let input = Input::open(&request.options(), has_columns, observer)?;
-        let mut state = State::new(out, has_columns.then_some(&request.name));
-        state.claim(&request)?;
-        let mut earlier = Tally::default();
-        // The length of each file, and whether it is in the result.
-        let mut known = HashMap::new();
-        while let Some(done) = state.done()? {
-            let plan = state
-                .plan()?
-                .context("the plan of an earlier run is missing; convert to another place")?;
-            known.extend(plan.items.into_iter().map(|(name, bytes)| (name, (bytes, true))));
-            for skipped in &done.skipped {
-                known.entry(skipped.name.clone()).and_modify(|own| own.1 = false);
-            }
-            earlier.add(done);
-            state.clear()?;
-            state.round += 1;
-        }
-        let mut items = input.items();
-        items.retain(|(name, bytes)| known.get(name).is_none_or(|own| own.0 != *bytes));
-        let changed = items
-            .extract_if(.., |(name, _)| {
-                has_columns && known.get(name).is_some_and(|own| own.1)
-            })
-            .map(|(name, _)| name)
-            .collect();
-        let plan = state.agree_on(Plan {
-            items,
-            each: input.items_per_unit(),
-        })?;
+        let folder = out.folder();
+        let mut state = State::new(out, converter.codebook().map(|_| &request.name));
+        state.check_claim(&request, must_exist)?;
+        let mut history = History::default();
+        let target = history.update(&mut state, &request, &converter)?;
+        let mut options = request.options();
+        // What is left of a source may have only one of the dataset's classes.
+        options.continues = history.parts.first().cloned().or(options.continues);
+        let input = Input::open(
+            &options,
+            converter.extension(),
+            folder.as_deref(),
+            &history,
+            observer,
+        )?;
         Ok(Conversion {
+            threads: readers(input.store.is_some() || folder.is_none())?,
             request,
             converter,
             input,
             state,
-            plan,
-            earlier,
-            changed,
+            history,
+            target,
+            plan: Plan::default(),
+            is_resumed: false,
+            units: OnceLock::new(),
+            new: Tally::default(),
         })
+    }
+
+    fn begin(&mut self) -> anyhow::Result<()> {
+        let stored = self.state.plan()?;
+        self.is_resumed = stored.is_some();
+        self.plan = if let Some(plan) = stored {
+            plan
+        } else {
+            let own = self.next_plan()?;
+            self.state.claim(&self.request)?;
+            self.state.agree_on(own)?
+        };
+        Ok(())
+    }
+
+    fn maker(&self) -> Maker<'_> {
+        Maker {
+            conversion: self,
+            inventory: &self.input.inventory,
+            draw: None,
+        }
+    }
+
+    fn check_stores(&self) -> anyhow::Result<()> {
+        self.input.check_store()?;
+        self.target.check_store()
+    }
+
+    /// The notes of all units, which must be done.
+    fn units(&self) -> anyhow::Result<&(Unit, Vec<Piece>)> {
+        if let Some(units) = self.units.get() {
+            return Ok(units);
+        }
+        let units = self.state.units(self.plan.units())?;
+        Ok(self.units.get_or_init(|| units))
+    }
+
+    /// Whether the ordinary files of the result are WebDataset shards.
+    pub fn has_shards(&self) -> bool {
+        self.input.has_shards
     }
 
     /// Reasons to doubt that the source is understood as it was meant.
     pub fn warnings(&self) -> Vec<String> {
-        self.input.warnings()
+        let inventory = &self.input.inventory;
+        let why = "may name the images, so they keep their old extensions; decoders go by the content";
+        let of_names = inventory.table.as_ref().map(|table| format!("{table} {why}"));
+        inventory
+            .warnings
+            .0
+            .iter()
+            .map(ToString::to_string)
+            .chain(of_names)
+            .collect()
     }
 
     /// The steps of this round. Each needs the one before it complete.
@@ -191,6 +281,7 @@ impl Conversion {
 
     /// Stores the request for workers, and returns its key.
     pub fn hand_out(&self) -> anyhow::Result<String> {
+        self.state.make_folders();
         let key = self
             .state
             .working(&format!("request-{}", Digest::of_value(&self.request).short()));
@@ -218,66 +309,89 @@ impl Conversion {
         })
     }
 
-    /// The next unit is fetched while the cores convert this one.
-    fn read(&self, units: &[usize], observer: &dyn Observer) -> anyhow::Result<()> {
-        let all = units.iter().map(|&unit| self.plan.unit(unit).len() as u64).sum();
-        let mut progress = Step::start(observer, "converting files of the source", all, 0);
-        let options = &self.request.options();
-        let threads =
-            crate::sources::source::readers(self.input.is_remote() || self.state.out.folder().is_none())?;
-        std::thread::scope(|scope| {
-            let (send, fetched) = std::sync::mpsc::sync_channel(0);
-            scope.spawn(move || {
-                units
-                    .iter()
-                    .all(|&unit| send.send(self.input.fetch(self.plan.unit(unit), options)).is_ok())
-            });
-            for (&unit, fetched) in units.iter().zip(fetched) {
-                progress.check()?;
-                let fetched = fetched?;
-                let convert = || match self.converter.codebook() {
-                    Some(codebook) => pieces::write(self, codebook, unit, &fetched),
-                    None => files::write(self, &fetched),
-                };
-                // A shard is on this machine by now, so no thread waits for a store.
-                let mut note = if self.plan.each == 1 {
-                    convert()
-                } else {
-                    threads.install(convert)
-                }?;
-                self.input.check_store()?;
-                note.tally.skipped.extend(fetched.skipped);
-                self.state.note(ConvertStep::Read, unit, &note)?;
-                progress.add(self.plan.unit(unit).len() as u64);
-            }
-            Ok(())
-        })
-    }
-
-    /// Ends the round, all of whose steps must be complete, and returns what it has done.
-    pub fn finish(&self) -> anyhow::Result<Tally> {
+    /// Ends the round, all of whose steps must be complete.
+    pub fn finish(&mut self) -> anyhow::Result<()> {
         if self.plan.items.is_empty() {
-            return Ok(Tally::default());
+            return Ok(());
         }
         self.unless_ended((), || {
-            let mut tally = if self.converter.codebook().is_some() {
-                mix::Mixer::new(self)?.publish()?
-            } else {
-                self.state.units(self.plan.units())?.0.tally
+            let (all, _) = self.units()?;
+            let mut round = Round {
+                receipts: all.receipts.clone(),
+                ..Round::default()
             };
-            tally.skipped.extend(
-                self.input
-                    .skipped()
-                    .iter()
-                    .filter(|one| !self.earlier.skipped.contains(one))
-                    .cloned(),
-            );
-            self.state.end(&tally)
+            let mut tally = if self.converter.codebook().is_some() {
+                mix::Mixer::new(self)?.publish(&mut round)?
+            } else {
+                all.tally.clone()
+            };
+            let known = HashSet::<&String>::from_iter(self.history.tally.skipped.iter().map(|one| &one.name));
+            let unlisted = self.input.inventory.skipped.iter();
+            tally
+                .skipped
+                .extend(unlisted.filter(|one| !known.contains(&one.name)).cloned());
+            self.state.end(&tally, &round)
         })?;
-        self.state.clear()?;
-        self.state
-            .done()?
-            .context("the note of the finished conversion is missing")
+        self.new.add(
+            self.state
+                .done()?
+                .context("the note of the finished conversion is missing")?,
+        );
+        self.plan = Plan::default();
+        self.units.take();
+        self.target = self
+            .history
+            .update(&mut self.state, &self.request, &self.converter)?;
+        Ok(())
+    }
+
+    /// After a round that an earlier run had planned, plans one for what is still missing. Returns whether there is any.
+    pub fn go_on(&mut self) -> anyhow::Result<bool> {
+        if self.is_resumed {
+            self.begin()?;
+        }
+        Ok(!self.plan.items.is_empty())
+    }
+
+    /// Repairs columns, writes what concerns the whole result, and tidies up.
+    pub fn close(&mut self, observer: &dyn Observer) -> anyhow::Result<Summary> {
+        if let Some(codebook) = self.converter.codebook() {
+            self.mend(codebook, observer)?;
+        }
+        if let Some(table) = self.missing_captures() {
+            // The folder of the next round may be in use.
+            self.target = self.state.target(self.state.round - 1)?;
+            let sum = imgcalc_codec::sealed::checksum(&table);
+            let table = Blob::of(table);
+            // Another process may tidy up at this moment.
+            let write = || self.target.write(CAPTURES, &table, None, Some(sum));
+            let written = write().or_else(|_| write())?;
+            self.target
+                .listed
+                .insert(written.name, (written.bytes, written.changed));
+        }
+        let account = self.account()?;
+        if let Some(first) = self.history.parts.first() {
+            self.state
+                .set_missing((first.digest, account.missing.len() as u64))?;
+        }
+        let mut earlier = self.history.tally.clone();
+        earlier.subtract(&self.new);
+        let mut still = HashSet::<&String>::from_iter(account.missing.iter().map(|one| &one.name));
+        for one in &self.new.skipped {
+            still.remove(&one.name);
+        }
+        earlier.skipped.retain(|one| still.remove(&one.name));
+        let leftovers = (0..self.state.round)
+            .filter_map(|round| self.state.clear(round).or_else(|_| self.state.clear(round)).err());
+        Ok(Summary {
+            new: self.new.clone(),
+            earlier,
+            warnings: leftovers
+                .map(|why| format!("{why:#}; it is not needed any more"))
+                .collect(),
+            account,
+        })
     }
 
     /// Lets loaders name the format by its build.

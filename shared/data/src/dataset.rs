@@ -7,6 +7,7 @@ pub(crate) mod commit;
 mod groups;
 mod keep;
 pub(crate) mod named_format;
+pub(crate) mod objects;
 mod originals;
 pub mod pixels;
 pub(crate) mod record;

@@ -8,8 +8,11 @@ pub mod encode;
 pub mod for_model;
 pub mod image_file;
 pub mod local_files;
+pub(crate) mod mapping;
+pub(crate) mod mask_file;
+pub(crate) mod metadata;
 pub mod npy;
-mod pillow;
+pub(crate) mod pillow;
 pub(crate) mod shape;
 
 pub use container::*;

@@ -4,6 +4,7 @@ mod coco;
 mod doubts;
 mod index;
 mod layout;
+pub(crate) mod masks;
 mod numbering;
 mod open;
 mod samples;
@@ -11,4 +12,5 @@ mod table;
 mod unlabelled;
 mod weigh;
 
-pub(crate) use open::{open_shard, open_source};
+pub(crate) use coco::moved;
+pub(crate) use open::{open_scan, open_shard, open_source};

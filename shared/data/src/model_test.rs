@@ -6,6 +6,7 @@
 //! `make dataset-sequences FROM=seed SEEDS=n` runs more sequences.
 
 mod commands;
+mod conversions;
 mod turns;
 
 use crate::Base;
@@ -238,15 +239,21 @@ fn sequence(mut world: World<'_>, seed: u64) -> (Vec<Verb>, usize) {
     )
 }
 
-#[test]
-fn no_acknowledged_image_is_lost_unless_it_is_removed_by_name() {
+/// The seeds that the environment asks for, by default this many.
+pub(crate) fn seeds(count: u64) -> Range<u64> {
     let number = |name: &str| {
         std::env::var(name)
             .ok()
             .map(|text| text.parse::<u64>().expect(name))
     };
     let from = number("IMGCALC_TEST_SEED").unwrap_or(2);
-    let seeds = number("IMGCALC_SIMULATE_SEEDS").unwrap_or(SEEDS);
+    from..from + number("IMGCALC_SIMULATE_SEEDS").unwrap_or(count)
+}
+
+#[test]
+fn no_acknowledged_image_is_lost_unless_it_is_removed_by_name() {
+    let Range { start: from, end } = seeds(SEEDS);
+    let seeds = end - from;
     let folder = tempfile::tempdir().unwrap();
     let sources = &SOURCES.map(|images| write_source(folder.path(), images));
     let all = World {

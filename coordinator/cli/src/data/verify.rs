@@ -111,6 +111,8 @@ fn text(found: &Verified) -> String {
 fn originals(found: &Verified) -> &'static str {
     if found.needs_originals {
         "still needed: not every image can be read from this base alone"
+    } else if found.skipped > 0 {
+        "still needed for the skipped files, but not needed to read the others"
     } else if found.parts.iter().all(|part| part.has_pixels) {
         "not needed to read it or to make other formats; only they are sure to have more detail than the dataset's size"
     } else {

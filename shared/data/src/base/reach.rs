@@ -145,6 +145,30 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
     }
 }
 
+/// A path to a folder that stays within this process's reach while this value lives.
+pub(crate) struct Folder {
+    pub(crate) path: PathBuf,
+    _open: Option<Pinned>,
+}
+
+pub(crate) fn folder(path: &Path) -> io::Result<Folder> {
+    let open = Reach::enforced().map(|reach| reach.pin(path)).transpose()?;
+    let path = open.as_ref().map_or(path.into(), Pinned::path);
+    path.metadata().map(|_| Folder { path, _open: open })
+}
+
+/// Like [`folder`], but creates it and those above it if they are missing.
+pub(crate) fn make_folder(path: &Path) -> io::Result<Folder> {
+    match (folder(path), path.parent().zip(path.file_name())) {
+        (Err(error), Some((above, name))) if error.kind() == ErrorKind::NotFound => {
+            let made = std::fs::create_dir(make_folder(above)?.path.join(name));
+            // Another thread may have been faster.
+            folder(path).map_err(|error| made.err().unwrap_or(error))
+        }
+        (found, _) => found,
+    }
+}
+
 /// An absolute path without links and `..`. Unlike `canonicalize`, it also follows a link to something that does not exist.
 fn resolved(path: &Path, links: &mut u32) -> PathBuf {
     let mut real = PathBuf::new();

@@ -1,230 +1,221 @@
-//! The source of a conversion: shards, which are opened one at a time, or a list of all its files.
+//! Lists the source of a conversion, with the import's code. Shards stay closed until their turn comes.
 
-use super::files::Naming;
-use super::state::Item;
+use super::history::History;
+use super::inventory::{Inventory, Member, Role, ids, placeholder};
 use crate::Observer;
-use crate::labels::{open_shard, open_source};
-use crate::sources::containers::{self, Rows, Spool, shards};
+use crate::labels::{open_scan, open_source};
+use crate::sources::blob::Store;
+use crate::sources::containers::{self, Spool, shards};
 use crate::sources::options::Options;
 use crate::sources::scan::{Entry, Scan};
-use crate::sources::source::{Part, Source};
+use crate::sources::source::Source;
+use crate::sources::{classes, idx};
 use anyhow::{Context, bail, ensure};
-use imgcalc_shared::dataset::Skipped;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 
-/// Number of files in a unit, unless they are shards.
-const FILES: usize = 256;
-
 pub(super) struct Input {
-    things: BTreeMap<String, Thing>,
-    /// Without its files.
-    scan: Scan,
-    /// The samples, if columns are made of a source without shards.
-    source: Option<Arc<Source>>,
-    pub(super) naming: Naming,
-    has_columns: bool,
-}
-
-enum Thing {
-    Shard(Entry),
-    Image(Entry),
-    Other(Entry),
-    Sample(Part, u32),
-}
-
-/// A unit that is ready to be converted.
-#[derive(Default)]
-pub(super) struct Fetched<'a> {
-    /// Each with whether it is an image.
-    pub(super) files: Vec<(&'a Entry, bool)>,
-    pub(super) shards: Vec<(&'a Entry, Scan, Option<Rows>)>,
-    /// Each with its split.
-    pub(super) samples: Vec<(Arc<Source>, Part, u32, Part)>,
-    pub(super) skipped: Vec<Skipped>,
-}
-
-fn ids(source: &Source) -> impl Iterator<Item = (Part, u32)> {
-    Part::ALL
-        .into_iter()
-        .flat_map(|part| (0..source.candidates[part as usize].len() as u32).map(move |index| (part, index)))
+    /// Its members are sorted by name.
+    pub(super) inventory: Inventory,
+    /// The member that each name in the result belongs to.
+    pub(super) owners: HashMap<String, usize>,
+    pub(super) has_shards: bool,
+    pub(super) store: Option<Arc<Store>>,
 }
 
 impl Input {
+    /// `extension` is that of converted images, unless they go into columns. `out` is the result's folder, if it has one.
     pub(super) fn open(
         options: &Options,
-        has_columns: bool,
+        extension: Option<&str>,
+        out: Option<&Path>,
+        history: &History,
         observer: &dyn Observer,
     ) -> anyhow::Result<Input> {
-        let mut scan = Scan::of(&options.source, None).context("cannot read the source")?;
-        let shards = if has_columns && shards::need_a_table(&scan, options) {
+        let mut scan = Scan::with_hidden(&options.source, out).context("cannot read the source")?;
+        let store = scan.store.clone();
+        // Labels from elsewhere must fit the ordinary files too.
+        for path in
+            options.labels.files.iter().filter(|path| {
+                extension.is_some() && path.is_absolute() && !path.starts_with(&options.source)
+            })
+        {
+            let file = Scan::file(path, &[]).with_context(|| {
+                format!("--labels: cannot read {}", imgcalc_program::printable_path(path))
+            })?;
+            let is_linked = scan
+                .texts
+                .iter()
+                .any(|text| text.name == file.name && text.changed == file.changed);
+            scan.texts.extend((!is_linked).then_some(file));
+        }
+        let has_loose_images = !scan.images.is_empty();
+        let is_table = |file: &mut Entry| {
+            has_loose_images && shards::is_parquet(file) && containers::is_plain_table(file)
+        };
+        let tables = Vec::from_iter(scan.containers.extract_if(.., is_table));
+        let mut shards = if extension.is_none() && shards::need_a_table(&scan, options) {
             Vec::new()
         } else {
             shards::take(&mut scan)
         };
+        scan.containers.extend(tables);
         let has_shards = !shards.is_empty();
-        let mut results = BTreeMap::new();
-        for Entry { name, .. } in shards.iter().filter(|_| !has_columns) {
-            if let Some(other) = results.insert(shards::as_tar(name), name) {
-                bail!("{other} and {name} would become the same tar file; rename one, or move it away");
+        // All originals may have been deleted since.
+        let may_be_empty = has_shards || !history.receipts.is_empty();
+        let mut inventory = if extension.is_some() {
+            if !has_shards && shards::may_hold_the_images(&scan) {
+                shards = unpack(&mut scan, options, observer)?;
             }
-        }
-        let mut things = BTreeMap::from_iter(
-            shards
-                .into_iter()
-                .map(|shard| (shard.name.clone(), Thing::Shard(shard))),
-        );
-        let source = (has_columns && !has_shards)
-            .then(|| open_source(options, None, false, observer))
-            .transpose()?;
-        if let Some(source) = &source {
-            for (part, index) in ids(source) {
-                ensure!(
-                    source
-                        .pixels
-                        .instances(part, index, source.size, Default::default())
-                        .is_none(),
-                    "a conversion does not carry boxes along; use `imgcalc data import --columns`, or --no-labels"
-                );
-                things.insert(
-                    source.candidate(part, index).name.clone(),
-                    Thing::Sample(part, index),
-                );
-            }
-            scan.skipped.clone_from(&source.skipped);
-            scan.store.clone_from(&source.store);
-        } else if !has_shards && shards::may_hold_the_images(&scan) {
-            scan.allow_for_containers();
-            containers::open(
-                &mut scan,
-                &Spool::new(None, false),
-                options,
-                observer,
-                &mut Default::default(),
-            )?;
-        }
-        let naming = Naming::of(&scan, has_shards);
-        if !has_columns {
             ensure!(
-                has_shards || !scan.images.is_empty(),
+                may_be_empty || !shards.is_empty() || !scan.images.is_empty(),
                 "the source holds no image files"
             );
-            let others = scan
-                .texts
-                .into_iter()
-                .chain(scan.containers)
-                .chain(scan.other_files)
-                .map(|file| (file, Thing::Other as fn(Entry) -> Thing));
-            for (file, thing) in others.chain(scan.images.into_iter().map(|file| (file, Thing::Image as _))) {
-                let name = file.name.clone();
-                ensure!(
-                    things.insert(file.path().into(), thing(file)).is_none(),
-                    "{name} has the same path as a file in another archive; convert the archives one by one"
-                );
-            }
-        }
-        let scan = Scan {
-            skipped: scan.skipped,
-            store: scan.store,
-            ..Scan::default()
-        };
-        Ok(Input {
-            things,
-            scan,
-            source: source.map(Arc::new),
-            naming,
-            has_columns,
-        })
-    }
-
-    pub(super) fn items(&self) -> Vec<Item> {
-        let bytes = |thing: &Thing| match thing {
-            Thing::Shard(file) | Thing::Image(file) | Thing::Other(file) => file.blob.bytes,
-            Thing::Sample(part, index) => self
-                .source
-                .as_ref()
-                .map_or(0, |source| source.candidate(*part, *index).bytes),
-        };
-        self.things
-            .iter()
-            .map(|(name, thing)| (name.clone(), bytes(thing)))
-            .collect()
-    }
-
-    pub(super) fn items_per_unit(&self) -> usize {
-        if self.things.values().any(|thing| matches!(thing, Thing::Shard(_))) {
-            1
+            let was_mask = |file: &Entry| {
+                history
+                    .receipts
+                    .get(file.path())
+                    .filter(|old| old.is_mask)
+                    .map(|_| true)
+            };
+            Inventory::of_files(scan, &options.labels, has_shards, &history.receipts, was_mask)?
+        } else if options.prefix.is_some()
+            || options.source.is_dir() && idx::find_folder(&options.source)?.is_some()
+        {
+            of_idx(scan, options, observer)?
         } else {
-            FILES
-        }
+            let is_empty = !has_loose_images && scan.containers.is_empty();
+            let source = (!(has_shards || may_be_empty && is_empty))
+                .then(|| samples(&mut scan, &mut shards, options, observer))
+                .transpose()?;
+            Inventory::of_samples(scan, source, &options.labels)
+        };
+        inventory
+            .members
+            .extend(shards.into_iter().map(|shard| Member::new(shard, Role::Shard)));
+        inventory.members.sort_by(|one, other| one.name.cmp(&other.name));
+        let input = Input {
+            owners: owners(&inventory, extension)?,
+            inventory,
+            has_shards,
+            store,
+        };
+        input.check_store()?;
+        Ok(input)
     }
 
-    pub(super) fn fetch(&self, items: &[Item], options: &Options) -> anyhow::Result<Fetched<'_>> {
-        let mut fetched = Fetched::default();
-        for (name, _) in items {
-            match self.things.get(name) {
-                None => fetched.skipped.push(Skipped {
-                    name: name.clone(),
-                    reason: "it has left the source".into(),
-                }),
-                Some(Thing::Image(file)) => fetched.files.push((file, true)),
-                Some(Thing::Other(file)) => fetched.files.push((file, false)),
-                Some(&Thing::Sample(part, index)) => fetched
-                    .samples
-                    .extend(self.source.clone().map(|source| (source, part, index, part))),
-                Some(Thing::Shard(shard)) => {
-                    let opened = self.open_shard(shard, options, &mut fetched);
-                    self.check_store()?;
-                    opened.with_context(|| format!("cannot convert {name}; the same command continues once that is mended or moved away"))?;
-                }
-            }
-        }
-        Ok(fetched)
+    pub(super) fn member(&self, name: &str) -> Option<&Member> {
+        let members = &self.inventory.members;
+        members
+            .binary_search_by(|member| member.name.as_str().cmp(name))
+            .ok()
+            .map(|at| &members[at])
     }
 
-    fn open_shard<'a>(
-        &self,
-        shard: &'a Entry,
-        options: &Options,
-        fetched: &mut Fetched<'a>,
-    ) -> anyhow::Result<()> {
-        let (scan, mut rows) = shards::open(shard, options)?;
-        if self.has_columns && !scan.images.is_empty() {
-            let source = Arc::new(open_shard(scan, rows, options)?);
-            fetched.skipped.extend(source.skipped.clone());
-            fetched.samples.extend(
-                ids(&source).map(|(part, index)| (source.clone(), part, index, shard.part.unwrap_or(part))),
-            );
-        } else {
-            fetched.skipped.extend(scan.skipped.clone());
-            fetched
-                .shards
-                .push((shard, scan, rows.pop().map(|(.., rows)| rows)));
-        }
-        Ok(())
-    }
-
-    /// What was left out while the source was listed.
-    pub(super) fn skipped(&self) -> &[Skipped] {
-        &self.scan.skipped
-    }
-
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let of_labels = self
-            .source
-            .iter()
-            .flat_map(|source| &source.findings.warnings.0)
-            .map(ToString::to_string);
-        of_labels
-            .chain(self.naming.warning().filter(|_| !self.has_columns))
-            .collect()
-    }
-
-    pub(super) fn is_remote(&self) -> bool {
-        self.scan.store.is_some()
-    }
-
+    /// Fails if the object store of the source has failed.
     pub(super) fn check_store(&self) -> anyhow::Result<()> {
-        self.scan.check_store()
+        self.store.as_ref().map_or(Ok(()), |store| store.check())
     }
+}
+
+/// Replaces archives with their files. Returns the Parquet files with images, which are converted as shards.
+fn unpack(scan: &mut Scan, options: &Options, observer: &dyn Observer) -> anyhow::Result<Vec<Entry>> {
+    scan.allow_for_containers();
+    let tables = containers::open(
+        scan,
+        &Spool::new(None, false),
+        options,
+        observer,
+        &mut Default::default(),
+    )?;
+    let mut shards = Vec::new();
+    for (file, first, rows) in tables.into_iter().rev() {
+        if rows.has_images {
+            scan.images.drain(first..first + rows.cells.rows.len());
+            shards.push(file);
+        } else {
+            scan.containers.push(file);
+        }
+    }
+    Ok(shards)
+}
+
+/// Leaves the scan as the import sees it. Parquet files with images become shards, for the sake of their other columns.
+fn samples(
+    scan: &mut Scan,
+    shards: &mut Vec<Entry>,
+    options: &Options,
+    observer: &dyn Observer,
+) -> anyhow::Result<Source> {
+    let listed = std::mem::take(scan);
+    let source = open_scan(
+        listed,
+        options,
+        Spool::new(None, false),
+        observer,
+        &mut |opened, tables| {
+            *scan = opened.clone();
+            for (file, _, rows) in tables {
+                let list = if rows.has_images {
+                    &mut *shards
+                } else {
+                    &mut scan.containers
+                };
+                list.push(file.clone());
+            }
+        },
+    )?;
+    source
+        .classes
+        .iter()
+        .try_for_each(|class| classes::check_class(class))?;
+    Ok(source)
+}
+
+/// The images in IDX files count as the files of the source, in place of those.
+fn of_idx(mut scan: Scan, options: &Options, observer: &dyn Observer) -> anyhow::Result<Inventory> {
+    let source = open_source(options, None, false, observer)?;
+    let read = idx::paths(options)?;
+    scan.other_files
+        .retain(|file| !read.contains(&options.source.join(&file.name)));
+    let candidates = ids(&source).map(|(part, index)| source.candidate(part, index));
+    scan.images
+        .extend(candidates.map(|one| placeholder(&one.name, one.bytes, 0)));
+    Ok(Inventory::of_samples(scan, Some(source), &options.labels))
+}
+
+/// Refuses files that would share a name or a result.
+fn owners(inventory: &Inventory, extension: Option<&str>) -> anyhow::Result<HashMap<String, usize>> {
+    let members = &inventory.members;
+    if let Some([one, other]) = members
+        .array_windows()
+        .find(|[one, other]| one.name == other.name)
+    {
+        bail!(
+            "{} has the same path as {}; convert the archives one by one, or unpack them",
+            one.entry.name,
+            other.entry.name
+        );
+    }
+    let mut owners = HashMap::new();
+    for (at, member) in members
+        .iter()
+        .enumerate()
+        .filter(|(_, member)| !matches!(member.role, Role::Sample(..)))
+    {
+        if let Some(other) = owners.insert(inventory.result_name(member, extension), at) {
+            let kind = if member.role == Role::Shard {
+                "tar file"
+            } else {
+                "file"
+            };
+            bail!(
+                "{} and {} would become the same {kind}; rename one, or move it away",
+                members[other].name,
+                member.name
+            );
+        }
+    }
+    Ok(owners)
 }

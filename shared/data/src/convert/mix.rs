@@ -1,14 +1,15 @@
 //! Makes the parts of a dataset, each from one range of hashes in all pieces, and then the dataset.
 
 use super::Conversion;
-use super::pieces::{self, RANGES, Sample};
-use super::state::Tally;
+use super::pieces::{RANGES, Sample};
+use super::state::{Piece, Round, Tally};
+use crate::Base;
 use crate::dataset::commit::{Change, Wrote, until_committed};
+use crate::dataset::objects::store_instances;
 use crate::dataset::{self, CONTENT, Snapshot, pixels};
 use crate::sources::blob::Blob;
 use crate::sources::containers::Spool;
 use crate::sources::names::{in_order, is_number};
-use crate::sources::source::readers;
 use anyhow::{Context, bail, ensure};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::column::{self, Header};
@@ -16,6 +17,7 @@ use imgcalc_codec::sealed::Fields;
 use imgcalc_shared::dataset::{
     CLASSES_MAX, Manifest, ObjectRef, ROW_GROUP_IMAGES, Skipped, Splits, seal_image_names,
 };
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::ConvertStep;
 use rayon::prelude::*;
@@ -25,7 +27,7 @@ use std::collections::{BTreeSet, HashMap};
 const PART_IMAGES: usize = 32_768;
 const PER_REQUEST: usize = 32;
 /// Maximum number of row groups whose values are in memory.
-const GROUPS_AT_ONCE: usize = 8;
+pub(super) const GROUPS_AT_ONCE: usize = 8;
 
 /// A part, unless it has no images, and what it has added.
 type Mixed = (Option<Manifest>, Tally);
@@ -35,30 +37,77 @@ pub(super) struct Mixer<'a> {
     codebook: &'a Codebook,
     pub(super) parts: usize,
     /// Of all units.
-    read: Tally,
-    starts: Vec<Vec<u64>>,
+    read: &'a Tally,
+    pieces: &'a [Piece],
+    has_objects: bool,
     classes: Vec<String>,
 }
 
-/// An image whose small file is in a temporary file.
-struct Image {
-    split: u8,
+/// A sample whose small file is in a temporary file.
+pub(super) struct Image {
+    sample: Sample,
     hash: u64,
-    name: String,
-    label: u16,
     digest: Digest,
     file: Blob,
 }
 
+impl Image {
+    pub(super) fn new(mut sample: Sample, spool: &Spool) -> anyhow::Result<Image> {
+        let file = std::mem::take(&mut sample.file);
+        Ok(Image {
+            hash: sample.hash(),
+            digest: Digest::of(&file),
+            file: spool.keep(&mut &*file, file.len() as u64)?,
+            sample,
+        })
+    }
+}
+
+/// No pixels are stored. The names and values of a row group give it its identity.
+pub(super) fn identity(images: &[Image]) -> Digest {
+    Digest::of_value(&Vec::from_iter(
+        images.iter().map(|image| (image.hash, image.digest)),
+    ))
+}
+
+/// Returns the length of its columns.
+pub(super) fn write_group(
+    out: &Base,
+    codebook: &Codebook,
+    manifest: &Manifest,
+    group: u32,
+    images: &[Image],
+) -> anyhow::Result<u64> {
+    let format = codebook.format();
+    let range = manifest.row_group_images(group);
+    let values = |image: &Image| Ok(codebook.read(&image.file.part(0..image.file.bytes)?)?);
+    let values: anyhow::Result<Vec<_>> = images.iter().map(values).collect();
+    let object = column::write(&Header::of(manifest, format, &range), &values?)?;
+    Ok(out.put(&column::key_of(manifest, format, &range), object)?.bytes)
+}
+
+pub(super) fn no_such_class(class: &str) -> String {
+    format!("the dataset has no class {class:?}; to add one, convert to another --name")
+}
+
 impl<'a> Mixer<'a> {
     pub(super) fn new(conversion: &'a Conversion) -> anyhow::Result<Mixer<'a>> {
-        let Conversion {
-            state, request, plan, ..
-        } = conversion;
-        let (all, starts) = state.units(plan.units())?;
-        let classes = match state.round {
-            0 => classes(&request.recipe.like.classes, &all.classes),
-            _ => dataset::load_by_name(&state.out, &request.name)?.classes,
+        let (all, pieces) = conversion.units()?;
+        let first = conversion.history.parts.first();
+        let of_build = &conversion.request.recipe.like.classes;
+        // YOLO's classes keep their numbers, even those that no box has.
+        let numbered = conversion
+            .input
+            .inventory
+            .source
+            .as_ref()
+            .filter(|source| all.has_objects && source.are_numbered);
+        let classes = match (first, numbered) {
+            (Some(first), _) => first.classes.clone(),
+            (None, Some(source)) if !all.classes.iter().all(|class| of_build.contains(class)) => {
+                classes(&source.classes, &all.classes)
+            }
+            (None, _) => classes(of_build, &all.classes),
         };
         ensure!(
             classes.len() <= CLASSES_MAX,
@@ -72,10 +121,11 @@ impl<'a> Mixer<'a> {
                 .codebook()
                 .context("only columns are mixed")?,
             parts: (all.tally.images as usize)
-                .div_ceil(PART_IMAGES.max(PER_REQUEST * starts.len()))
+                .div_ceil(PART_IMAGES.max(PER_REQUEST * pieces.len()))
                 .min(RANGES),
-            read: all.tally,
-            starts,
+            read: &all.tally,
+            pieces,
+            has_objects: first.map_or(all.has_objects, |first| first.annotations.is_some()),
             classes,
         })
     }
@@ -88,31 +138,32 @@ impl<'a> Mixer<'a> {
             .then(|| self.manifest(&images, tally.source_bytes))
             .transpose()?;
         if let Some(manifest) = &manifest {
-            for groups in Vec::from_iter(0..manifest.images.len() as u32).chunks(GROUPS_AT_ONCE) {
+            for groups in
+                Vec::from_iter((0..).zip(images.chunks(manifest.row_group as usize))).chunks(GROUPS_AT_ONCE)
+            {
                 tally.bytes += groups
                     .par_iter()
-                    .map(|&group| self.write_group(manifest, group, &images))
+                    .map(|&(group, images)| write_group(&state.out, self.codebook, manifest, group, images))
                     .sum::<anyhow::Result<u64>>()?;
             }
         }
         state.note(ConvertStep::Mix, part, &(manifest, tally))
     }
 
+    fn labels(&self) -> HashMap<&str, u16> {
+        self.classes.iter().map(String::as_str).zip(0..).collect()
+    }
+
     /// The images of a part, in their order.
     fn gather(&self, part: usize, tally: &mut Tally) -> anyhow::Result<Vec<Image>> {
         let out = &self.conversion.state.out;
-        let labels = HashMap::<&str, u16>::from_iter(self.classes.iter().map(String::as_str).zip(0..));
+        let labels = self.labels();
         let [from, to] = [part, part + 1].map(|part| part * RANGES / self.parts);
-        let threads = readers(out.folder().is_none())?;
+        let threads = &self.conversion.threads;
         let spool = Spool::new(None, false);
         let mut images = Vec::new();
-        for units in Vec::from_iter(0..self.starts.len()).chunks(threads.current_num_threads()) {
-            let read = |&unit: &usize| {
-                out.get_range(
-                    &pieces::key(self.conversion, unit),
-                    self.starts[unit][from]..self.starts[unit][to],
-                )
-            };
+        for units in self.pieces.chunks(threads.current_num_threads()) {
+            let read = |(key, starts): &Piece| out.get_range(key, starts[from]..starts[to]);
             for bytes in threads.install(|| units.par_iter().map(read).collect::<Result<Vec<_>, _>>())? {
                 let mut fields = Fields(&bytes);
                 while !fields.0.is_empty() {
@@ -123,37 +174,23 @@ impl<'a> Mixer<'a> {
                             out.url()
                         )
                     };
-                    let Sample {
-                        hash,
-                        source_bytes,
-                        split,
-                        name,
-                        class,
-                        file,
-                    } = Sample::take(&mut fields).with_context(advice)?;
-                    let Some(&label) = labels.get(class) else {
+                    let sample = Sample::take(&mut fields).with_context(advice)?;
+                    if let Some(class) = sample
+                        .classes()
+                        .find(|class| !labels.contains_key(class.as_str()))
+                    {
                         tally.skipped.push(Skipped {
-                            name: name.into(),
-                            reason: format!(
-                                "the dataset has no class {class:?}; to add one, convert to another --name"
-                            ),
+                            name: sample.name.clone(),
+                            reason: no_such_class(class),
                         });
                         continue;
-                    };
-                    tally.images += 1;
-                    tally.source_bytes += source_bytes;
-                    images.push(Image {
-                        split,
-                        hash,
-                        name: name.into(),
-                        label,
-                        digest: Digest::of(file),
-                        file: spool.keep(&mut &*file, file.len() as u64)?,
-                    });
+                    }
+                    tally.count(sample.source_bytes, 0);
+                    images.push(Image::new(sample, &spool)?);
                 }
             }
         }
-        images.sort_by_key(|image| (image.split, image.hash));
+        images.sort_by_key(|image| (image.sample.split, image.hash));
         Ok(images)
     }
 
@@ -161,11 +198,19 @@ impl<'a> Mixer<'a> {
         let Conversion { state, request, .. } = self.conversion;
         let like = &request.recipe.like;
         let row_group = pixels::images_max(like.size, like.channels).min(ROW_GROUP_IMAGES as usize);
-        // No pixels are stored. The names and values of a row group give it its identity.
+        let labels = self.labels();
+        let objects = |image: &Image| {
+            let numbered = |(class, one): &(String, Instance)| Instance {
+                class: labels[class.as_str()],
+                ..one.clone()
+            };
+            image.sample.objects.iter().flatten().map(numbered).collect()
+        };
+        let annotations = self
+            .has_objects
+            .then(|| store_instances(&state.out, &Vec::from_iter(images.iter().map(objects))));
         let absent = |images: &[Image]| {
-            let digest = Digest::of_value(&Vec::from_iter(
-                images.iter().map(|image| (image.hash, image.digest)),
-            ));
+            let digest = identity(images);
             ObjectRef {
                 key: format!("{CONTENT}/{digest}"),
                 bytes: 0,
@@ -173,7 +218,7 @@ impl<'a> Mixer<'a> {
             }
         };
         let [train, validation, test] =
-            [0, 1, 2].map(|split| images.iter().filter(|image| image.split == split).count() as u32);
+            [0, 1, 2].map(|split| images.iter().filter(|image| image.sample.split == split).count() as u32);
         let manifest = Manifest {
             name: request.name.clone(),
             classes: self.classes.clone(),
@@ -186,12 +231,17 @@ impl<'a> Mixer<'a> {
             images: images.chunks(row_group).map(absent).collect(),
             labels: state.out.put_content(
                 CONTENT,
-                Vec::from_iter(images.iter().flat_map(|image| image.label.to_le_bytes())),
+                Vec::from_iter(
+                    images
+                        .iter()
+                        .flat_map(|image| labels[&*image.sample.class].to_le_bytes()),
+                ),
             )?,
             names: Some(state.out.put_content(
                 CONTENT,
-                seal_image_names(&Vec::from_iter(images.iter().map(|image| &*image.name))),
+                seal_image_names(&Vec::from_iter(images.iter().map(|image| &*image.sample.name))),
             )?),
+            annotations: annotations.transpose()?,
             source_bytes,
             ..like.clone()
         };
@@ -201,30 +251,12 @@ impl<'a> Mixer<'a> {
         })
     }
 
-    /// Returns the length of its columns.
-    fn write_group(&self, manifest: &Manifest, group: u32, images: &[Image]) -> anyhow::Result<u64> {
-        let format = self.codebook.format();
-        let range = manifest.row_group_images(group);
-        let values = |image: &Image| Ok(self.codebook.read(&image.file.part(0..image.file.bytes)?)?);
-        let values: anyhow::Result<Vec<_>> = images[range.start as usize..range.end as usize]
-            .iter()
-            .map(values)
-            .collect();
-        let object = column::write(&Header::of(manifest, format, &range), &values?)?;
-        Ok(self
-            .conversion
-            .state
-            .out
-            .put(&column::key_of(manifest, format, &range), object)?
-            .bytes)
-    }
-
     /// Makes all parts visible at once.
-    pub(super) fn publish(self) -> anyhow::Result<Tally> {
+    pub(super) fn publish(self, round: &mut Round) -> anyhow::Result<Tally> {
         let Conversion { state, request, .. } = self.conversion;
         let out = &state.out;
         let mut tally = Tally {
-            skipped: self.read.skipped,
+            skipped: self.read.skipped.clone(),
             ..Tally::default()
         };
         let mut parts = Vec::new();
@@ -233,9 +265,9 @@ impl<'a> Mixer<'a> {
             parts.extend(manifest);
             tally.add(own);
         }
-        let first = match (state.round, parts.first()) {
-            (0, Some(first)) => first.digest,
-            (0, None) => {
+        let first = match self.conversion.history.parts.first().or(parts.first()) {
+            Some(first) => first.digest,
+            None => {
                 state.abandon()?;
                 bail!(
                     "there is no usable image{}",
@@ -245,8 +277,9 @@ impl<'a> Mixer<'a> {
                         .map_or(String::new(), |one| format!("; {}: {}", one.name, one.reason))
                 );
             }
-            _ => dataset::load_by_name(out, &request.name)?.digest,
         };
+        round.dataset = Some(first);
+        round.parts = parts.iter().map(|part| part.digest).collect();
         let formats = [self.codebook.format()];
         let published = until_committed(|| {
             let dataset = Snapshot::at(out, &request.name, first)?;

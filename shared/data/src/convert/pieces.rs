@@ -4,109 +4,123 @@
 //! ```text
 //! sample   u64 hash │ u64 bytes in the source │ u8 split │ name, class and small file, each after a u32 length │ u64 checksum
 //! ```
+//!
+//! If the highest bit of the split is set, the objects follow the small file, as JSON after a u32 length.
 
-use super::Conversion;
-use super::input::Fetched;
-use super::state::Unit;
-use imgcalc_codec::Transform;
-use imgcalc_codec::codebook::Codebook;
+use super::state::{State, Unit};
 use imgcalc_codec::sealed::{BadBytes, Fields, checksum, seal};
-use rayon::prelude::*;
+use imgcalc_shared::detection::Instance;
 
 /// The number of ranges of hashes, and so the most parts that a round can have.
 pub(super) const RANGES: usize = 1024;
+const HAS_OBJECTS: u8 = 0x80;
 
-pub(super) struct Sample<'a> {
-    pub(super) hash: u64,
+pub(super) struct Sample {
     pub(super) source_bytes: u64,
     pub(super) split: u8,
-    pub(super) name: &'a str,
-    pub(super) class: &'a str,
-    pub(super) file: &'a [u8],
+    pub(super) name: String,
+    pub(super) class: String,
+    pub(super) file: Vec<u8>,
+    /// Each with the name of its class. `None` unless the source is for detection.
+    pub(super) objects: Option<Vec<(String, Instance)>>,
 }
 
-impl<'a> Sample<'a> {
-    fn to_bytes(&self) -> Vec<u8> {
+/// A hash of the labels of an image, whatever the numbers of its classes. With objects, its own class means nothing.
+pub(super) fn hash_labels<'a>(
+    class: &str,
+    objects: impl Iterator<Item = (&'a str, &'a Instance)>,
+    has_objects: bool,
+) -> u64 {
+    if !has_objects {
+        return checksum(class.as_bytes());
+    }
+    let objects = Vec::from_iter(objects.map(|(class, one)| (class, one.edges, one.crowd, &one.mask)));
+    checksum(&serde_json::to_vec(&objects).expect("objects serialise"))
+}
+
+impl Sample {
+    pub(super) fn hash(&self) -> u64 {
+        checksum(self.name.as_bytes())
+    }
+
+    pub(super) fn classes(&self) -> impl Iterator<Item = &String> {
+        self.objects
+            .iter()
+            .flatten()
+            .map(|(class, _)| class)
+            .chain([&self.class])
+    }
+
+    fn to_bytes(&self) -> anyhow::Result<Vec<u8>> {
+        let objects = self.objects.as_ref().map(serde_json::to_vec).transpose()?;
+        let split = self.split | objects.as_ref().map_or(0, |_| HAS_OBJECTS);
         let mut bytes = [
-            &self.hash.to_le_bytes()[..],
+            &self.hash().to_le_bytes()[..],
             &self.source_bytes.to_le_bytes(),
-            &[self.split],
+            &[split],
         ]
         .concat();
-        for field in [self.name.as_bytes(), self.class.as_bytes(), self.file] {
+        for field in [self.name.as_bytes(), self.class.as_bytes(), &self.file]
+            .into_iter()
+            .chain(objects.as_deref())
+        {
             bytes.extend((field.len() as u32).to_le_bytes());
             bytes.extend(field);
         }
         seal(&mut bytes);
-        bytes
+        Ok(bytes)
     }
 
-    pub(super) fn take(fields: &mut Fields<'a>) -> Result<Sample<'a>, BadBytes> {
+    pub(super) fn take(fields: &mut Fields<'_>) -> anyhow::Result<Sample> {
         let all = fields.0;
-        let bytes = |fields: &mut Fields<'a>| fields.u32().and_then(|length| fields.bytes(length as usize));
-        let text = |fields: &mut Fields<'a>| str::from_utf8(bytes(fields)?).map_err(|_| BadBytes::Checksum);
-        let sample = Sample {
-            hash: fields.u64()?,
-            source_bytes: fields.u64()?,
-            split: fields.u8()?,
-            name: text(fields)?,
-            class: text(fields)?,
-            file: bytes(fields)?,
+        let _hash = fields.u64()?;
+        let source_bytes = fields.u64()?;
+        let split = fields.u8()?;
+        let mut bytes = || {
+            fields
+                .u32()
+                .and_then(|length| fields.bytes(length as usize))
+                .map(Vec::from)
         };
-        (checksum(&all[..all.len() - fields.0.len()]) == fields.u64()?)
-            .then_some(sample)
-            .ok_or(BadBytes::Checksum)
+        let sample = Sample {
+            source_bytes,
+            split: split & !HAS_OBJECTS,
+            name: String::from_utf8(bytes()?)?,
+            class: String::from_utf8(bytes()?)?,
+            file: bytes()?,
+            objects: if split & HAS_OBJECTS == 0 {
+                None
+            } else {
+                serde_json::from_slice(&bytes()?)?
+            },
+        };
+        anyhow::ensure!(
+            checksum(&all[..all.len() - fields.0.len()]) == fields.u64()?,
+            BadBytes::Checksum
+        );
+        Ok(sample)
     }
 }
 
-pub(super) fn key(conversion: &Conversion, unit: usize) -> String {
-    conversion.state.working(&format!("pieces/{unit}"))
+/// A piece is named after its checksum, because two processes may see different sources, and only the note of one counts.
+pub(super) fn key(state: &State, unit: usize, checksum: Option<u64>) -> String {
+    let end = checksum.map_or(String::new(), |sum| format!("-{sum:x}"));
+    state.working(&format!("pieces/{unit}{end}"))
 }
 
-pub(super) fn write(
-    conversion: &Conversion,
-    codebook: &Codebook,
-    nth: usize,
-    fetched: &Fetched,
-) -> anyhow::Result<Unit> {
-    let layout = codebook.layout();
-    let transform = || Transform::new(layout.family(), layout.size(), layout.channels());
-    let files = fetched
-        .samples
-        .par_iter()
-        .map_init(transform, |transform, (source, part, index, _)| {
-            let picture = conversion.converter.picture(source, *part, *index)?;
-            Ok(codebook.write(
-                transform
-                    .as_mut()
-                    .map_err(|error| error.clone())?
-                    .values(&picture, codebook.format())?,
-            )?)
-        });
-    let mut unit = Unit::default();
+pub(super) fn write(state: &State, nth: usize, samples: Vec<Sample>, unit: &mut Unit) -> anyhow::Result<()> {
     let mut ranges = vec![Vec::new(); RANGES];
-    for ((source, part, index, split), file) in fetched.samples.iter().zip(files.collect::<Vec<_>>()) {
-        let candidate = source.candidate(*part, *index);
-        let Some(file) = unit.tally.count(&candidate.name, candidate.bytes, file) else {
-            continue;
-        };
-        let class = &source.classes[usize::from(candidate.label)];
-        unit.classes.insert(class.clone());
-        let hash = checksum(candidate.name.as_bytes());
-        let sample = Sample {
-            hash,
-            source_bytes: candidate.bytes,
-            split: *split as u8,
-            name: &candidate.name,
-            class,
-            file: &file,
-        };
-        ranges[hash as usize % RANGES].extend(sample.to_bytes());
+    for sample in samples {
+        unit.classes.extend(sample.classes().cloned());
+        unit.has_objects |= sample.objects.is_some();
+        ranges[sample.hash() as usize % RANGES].extend(sample.to_bytes()?);
     }
     unit.starts.push(0);
     for (nth, range) in ranges.iter().enumerate() {
         unit.starts.push(unit.starts[nth] + range.len() as u64);
     }
-    conversion.state.out.put(&key(conversion, nth), ranges.concat())?;
-    Ok(unit)
+    let piece = ranges.concat();
+    unit.piece = Some(checksum(&piece));
+    state.out.put(&key(state, nth, unit.piece), piece)?;
+    Ok(())
 }

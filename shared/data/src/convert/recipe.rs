@@ -1,14 +1,16 @@
 //! From a source's file to what was confirmed, with the code that the confirmation used.
 
 use crate::files::for_model::{self, Coder, Original, codebook_images};
+use crate::files::mapping::Mapping;
 use crate::files::{avif, baseline, image_file};
 use crate::sources::source::{Part, Shape, Source};
 use crate::{Base, dataset};
-use anyhow::{Error, bail, ensure};
+use anyhow::{Context, Error, bail, ensure};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 use serde::{Deserialize, Serialize};
@@ -43,10 +45,6 @@ impl Recipe {
         storage: Storage,
     ) -> anyhow::Result<Recipe> {
         let mut like = dataset::load_manifest(base, dataset)?;
-        ensure!(
-            like.annotations.is_none(),
-            "a conversion does not carry boxes along; use `imgcalc data import --columns` and `imgcalc data drop-pixels`"
-        );
         let codebook = match (storage.format(), model) {
             (None, _) => None,
             (Some(format), Some(model)) => {
@@ -77,6 +75,7 @@ impl Recipe {
         let like = Manifest {
             images: Vec::new(),
             originals: Vec::new(),
+            annotations: None,
             jpeg_files: None,
             groups: None,
             skipped: Vec::new(),
@@ -143,29 +142,67 @@ impl Converter {
         Ok(encoding)
     }
 
-    pub(super) fn extension(&self) -> anyhow::Result<&'static str> {
-        extension(self.encoding()?)
+    /// `None` for a format.
+    pub(super) fn extension(&self) -> Option<&'static str> {
+        let Coder::Files(encoding) = self.coder else {
+            return None;
+        };
+        extension(encoding).ok()
     }
 
     /// The ordinary file for a file of the source.
     pub(super) fn file(&self, file: &[u8]) -> anyhow::Result<Vec<u8>> {
         match &self.model {
-            Some(model) => self.coder.write(&original(file, model)?),
+            Some(model) => for_model::ordinary_file(whole(file)?, model, self.encoding()?),
             None => Ok(baseline::encode(&[self.fitted(file)?], self.encoding()?)?.concat()),
         }
     }
 
     /// What a format stores of an image.
-    pub(super) fn picture(&self, source: &Source, part: Part, index: u32) -> anyhow::Result<Picture> {
-        match (source.pixels.file(part, index), &self.model) {
-            (Some(file), Some(model)) => Ok(original(&file, model)?.in_format().clone()),
-            (Some(file), None) => self.fitted(&file),
+    pub(super) fn picture(
+        &self,
+        file: Option<&[u8]>,
+        source: &Source,
+        part: Part,
+        index: u32,
+    ) -> anyhow::Result<Picture> {
+        match (file, &self.model) {
+            (Some(file), Some(model)) => Ok(Original::decode(whole(file)?, &model.like_formats())?
+                .in_format()
+                .clone()),
+            (Some(file), None) => self.fitted(file),
             (None, _) => source
                 .pixels
                 .load(part, index, self.shape)
                 .and_then(|loaded| loaded.image.picture(self.shape.size, self.shape.channels))
                 .map_err(Error::msg),
         }
+    }
+
+    /// What happens to an upright image of this size.
+    pub(super) fn mapping(&self, from: Size) -> Mapping {
+        let Shape { size, fit, .. } = self.shape;
+        let Coder::Files(encoding) = self.coder else {
+            return Mapping::new(from, fit.placement(from, size), size, size);
+        };
+        let (room, placement) = match &self.model {
+            Some(model) => for_model::placement(model, from),
+            None => (size, fit.placement(from, size)),
+        };
+        Mapping::new(from, placement, room, encoding.rounded_up(room))
+    }
+
+    pub(super) fn has_model(&self) -> bool {
+        self.model.is_some()
+    }
+
+    /// What the model gets of a file of the source, and of its result.
+    pub(super) fn inputs(&self, source: &[u8], result: &[u8]) -> anyhow::Result<[Picture; 2]> {
+        let model = self.model.as_ref().context("the build has no model")?;
+        Ok([
+            Coder::Source.read(source, model)?,
+            self.coder.read(result, model)?,
+        ])
     }
 
     fn fitted(&self, file: &[u8]) -> anyhow::Result<Picture> {
@@ -177,12 +214,12 @@ impl Converter {
 }
 
 /// libjpeg would fill the missing part of a picture with grey.
-fn original(file: &[u8], model: &Model) -> anyhow::Result<Original> {
+fn whole(file: &[u8]) -> anyhow::Result<&[u8]> {
     ensure!(
         !file.starts_with(&[0xff, 0xd8]) || image_file::jpeg(file.into()).is_some(),
         "it is truncated: it has no end marker"
     );
-    Original::decode(file, model)
+    Ok(file)
 }
 
 fn extension(encoding: Encoding) -> anyhow::Result<&'static str> {

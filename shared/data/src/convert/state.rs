@@ -3,12 +3,16 @@
 //! ```text
 //! PREFIX.claim                  the source and the recipe, which never change
 //! PREFIX.3.plan, PREFIX.3.done  for each round
+//! PREFIX.3.receipts             what has become of its files, packed with Zstandard
+//! PREFIX.missing                for columns, how many files the latest run has left out
 //! PREFIX.3/                     notes and pieces, until the round has ended
 //! ```
 //!
 //! Among ordinary files, only hidden files remain: `ImageFolder` would take even a hidden folder for a class.
 
 use super::Request;
+use super::receipt::Receipt;
+use super::target::Target;
 use crate::base::unreadable;
 use crate::{Base, dataset};
 use anyhow::{Context, ensure};
@@ -20,20 +24,28 @@ use rayon::prelude::*;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::io::Read;
 
 const WHAT: &str = "imgcalc-conversion";
-const VERSION: u32 = 1;
+/// Version 1 had no receipts. Its readers must not go on with a conversion that has them.
+const VERSION: u32 = 2;
 const AMONG_FILES: &str = ".imgcalc";
+const UNFINISHED: &str = "unfinished";
+/// Receipts unpack to at most this multiple of their size.
+const GROWTH_MAX: u64 = 10_000;
 
 /// The name and the length of a file of the source.
 pub(super) type Item = (String, u64);
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Plan {
     pub(super) items: Vec<Item>,
     /// Number of items in a unit.
     pub(super) each: usize,
+    /// The items that have left the source, and whose results are gone or must make way.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) retired: BTreeSet<String>,
 }
 
 /// The field names are part of the public interface.
@@ -55,6 +67,26 @@ pub(super) struct Unit {
     pub(super) classes: BTreeSet<String>,
     /// Where each range of hashes starts in its piece, and then the end.
     pub(super) starts: Vec<u64>,
+    /// The checksum of its piece.
+    #[serde(default)]
+    pub(super) piece: Option<u64>,
+    #[serde(default)]
+    pub(super) has_objects: bool,
+    #[serde(default)]
+    pub(super) receipts: Vec<Receipt>,
+}
+
+/// The key of a piece, and its [`Unit::starts`].
+pub(super) type Piece = (String, Vec<u64>);
+
+/// What a round has made.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Round {
+    pub(super) receipts: Vec<Receipt>,
+    /// For columns, the digest of the dataset, and those of the parts that were added to it.
+    pub(super) dataset: Option<Digest>,
+    pub(super) parts: Vec<Digest>,
 }
 
 pub(super) struct State {
@@ -81,30 +113,26 @@ impl Tally {
         self.skipped.extend(more.skipped);
     }
 
-    /// Counts an image, or notes why it is left out.
-    pub(super) fn count(
-        &mut self,
-        name: &str,
-        source_bytes: u64,
-        converted: anyhow::Result<Vec<u8>>,
-    ) -> Option<Vec<u8>> {
-        let file = converted
-            .map_err(|why| {
-                self.skipped.push(Skipped {
-                    name: name.into(),
-                    reason: format!("{why:#}"),
-                })
-            })
-            .ok()?;
+    pub(super) fn subtract(&mut self, less: &Tally) {
+        self.images = self.images.saturating_sub(less.images);
+        self.source_bytes = self.source_bytes.saturating_sub(less.source_bytes);
+        self.bytes = self.bytes.saturating_sub(less.bytes);
+    }
+
+    /// Counts an image.
+    pub(super) fn count(&mut self, source_bytes: u64, bytes: usize) {
         self.images += 1;
         self.source_bytes += source_bytes;
-        self.bytes += file.len() as u64;
-        Some(file)
+        self.bytes += bytes as u64;
     }
 }
 
 fn read<T: DeserializeOwned>(out: &Base, key: &str) -> anyhow::Result<T> {
-    Ok(envelope::open_long(WHAT, VERSION, &out.get(key)?)
+    open(out, key, &out.get(key)?)
+}
+
+fn open<T: DeserializeOwned>(out: &Base, key: &str, bytes: &[u8]) -> anyhow::Result<T> {
+    Ok(envelope::open_long(WHAT, VERSION, bytes)
         .map_err(|why| unreadable::failure(format!("{key} in {}", out.url()), "is", &why))?)
 }
 
@@ -131,12 +159,16 @@ impl State {
     }
 
     /// Refuses a place that holds something else, so that nothing is replaced and no two ways of storing are mixed.
-    pub(super) fn claim(&self, request: &Request) -> anyhow::Result<()> {
+    pub(super) fn check_claim(&self, request: &Request, must_exist: bool) -> anyhow::Result<()> {
         let key = format!("{}.claim", self.prefix);
         let url = self.out.url();
         let name = &request.name;
         let are_files = self.prefix == AMONG_FILES;
         if !self.out.exists(&key)? {
+            ensure!(
+                !must_exist,
+                "{url} holds no such conversion; give the --out, --as and --name of the run that made it"
+            );
             let is_free = if are_files {
                 self.out.list("")?.is_empty()
             } else {
@@ -147,13 +179,11 @@ impl State {
             } else {
                 format!("has a dataset {name}; choose another --name")
             };
+            if is_free {
+                return Ok(());
+            }
             // Another part may just have begun.
-            ensure!(is_free || self.out.exists(&key)?, "{url} {taken}");
-            store(
-                &self.out,
-                &key,
-                &(&request.source, request.recipe.storage, request.recipe.identity()),
-            )?;
+            ensure!(self.out.exists(&key)?, "{url} {taken}");
         }
         let (source, storage, identity): (String, Storage, Digest) = read(&self.out, &key)?;
         let option = if are_files { "--out" } else { "--name" };
@@ -161,12 +191,19 @@ impl State {
             source == request.source && identity == request.recipe.identity(),
             "{url} holds a conversion of {source} to {storage}; for another source, size or storage, choose another {option}"
         );
-        ensure!(
-            are_files || self.done()?.is_none() || dataset::name_now(&self.out, name)?.is_some(),
-            "the dataset {name} was converted to {url} and then removed; choose another --name, or delete {}/{name} there",
-            dataset::CONVERSIONS
-        );
         Ok(())
+    }
+
+    pub(super) fn claim(&self, request: &Request) -> anyhow::Result<()> {
+        let key = format!("{}.claim", self.prefix);
+        if !self.out.exists(&key)? {
+            store(
+                &self.out,
+                &key,
+                &(&request.source, request.recipe.storage, request.recipe.identity()),
+            )?;
+        }
+        self.check_claim(request, true)
     }
 
     fn key(&self, end: &str) -> String {
@@ -207,11 +244,11 @@ impl State {
             .collect())
     }
 
-    /// All units together, and the starts of each.
-    pub(super) fn units(&self, count: usize) -> anyhow::Result<(Unit, Vec<Vec<u64>>)> {
+    /// All units together, and the piece of each.
+    pub(super) fn units(&self, count: usize) -> anyhow::Result<(Unit, Vec<Piece>)> {
         let threads = crate::sources::source::readers(self.out.folder().is_none())?;
         let mut all = Unit::default();
-        let mut starts = Vec::new();
+        let mut pieces = Vec::new();
         for some in Vec::from_iter(0..count).chunks(threads.current_num_threads()) {
             for unit in threads.install(|| {
                 some.par_iter()
@@ -220,28 +257,83 @@ impl State {
             })? {
                 all.tally.add(unit.tally);
                 all.classes.extend(unit.classes);
-                starts.push(unit.starts);
+                all.has_objects |= unit.has_objects;
+                all.receipts.extend(unit.receipts);
+                pieces.push((super::pieces::key(self, pieces.len(), unit.piece), unit.starts));
             }
         }
-        Ok((all, starts))
+        Ok((all, pieces))
     }
 
     pub(super) fn done(&self) -> anyhow::Result<Option<Tally>> {
         load(&self.out, &self.key(".done"))
     }
 
-    pub(super) fn end(&self, tally: &Tally) -> anyhow::Result<()> {
+    pub(super) fn receipts(&self) -> anyhow::Result<Round> {
+        let key = self.key(".receipts");
+        if !self.out.exists(&key)? {
+            return Ok(Round::default());
+        }
+        let packed = self.out.get(&key)?;
+        let mut bytes = Vec::new();
+        // The envelope notices what is missing.
+        let _ = zstd::Decoder::new(&packed[..])?
+            .take(GROWTH_MAX * packed.len() as u64)
+            .read_to_end(&mut bytes);
+        open(&self.out, &key, &bytes)
+    }
+
+    /// Lists the ordinary files of the result. Unfinished ones go into the folder of this round.
+    pub(super) fn target(&self, round: u32) -> anyhow::Result<Target> {
+        let files = self
+            .prefix
+            .strip_suffix("round")
+            .map_or(String::new(), |folder| format!("{folder}files"));
+        Target::open(&self.out, files, &format!("{}.{round}/{UNFINISHED}", self.prefix))
+    }
+
+    /// Whoever owns the folders can delete what workers write there under another user.
+    pub(super) fn make_folders(&self) {
+        for root in self.out.folder().iter() {
+            for name in ["", "read", "mix", "pieces", UNFINISHED] {
+                let folder = root.join(self.working(name));
+                // Otherwise, the workers make them.
+                let _ = std::fs::create_dir(&folder)
+                    .and_then(|()| std::fs::set_permissions(&folder, root.metadata()?.permissions()));
+            }
+        }
+    }
+
+    /// The digest of the dataset, and the number of files that the latest run has left out of it.
+    pub(super) fn missing(&self) -> anyhow::Result<Option<(Digest, u64)>> {
+        load(&self.out, &format!("{}.missing", self.prefix))
+    }
+
+    pub(super) fn set_missing(&self, missing: (Digest, u64)) -> anyhow::Result<()> {
+        if self.missing().ok().flatten() != Some(missing) {
+            self.out.put(
+                &format!("{}.missing", self.prefix),
+                envelope::seal_densely(WHAT, VERSION, &missing),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Both follow from the notes, so every process writes the same.
+    pub(super) fn end(&self, tally: &Tally, round: &Round) -> anyhow::Result<()> {
+        let receipts = zstd::encode_all(&envelope::seal_densely(WHAT, VERSION, round)[..], 1)?;
+        self.out.put(&self.key(".receipts"), receipts)?;
         store(&self.out, &self.key(".done"), tally)
     }
 
     /// Gives up a round that has found nothing, so that the next run plans anew.
     pub(super) fn abandon(&self) -> anyhow::Result<()> {
-        self.clear()?;
+        self.clear(self.round)?;
         Ok(self.out.delete(&self.key(".plan"))?)
     }
 
-    pub(super) fn clear(&self) -> anyhow::Result<()> {
-        self.delete(&self.key(""))
+    pub(super) fn clear(&self, round: u32) -> anyhow::Result<()> {
+        self.delete(&format!("{}.{round}", self.prefix))
     }
 
     pub(super) fn delete(&self, folder: &str) -> anyhow::Result<()> {

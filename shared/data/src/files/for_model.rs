@@ -177,7 +177,7 @@ pub fn ordinary_file(file: &[u8], model: &Model, encoding: Encoding) -> anyhow::
 
 /// For an upright original of the size `from`: the size of the picture that ordinary files store, before [`Encoding::rounded_up`]
 /// shrinks it, and where the original lies in it.
-pub fn placement(model: &Model, _encoding: Encoding, from: Size) -> (Size, Placement) {
+pub fn placement(model: &Model, from: Size) -> (Size, Placement) {
     let (resize, size) = model.storing_files(from);
     (size, Fit::Model(resize).placement(from, size))
 }

@@ -236,10 +236,16 @@ fn is_fixed(error: &io::Error) -> bool {
 
 /// The entries of a folder that are not hidden, sorted by name.
 pub(crate) fn entries(folder: &Path) -> anyhow::Result<Vec<DirEntry>> {
+    let mut visible = all_entries(folder)?;
+    visible.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    Ok(visible)
+}
+
+/// Like [`entries`], with the hidden ones.
+pub(crate) fn all_entries(folder: &Path) -> anyhow::Result<Vec<DirEntry>> {
     let list = || -> std::io::Result<Vec<DirEntry>> { std::fs::read_dir(folder)?.collect() };
     let mut entries = list().with_context(|| format!("{} cannot be read", printable_path(folder)))?;
-    entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-    entries.sort_by_key(DirEntry::file_name);
+    entries.sort_by_cached_key(DirEntry::file_name);
     Ok(entries)
 }
 

@@ -11,9 +11,7 @@ use crate::sources::options::Options;
 use crate::sources::source::{Part, Shape, Source};
 use crate::{Base, Observer, files};
 use anyhow::{bail, ensure};
-use imgcalc_shared::dataset::{
-    Annotations, Manifest, Note, ObjectRef, Skipped, Splits, seal_image_names, seal_instances,
-};
+use imgcalc_shared::dataset::{Manifest, Note, ObjectRef, Skipped, Splits, seal_image_names};
 use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
 use rayon::ThreadPool;
@@ -248,7 +246,9 @@ impl<'a> Taker<'a> {
             row_group: self.row_group as u32,
             images: groups,
             labels: base.put_content(CONTENT, labels)?,
-            annotations: instances.map(|images| annotations(base, &images)).transpose()?,
+            annotations: instances
+                .map(|images| crate::dataset::objects::store_instances(base, &images))
+                .transpose()?,
             jpeg_files,
             originals,
             names: Some(base.put_content(CONTENT, names)?),
@@ -343,15 +343,6 @@ fn check_boxes(instances: &[Vec<Instance>], splits: Splits) -> anyhow::Result<()
         );
     }
     Ok(())
-}
-
-fn annotations(base: &Base, images: &[Vec<Instance>]) -> anyhow::Result<Annotations> {
-    let instances = images.iter().flatten();
-    Ok(Annotations {
-        object: base.put_content(CONTENT, seal_instances(images))?,
-        instances: instances.clone().count() as u64,
-        masks: instances.filter(|one| one.mask.is_some()).count() as u64,
-    })
 }
 
 /// Lists the classes that are missing from each non-empty split. `shown` returns the classes in a range of images.

@@ -4,6 +4,7 @@
 mod boxes;
 mod fields;
 mod files;
+pub(crate) mod moved;
 mod others;
 mod per_image;
 mod segmentation;
@@ -15,7 +16,7 @@ pub(super) use others::{other_form, suspects};
 pub(super) use per_image::PerImage;
 
 use super::index::{Index, Match, Scope};
-use crate::files::image_file;
+use crate::files::mapping::{have_same_proportions, sides};
 use crate::sources::classes::ordered;
 use crate::sources::loaded::Loaded;
 use crate::sources::names::{folder_of, in_order, joined, last, split_in, without_extension};
@@ -34,9 +35,6 @@ use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use rayon::prelude::*;
 use std::collections::{BTreeSet, HashMap};
-
-/// Maximum relative difference between the aspect ratio of an image and the one in its annotations.
-const RATIO_ERROR_MAX: f32 = 0.02;
 
 /// The candidates of an import with their annotations.
 #[derive(Default)]
@@ -336,30 +334,33 @@ fn find<'a>(
     )
 }
 
-/// The width and height that the annotations of an image refer to. If they do not say, its file is decoded.
+/// The width and height that the annotations of an image refer to. If they do not say, its file does.
 fn size_of(image: &Image, file: Option<&Entry>) -> [f32; 2] {
     let stated = [image.width, image.height].map(|side| side.map_or(0.0, |side| side.0));
-    let own = || image_file::decode(&file?.blob.read(image_file::FILE_BYTES_MAX).ok()?, None, None).ok();
+
     if stated.iter().all(|side| (1.0..1e6).contains(side)) {
         return stated;
     }
-    own().map_or([1e6; 2], |own| {
-        [own.source_size.width, own.source_size.height].map(|side| side as f32)
-    })
+    file.and_then(Entry::image_size)
+        .map_or([1e6; 2], |own| [own.width, own.height].map(|side| side as f32))
 }
 
 impl Pixels for Scenes {
     fn load(&self, part: Part, index: u32, shape: Shape) -> Result<Loaded, String> {
         let loaded = self.files.load(part, index, shape)?;
-        let ([stated_width, stated_height], _) = self.annotated[part as usize][index as usize];
-        let Size { height, width } = loaded.source_size;
-        if (width as f32 / height as f32 * stated_height / stated_width - 1.0).abs() > RATIO_ERROR_MAX {
+        self.check_size(part, index, loaded.source_size).map(|()| loaded)
+    }
+
+    fn check_size(&self, part: Part, index: u32, size: Size) -> Result<(), String> {
+        let (stated @ [stated_width, stated_height], _) = self.annotated[part as usize][index as usize];
+        let Size { height, width } = size;
+        if !have_same_proportions(sides(size), stated.map(f64::from)) {
             return Err(format!(
                 "its annotations are for {stated_width} x {stated_height} pixels, but the image is {width} x {height} after its EXIF \
                  rotation"
             ));
         }
-        Ok(loaded)
+        Ok(())
     }
 
     fn is_readable(&self, part: Part, index: u32) -> bool {

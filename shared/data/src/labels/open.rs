@@ -51,10 +51,6 @@ fn open(
     observer: &dyn Observer,
 ) -> anyhow::Result<Source> {
     let labels = &options.labels;
-    // The others are names within the source.
-    for file in labels.files.iter().filter(|file| file.is_absolute()) {
-        reach::check(file)?;
-    }
     if options.source.is_dir()
         && let Some(mut source) = idx::open(&options.source, options)?
     {
@@ -80,7 +76,26 @@ fn open(
     if let Some(prefix) = &options.prefix {
         bail!("it holds no IDX files, so none can have the prefix {prefix:?}");
     }
-    let mut scan = Scan::of(&options.source, base.as_deref())?;
+    let scan = Scan::of(&options.source, base.as_deref())?;
+    open_scan(scan, options, Spool::new(base, is_dry), observer, &mut |_, _| ())
+}
+
+/// Gets the files of a source once its containers are open, and the rows of its Parquet files. The last call counts.
+type Witness<'a> = dyn FnMut(&Scan, &[(Entry, usize, Rows)]) + 'a;
+
+/// The samples of a source that has been listed.
+pub(crate) fn open_scan(
+    mut scan: Scan,
+    options: &Options,
+    spool: Spool,
+    observer: &dyn Observer,
+    witness: &mut Witness<'_>,
+) -> anyhow::Result<Source> {
+    let labels = &options.labels;
+    // The others are names within the source.
+    for file in labels.files.iter().filter(|file| file.is_absolute()) {
+        reach::check(file)?;
+    }
     let files = scan.images.iter().chain(&scan.texts).chain(&scan.containers);
     let outside = labels
         .files
@@ -90,8 +105,9 @@ fn open(
         files.map(|file| file.blob.bytes).chain(outside).sum(),
     ));
     scan.budget = budget.clone();
-    let (spool, readers) = (Spool::new(base, is_dry), readers(scan.store.is_some())?);
-    let list = |scan: Scan, rows, mut findings: Findings| {
+    let readers = readers(scan.store.is_some())?;
+    let mut list = |scan: Scan, rows: Vec<_>, mut findings: Findings| {
+        witness(&scan, &rows);
         let suspects = coco::suspects(&scan);
         let store = Scan {
             store: scan.store.clone(),

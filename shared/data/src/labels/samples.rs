@@ -3,12 +3,13 @@
 use super::coco::PerImage;
 use super::index::{Index, Match};
 use super::layout::{self, Layout};
+use super::masks::{self, Evidence};
 use super::table::{Listing, Table, take_sidecars};
 use super::unlabelled::{pool, unlabelled};
 use super::weigh::{Meaning, weigh};
 use super::{coco, doubts, numbering};
 use crate::sources::containers::Rows;
-use crate::sources::names::{components, ends_in, folder_of, is_number, look_alikes};
+use crate::sources::names::{components, ends_in, folder_of, is_number, is_prose, look_alikes};
 use crate::sources::note::{Findings, listed};
 use crate::sources::options::{Labels, Options};
 use crate::sources::scan::{Entry, Scan};
@@ -112,31 +113,33 @@ pub(super) fn open(
 /// Returns the new position of each image.
 fn leave_out_masks(scan: &mut Scan, choice: &Labels, findings: &mut Findings) -> Vec<Match> {
     let is_decided = choice.class_level.is_some() || choice.file_column.is_some();
-    let folders = BTreeSet::from_iter(
-        scan.images
-            .iter()
-            .map(|image| folder_of(image.path()))
-            .filter(|_| !is_decided),
-    );
-    let masks = Vec::from_iter(
-        doubts::mask_folders(folders.into_iter())
-            .into_iter()
-            .map(|folder| format!("{folder}/")),
-    );
+    let evidence = if is_decided {
+        vec![Evidence::None; scan.images.len()]
+    } else {
+        masks::find(&scan.images, choice, Evidence::Sure)
+    };
+    let folders = BTreeSet::from_iter(scan.images.iter().map(|image| folder_of(image.path())));
+    let named = doubts::mask_folders(folders.into_iter().filter(|_| !is_decided));
+    let named = BTreeSet::from_iter(named.iter().map(|folder| format!("{folder}/")));
     findings.warnings.add_all(
         "folders that look like masks or annotations and are left out; --class-level keeps them",
-        &masks,
+        &named,
     );
-    let (masks, mut positions) = (HashSet::<String>::from_iter(masks), Vec::new());
-    for image in std::mem::take(&mut scan.images) {
-        let path = image.path();
-        if !masks.is_empty()
-            && path
-                .match_indices('/')
-                .any(|(end, _)| masks.contains(&path[..=end]))
-        {
+    let mut positions = Vec::new();
+    for (image, evidence) in std::mem::take(&mut scan.images).into_iter().zip(evidence) {
+        if evidence == Evidence::Sure {
             positions.push(Match::Missing);
-            scan.skip(image.name, "it is in a folder of masks or annotations");
+            let path = image.path();
+            if path
+                .match_indices('/')
+                .any(|(end, _)| named.contains(&path[..=end]))
+            {
+                scan.skip(image.name, "it is in a folder of masks or annotations");
+            } else {
+                let what = "files that look like masks or depth maps and are left out; --class-level or --file-column keeps them";
+                findings.warnings.add(what, &image.name);
+                scan.skip(image.name, "it looks like a mask or a depth map");
+            }
         } else {
             positions.push(Match::Image(scan.images.len() as u32));
             scan.images.push(image);
@@ -189,10 +192,7 @@ fn listing(
     for (number, file) in scan.texts.iter().enumerate() {
         // Competitions include a table that shows how to submit results. Its classes are made up.
         let is_sample = choice.files.is_empty() && file.name.to_lowercase().contains("submission");
-        let is_prose = ["readme", "license", "licence"].iter().any(|word| {
-            crate::sources::names::plain(crate::sources::names::last(&file.name)).starts_with(word)
-        });
-        if is_prose && choice.files.is_empty() {
+        if is_prose(&file.name) && choice.files.is_empty() {
             continue;
         }
         let used = scan.budget.memory_used();

@@ -50,6 +50,21 @@ pub(crate) struct Store {
 }
 
 impl Blob {
+    pub(crate) fn of(bytes: Vec<u8>) -> Blob {
+        Blob {
+            bytes: bytes.len() as u64,
+            place: Place::Memory(bytes.into()),
+        }
+    }
+
+    /// `None` unless it is a whole file on this machine.
+    pub(crate) fn metadata(&self) -> Option<std::fs::Metadata> {
+        let Place::File(path) = &self.place else {
+            return None;
+        };
+        path.metadata().ok()
+    }
+
     /// Reads all of it, or says why it cannot be used.
     pub(crate) fn read(&self, bytes_max: u64) -> Result<Vec<u8>, String> {
         let bytes = self.bytes;
@@ -159,6 +174,13 @@ impl Blob {
 }
 
 impl Store {
+    /// Fails if a read has failed.
+    pub(crate) fn check(&self) -> anyhow::Result<()> {
+        self.outage
+            .get()
+            .map_or(Ok(()), |failure| Err(failure.clone().into()))
+    }
+
     fn read(&self, key: &str, range: Range<u64>) -> io::Result<Bytes> {
         let read = match self.outage.get() {
             Some(failure) => Err(failure.clone()),

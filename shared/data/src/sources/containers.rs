@@ -9,7 +9,7 @@ mod spool;
 mod tar;
 mod zip;
 
-pub(crate) use self::parquet::{Rows, table_of};
+pub(crate) use self::parquet::{Rows, each_file, headings, is_plain_table, table_of};
 pub(crate) use spool::Spool;
 
 use super::blob::{Blob, Place};
@@ -168,18 +168,19 @@ fn add_members(
 ) -> anyhow::Result<()> {
     let named = |(path, blob): Member| (printable(Vec::from_iter(path.iter().map(slash))), blob);
     let mut members = Vec::from_iter(members.into_iter().map(named));
-    members.retain(|(path, _)| {
-        !components(path)
+    let is_hidden = |path: &str| {
+        components(path)
             .iter()
             .any(|name| *name != ".." && is_clutter(name))
-    });
+    };
+    members.retain(|(path, _)| scan.hidden.is_some() || !is_hidden(path));
     // The order of an archive depends on the program that made it.
     members.sort_by(|(one, _), (other, _)| one.split('/').cmp(other.split('/')));
     // The name of an archive stands in for a folder if its files have none, as in `cat.zip`.
     let stem = stem(container.path());
     let is_flat = members
         .iter()
-        .all(|(path, _)| matches!(components(path)[..], [_] | ["images" | "data", _]));
+        .all(|(path, _)| is_hidden(path) || matches!(components(path)[..], [_] | ["images" | "data", _]));
     let has_meaning = is_flat && !is_alone && container.part.is_none() && !is_shard(stem);
     let folder = joined([folder_of(container.path()), if has_meaning { stem } else { "" }]);
     for (path, blob) in members {
@@ -188,6 +189,7 @@ fn add_members(
             _ if path.split('/').any(|name| name == "..") => {
                 scan.skip(name(), "its path leads out of the archive")
             }
+            Ok(blob) if is_hidden(&path) => scan.hide(member(container, &folder, &path, blob, is_alone)),
             Ok(blob) => scan.add(member(container, &folder, &path, blob, is_alone))?,
             Err(reason) => scan.skip(name(), reason),
         }

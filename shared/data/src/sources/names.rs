@@ -66,6 +66,14 @@ pub(crate) fn plain(name: &str) -> String {
     words(name).concat()
 }
 
+/// Whether a file is a README or a licence.
+pub(crate) fn is_prose(path: &str) -> bool {
+    let name = plain(last(path));
+    ["readme", "license", "licence"]
+        .iter()
+        .any(|word| name.starts_with(word))
+}
+
 pub(crate) fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }

@@ -8,9 +8,11 @@ use super::budget::Budget;
 use super::names::{ends_in, last, without_extension};
 use super::source::Part;
 use crate::files::image_file;
+use crate::files::metadata::Metadata;
 use anyhow::ensure;
 use imgcalc_program::printable;
 use imgcalc_shared::dataset::Skipped;
+use imgcalc_shared::format::Size;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -29,7 +31,14 @@ pub(crate) const TEXTS: [&str; 14] = [
 ];
 
 /// Files and folders that operating systems and other programs leave alongside images, in lower case.
-const CLUTTER: [&str; 8] = [
+const CLUTTER: [&str; 15] = [
+    ".cache",
+    ".ds_store",
+    ".fseventsd",
+    ".git",
+    ".ipynb_checkpoints",
+    ".spotlight-v100",
+    ".svn",
     "__macosx",
     "@eadir",
     "#recycle",
@@ -39,6 +48,10 @@ const CLUTTER: [&str; 8] = [
     "thumbs.db",
     "desktop.ini",
 ];
+
+/// What a conversion puts in the name of a result that another has replaced, and the name of its table of times and places.
+pub(crate) const REPLACED: &str = ".replaced-";
+pub(crate) const CAPTURES: &str = "imgcalc-captures.ndjson";
 
 /// A file of a source, or of one of its containers.
 #[derive(Clone)]
@@ -69,6 +82,10 @@ pub(crate) struct Scan {
     pub(crate) empty: Vec<String>,
     /// Files and links that cannot be used, with the reasons.
     pub(crate) skipped: Vec<Skipped>,
+    /// The hidden files, if they were asked for. No import reads them.
+    pub(crate) hidden: Option<Vec<Entry>>,
+    /// With those, the names of what [`is_residue`] holds for.
+    pub(crate) residue: Vec<String>,
     /// Names that contain backslashes.
     pub(crate) backslashes: Vec<String>,
     /// Whether the source is one file, whose name then says nothing about its contents.
@@ -91,17 +108,38 @@ impl Entry {
     pub(crate) fn path(&self) -> &str {
         self.unpacked.as_ref().unwrap_or(&self.name)
     }
+
+    /// The size of its upright picture, from as few bytes as possible.
+    pub(crate) fn image_size(&self) -> Option<Size> {
+        let start = self.blob.start(1 << 17).ok()?;
+        let is_enough = start.starts_with(b"\xff\xd8") || start.starts_with(b"\x89PNG");
+        let size = is_enough.then(|| Metadata::of(&start).size()).flatten();
+        size.or_else(|| Metadata::of(&self.blob.read(image_file::FILE_BYTES_MAX).ok()?).size())
+    }
 }
 
 impl Scan {
     /// Lists a folder, a file, or a place in an object store. Bases are passed over, and so is the folder `written`.
     pub(crate) fn of(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+        Scan::default().list(source, written)
+    }
+
+    /// Like [`Scan::of`], but nothing is passed over without being named.
+    pub(crate) fn with_hidden(source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+        let empty = Scan {
+            hidden: Some(Vec::new()),
+            ..Scan::default()
+        };
+        empty.list(source, written)
+    }
+
+    fn list(self, source: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
         match source
             .to_str()
             .filter(|text| text.contains("://") && !source.exists())
         {
-            Some(url) => store::list(url),
-            None => disk::list(source, written),
+            Some(url) => store::list(url, self),
+            None => disk::list(source, written, self),
         }
     }
 
@@ -138,6 +176,24 @@ impl Scan {
         Ok(())
     }
 
+    /// Adds a file for whose path [`is_clutter`] holds.
+    pub(crate) fn hide(&mut self, entry: Entry) {
+        match &mut self.hidden {
+            Some(_) if entry.name.split('/').any(is_residue) => self.residue.push(entry.name),
+            Some(hidden) => hidden.push(entry),
+            None => {}
+        }
+    }
+
+    fn pass_over_base(&mut self, name: String) {
+        if self.hidden.is_some() {
+            self.skip(
+                name,
+                "it is a base, or leads to the result; move it out of the source",
+            );
+        }
+    }
+
     /// Sets the budget by the size of the containers alone.
     pub(crate) fn allow_for_containers(&mut self) {
         self.budget = Arc::new(Budget::new(
@@ -167,14 +223,24 @@ impl Scan {
 
     /// Fails if the object store of the source has failed.
     pub(crate) fn check_store(&self) -> anyhow::Result<()> {
-        let outage = self.store.as_ref().and_then(|store| store.outage.get());
-        outage.map_or(Ok(()), |failure| Err(failure.clone().into()))
+        self.store.as_ref().map_or(Ok(()), |store| store.check())
     }
 }
 
 /// Whether a component of a path is hidden, or was left by an operating system.
 pub(crate) fn is_clutter(name: &str) -> bool {
-    name.starts_with('.') || CLUTTER.iter().any(|clutter| clutter.eq_ignore_ascii_case(name))
+    let is_replaced = name
+        .rsplit_once(REPLACED)
+        .is_some_and(|(_, sum)| sum.len() == 16 && u64::from_str_radix(sum, 16).is_ok());
+    name.starts_with('.') || is_residue(name) || is_replaced || name.ends_with(CAPTURES)
+}
+
+/// Whether it is certainly no part of a dataset: the thumbnails, caches and records of other programs, and of a conversion.
+pub(crate) fn is_residue(name: &str) -> bool {
+    ["._", ".Trash", ".imgcalc."]
+        .iter()
+        .any(|start| name.starts_with(start))
+        || CLUTTER.iter().any(|clutter| clutter.eq_ignore_ascii_case(name))
 }
 
 /// Whether a file is named like an image or starts like one. If such a file is unusable, the decoder reports why.

@@ -87,6 +87,11 @@ pub(crate) trait Pixels: Send + Sync {
     /// A candidate as it is stored in a dataset of this shape, or why it cannot be used.
     fn load(&self, part: Part, index: u32, shape: Shape) -> Result<Loaded, String>;
 
+    /// Fails if the labels of a candidate are not for an image of this size.
+    fn check_size(&self, _part: Part, _index: u32, _size: Size) -> Result<(), String> {
+        Ok(())
+    }
+
     /// The size of all images, if they have one and get a border by default.
     fn own_size(&self) -> Option<Size> {
         None

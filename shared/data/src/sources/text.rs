@@ -43,11 +43,9 @@ pub(crate) fn read(
         !bytes.starts_with(b"\xFF\xFE\0\0") && !bytes.starts_with(b"\0\0\xFE\xFF"),
         "{name} is UTF-32; save it as UTF-8"
     );
-    let encoding = match (Encoding::for_bom(&bytes), &bytes[..]) {
-        (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
-        (None, [0, 1..=255, 0, ..]) => UTF_16BE,
-        (Some((encoding, _)), _) => encoding,
-        (None, _) => match String::from_utf8(bytes) {
+    let encoding = match marked(&bytes) {
+        Some(encoding) => encoding,
+        None => match String::from_utf8(bytes) {
             Ok(text) => return Ok((text, UTF_8)),
             Err(error) => return Ok((WINDOWS_1252.decode(error.as_bytes()).0.into(), WINDOWS_1252)),
         },
@@ -59,6 +57,53 @@ pub(crate) fn read(
         encoding.name()
     );
     Ok((text.into(), encoding))
+}
+
+/// The encoding that the first bytes show.
+fn marked(bytes: &[u8]) -> Option<&'static Encoding> {
+    match (Encoding::for_bom(bytes), bytes) {
+        (None, [1..=255, 0, _, 0, ..]) => Some(UTF_16LE),
+        (None, [0, 1..=255, 0, ..]) => Some(UTF_16BE),
+        (found, _) => found.map(|(encoding, _)| encoding),
+    }
+}
+
+/// The text in the first bytes of a file, to tell its kind. Empty if it is no text.
+pub(crate) fn start(file: &Entry, bytes_max: u64) -> std::io::Result<String> {
+    let mut bytes = file.blob.start(bytes_max)?;
+    if ends_in(&file.name, &["gz"]) {
+        let packed = std::mem::take(&mut bytes);
+        // The stream is cut short.
+        let _ = flate2::read::MultiGzDecoder::new(&packed[..])
+            .take(bytes_max)
+            .read_to_end(&mut bytes);
+    }
+    let text = marked(&bytes).unwrap_or(UTF_8).decode(&bytes).0;
+    Ok(if text.contains('\0') {
+        String::new()
+    } else {
+        text.into()
+    })
+}
+
+/// A text in the encoding that [`read`] has found. Windows-1252 gives back the bytes of any other legacy encoding too.
+pub(crate) fn encoded(text: String, encoding: &'static Encoding) -> Vec<u8> {
+    if encoding == UTF_8 {
+        text.into()
+    } else if encoding == WINDOWS_1252 {
+        encoding.encode(&text).0.into()
+    } else {
+        let bytes = if encoding == UTF_16LE {
+            u16::to_le_bytes
+        } else {
+            u16::to_be_bytes
+        };
+        [0xfeff]
+            .into_iter()
+            .chain(text.encode_utf16())
+            .flat_map(bytes)
+            .collect()
+    }
 }
 
 /// Bytes do not show which legacy encoding they are in.

@@ -78,6 +78,12 @@ pub(super) fn snapshot(
             unrecorded.push(name);
         }
     }
+    let left_out =
+        crate::convert::left_out(base, &dataset.record.parts[0].name, &parts[0]).map_err(|error| {
+            error
+                .downcast()
+                .unwrap_or_else(|error| Failure::application(format!("{error:#}")))
+        })?;
     let mut verified = Verified {
         name: dataset.name.clone(),
         digest: dataset.digest(),
@@ -91,7 +97,7 @@ pub(super) fn snapshot(
         unknown: Vec::new(),
         version: dataset.version,
         images: dataset::count_images(&parts),
-        skipped: parts.iter().map(|part| part.skipped_count).sum(),
+        skipped: parts.iter().map(|part| part.skipped_count).sum::<u64>() + left_out,
         parts: dataset.record.parts.clone(),
         kept: dataset.record.formats.iter().copied().collect(),
         needs_originals: false,

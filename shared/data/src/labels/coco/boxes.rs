@@ -32,6 +32,47 @@ pub(super) struct Rules<'a> {
     pub(super) corner_boxes: Option<bool>,
 }
 
+/// Whether the positions in a file are shares of their images instead of pixels.
+#[derive(Clone, Copy)]
+pub(super) struct Units {
+    pub(super) boxes_are_shares: bool,
+    pub(super) polygons_are_shares: bool,
+}
+
+impl Units {
+    /// Fails if the boxes seem to be given by two corners, and the user has not decided.
+    pub(super) fn of(
+        name: &str,
+        annotations: &[Annotation],
+        size_of: impl Fn(&Annotation) -> Option<[f32; 2]>,
+        corner_boxes: Option<bool>,
+    ) -> anyhow::Result<Units> {
+        let are_shares = |numbers: fn(&Annotation) -> Option<[f32; 4]>| {
+            let most = annotations.iter().filter_map(numbers).flatten().reduce(f32::max);
+            most.is_some_and(|most| most > 0.0 && most <= SHARE_MAX)
+        };
+        let boxes_are_shares = are_shares(Annotation::numbers);
+        let unit = |size: [f32; 2]| if boxes_are_shares { [1.0; 2] } else { size };
+        let sized = annotations
+            .iter()
+            .filter_map(|one| Some((one.numbers()?, unit(size_of(one)?))));
+        if corner_boxes.is_none() && look_like_corners(sized) {
+            bail!(
+                "many boxes in {name} leave their images, but none would if their last two numbers were a corner instead of the width and \
+                 the height; decide with --box-format xyxy or --box-format xywh"
+            );
+        }
+        Ok(Units {
+            boxes_are_shares,
+            polygons_are_shares: are_shares(bounds),
+        })
+    }
+}
+
+fn bounds(annotation: &Annotation) -> Option<[f32; 4]> {
+    annotation.segmentation.as_ref()?.bounds()
+}
+
 /// The objects in each image of a file. `sizes` are the widths and heights of its images.
 pub(super) fn objects(
     name: &str,
@@ -58,15 +99,11 @@ pub(super) fn objects(
             shown(&category.id.to_string())
         );
     }
-    let are_shares = |mut all: &mut dyn Iterator<Item = [f32; 4]>| {
-        (&mut all)
-            .flatten()
-            .reduce(f32::max)
-            .is_some_and(|most| most > 0.0 && most <= SHARE_MAX)
-    };
-    let bounds = |one: &Annotation| one.segmentation.as_ref()?.bounds();
-    let boxes_are_shares = are_shares(&mut annotations.iter().filter_map(Annotation::numbers));
-    let polygons_are_shares = are_shares(&mut annotations.iter().filter_map(bounds));
+    let size_of = |one: &Annotation| Some(sizes[*images.get(&one.image_id)?]);
+    let Units {
+        boxes_are_shares,
+        polygons_are_shares,
+    } = Units::of(name, &annotations, size_of, rules.corner_boxes)?;
     if boxes_are_shares || polygons_are_shares {
         findings.notes.add(
             "files whose positions all lie within the first pixel, and were read as shares of the image",
@@ -74,18 +111,6 @@ pub(super) fn objects(
         );
     }
     let unit = |are_shares: bool, at: usize| if are_shares { [1.0; 2] } else { sizes[at] };
-    let sized = annotations.iter().filter_map(|one| {
-        Some((
-            one.numbers()?,
-            unit(boxes_are_shares, *images.get(&one.image_id)?),
-        ))
-    });
-    if rules.corner_boxes.is_none() && look_like_corners(sized) {
-        bail!(
-            "many boxes in {name} leave their images, but none would if their last two numbers were a corner instead of the width and \
-             the height; decide with --box-format xyxy or --box-format xywh"
-        );
-    }
     let mut all = Vec::from_iter(file.images.iter().map(|_| Vec::new()));
     for annotation in annotations {
         let class = annotation.category_id.as_ref().and_then(|id| classes.get(id));

@@ -11,7 +11,7 @@ use imgcalc_shared::dataset::INSTANCES_MAX;
 use std::io::{BufRead, BufReader};
 
 /// Maximum size of an annotation file, in bytes. COCO's largest has 470 MB.
-const FILE_BYTES_MAX: u64 = 2 << 30;
+pub(super) const FILE_BYTES_MAX: u64 = 2 << 30;
 /// Importing an annotation file takes about this multiple of its size in memory.
 const GROWTH: u64 = 3;
 /// Maximum number of JSON files with unusual names that are tried.

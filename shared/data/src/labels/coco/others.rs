@@ -1,12 +1,13 @@
 //! Names the forms of boxes that cannot be read.
 
-use crate::sources::names::ends_in;
+use crate::sources::names::{ends_in, last, words};
+use crate::sources::note::shown;
 use crate::sources::scan::{Entry, Scan};
 use imgcalc_shared::task::Failure;
 
 /// Number of files that are looked at, and the bytes of each.
 const SUSPECTS: usize = 16;
-const START_BYTES: u64 = 1 << 16;
+pub(super) const START_BYTES: u64 = 1 << 16;
 /// The name of a form, and words in lower case that its files all contain.
 const FORMS: [(&str, &[&str]); 11] = [
     ("CVAT's XML", &["<annotations", "xtl="]),
@@ -57,6 +58,104 @@ pub(in crate::labels) fn other_form(suspects: &[Entry], error: anyhow::Error) ->
         "this is a dataset for detection: {name} has boxes in the form of {form}, which cannot be read. Export them from your labelling \
          program as COCO, YOLO or Pascal VOC, or convert them with FiftyOne or Datumaro\n  it gives no classes either: {error:#}"
     )
+}
+
+/// Whether a heading or a key stands for positions in an image, as `face_bbox` and `x_min` do.
+pub(super) fn is_position(name: &str) -> bool {
+    const WORDS: &str = "bbox bboxes bbx box boxes bndbox gtboxes rect roi keypoint keypoints kpts joints landmark landmarks points polygon \
+                         polygons poly polyline vertices quad segmentation rle encodedpixels xmin minx xtl xcenter centerx cx xyxy xywh";
+    let own = words(name);
+    let whole = own.concat();
+    let is_count = own
+        .iter()
+        .any(|word| ["num", "n", "count", "id", "has", "path", "file", "mode"].contains(&&**word));
+    !is_count
+        && WORDS
+            .split(' ')
+            .any(|known| known == whole || own.iter().any(|word| word == known))
+}
+
+/// The form of the positions in a text with this start, if it seems to have any. `has_image` says whether it is named after one.
+pub(super) fn positions(file: &Entry, start: &str, has_image: bool) -> Option<String> {
+    if start.is_empty() || ends_in(&file.name, &["yaml", "yml", "cls"]) {
+        return None;
+    }
+    let is_markup = start.trim_start().starts_with(['{', '[', '<']);
+    let is_separator = |letter: char| ",;\t ".contains(letter);
+    let numbers = |line: &str| {
+        line.split(is_separator)
+            .filter(|cell| cell.parse::<f32>().is_ok_and(f32::is_finite))
+            .count()
+    };
+    let has_rows = |least: usize| {
+        let is_row =
+            |line: &str| numbers(line) >= least && 2 * numbers(line) >= line.split_whitespace().count();
+        !is_markup && start.lines().take(8).any(is_row)
+    };
+    let mut names = Vec::new();
+    if is_markup {
+        // Keys, tags and attributes whose values are numbers, or hold others. A class may be called `box`.
+        for (end, _) in start.match_indices([':', '=', '>']) {
+            let name = start[start.ceil_char_boundary(end.saturating_sub(64))..end]
+                .trim_end_matches(['"', '\'', ' '])
+                .rsplit(['"', '\'', '<', ' '])
+                .next()?;
+            let value = start[end + 1..].trim_start_matches(['"', ' ', '\n', '\r', '\t']);
+            let is_list = value.starts_with(['[', '{', '<']) && !value.starts_with("[]");
+            let is_axis = || {
+                words(name)
+                    .iter()
+                    .any(|word| word.starts_with(['x', 'y']) || ["left", "top", "cx"].contains(&&**word))
+            };
+            if is_list
+                || name == "points" && start[end..].starts_with('=')
+                || value.starts_with(|first: char| first.is_ascii_digit()) && is_axis()
+            {
+                names.push(name);
+            }
+        }
+    } else if !has_image || !ends_in(&file.name, &["txt"]) {
+        let headings = start.lines().next().unwrap_or_default().split([',', ';', '\t']);
+        let is_data = headings
+            .clone()
+            .any(|cell| ends_in(cell.trim_matches('"'), &crate::files::image_file::EXTENSIONS));
+        names.extend(
+            headings
+                .clone()
+                .filter(|_| !is_data && headings.clone().count() > 1),
+        );
+    }
+    let has = |word: &str| {
+        names
+            .iter()
+            .find(|name| words(name).iter().any(|own| own == word))
+    };
+    let pair = || has("y").and(has("x")).or(has("top").and(has("left")));
+    let by_name = names.iter().find(|name| is_position(name)).or_else(pair);
+    // Such as `1.jpg 10,20,30,40,0`.
+    let has_tuples = || {
+        !is_markup
+            && start
+                .split_whitespace()
+                .skip(1)
+                .take(1)
+                .any(|cell| numbers(cell) == 5 && cell.split(',').count() == 5)
+    };
+    let is_named_so = || {
+        is_position(last(&file.name))
+            || words(last(&file.name))
+                .iter()
+                .any(|word| ["gt", "groundtruth", "locs", "annotations"].contains(&&**word))
+    };
+    let has_numbers = has_image
+        && (has_rows(4)
+            || ends_in(&file.name, &["pts", "tfw", "jgw"])
+            || has_rows(2) && start.lines().count() > 1)
+        || has_rows(4) && is_named_so()
+        || ends_in(&file.name, &["txt"]) && has_tuples();
+    let general = by_name.map(|name| format!("the field `{}`", shown(name.trim_matches('"'))));
+    let general = general.or(has_numbers.then(|| "rows of numbers".into()));
+    form(&start.to_lowercase()).map(String::from).or(general)
 }
 
 fn form(text: &str) -> Option<&'static str> {

@@ -18,7 +18,7 @@ use rayon::prelude::*;
 use std::collections::HashMap;
 
 /// Maximum size of a label file, and of a list of images, in bytes.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
 const LIST_BYTES_MAX: u64 = 1 << 30;
 /// Number of label files that are read to recognise their form.
 const TRIED: usize = 32;
@@ -289,7 +289,7 @@ impl PerImage {
 }
 
 /// What the paths of an image and of its labels have in common.
-fn key(file: &Entry) -> String {
+pub(super) fn key(file: &Entry) -> String {
     let path = folded(without_extension(file.path()));
     let folders = folder_of(&path)
         .split('/')

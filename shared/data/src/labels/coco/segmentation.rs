@@ -1,6 +1,7 @@
 //! COCO's masks, which cover the whole image, sampled at the centres of the cells of a box.
 
 use super::fields::Number;
+use crate::files::mapping::Mapping;
 use imgcalc_shared::detection::{Edges, MASK_SIDE, Mask};
 use serde::de::{IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -172,20 +173,8 @@ impl Segmentation {
                 Mask::of(|row, column| covered[row][column])
             }
             Segmentation::Runs(runs) => {
-                let Runs { size, counts } = &**runs;
-                let mut ends = match counts {
-                    Counts::Plain(counts) => counts.clone(),
-                    Counts::Packed(text) => unpack(text)?,
-                };
-                let mut sum: u64 = 0;
-                for end in &mut ends {
-                    sum = sum.checked_add(*end)?;
-                    *end = sum;
-                }
-                let [rows, columns] = size.map(u64::from);
-                if sum == 0 || sum != rows * columns {
-                    return None;
-                }
+                let ends = runs.ends()?;
+                let [rows, columns] = runs.size.map(u64::from);
                 Mask::of(|row, column| {
                     let [x, y] = centre(row, column);
                     let pixel = |share: f32, side: u64| ((share * side as f32) as u64).min(side - 1);
@@ -197,6 +186,66 @@ impl Segmentation {
         };
         (mask.share() > 0.0).then_some(mask)
     }
+}
+
+impl Runs {
+    /// Where each run ends. `None` unless they cover the image.
+    fn ends(&self) -> Option<Vec<u64>> {
+        let mut ends = match &self.counts {
+            Counts::Plain(counts) => counts.clone(),
+            Counts::Packed(text) => unpack(text)?,
+        };
+        let mut sum: u64 = 0;
+        for end in &mut ends {
+            sum = sum.checked_add(*end)?;
+            *end = sum;
+        }
+        let [rows, columns] = self.size.map(u64::from);
+        (sum > 0 && sum == rows * columns).then_some(ends)
+    }
+
+    /// The counts for the moved image, packed if these are.
+    pub(super) fn moved(&self, mapping: &Mapping) -> Option<serde_json::Value> {
+        let ends = self.ends()?;
+        let [height, width] = self.size;
+        let rows = mapping.nearest(1, height);
+        let mut counts = vec![0];
+        for column in mapping.nearest(0, width) {
+            let top = column.map(|column| column as u64 * u64::from(height));
+            let mut run = ends.partition_point(|&end| Some(end) <= top);
+            for &row in &rows {
+                let is_covered = top.zip(row).is_some_and(|(top, row)| {
+                    run += ends[run..]
+                        .iter()
+                        .take_while(|&&end| end <= top + row as u64)
+                        .count();
+                    run % 2 == 1
+                });
+                if is_covered != counts.len().is_multiple_of(2) {
+                    counts.push(0);
+                }
+                *counts.last_mut()? += 1;
+            }
+        }
+        Some(match self.counts {
+            Counts::Plain(_) => counts.into(),
+            Counts::Packed(_) => pack(&counts).into(),
+        })
+    }
+}
+
+/// The reverse of [`unpack`].
+fn pack(counts: &[i64]) -> String {
+    let mut text = String::new();
+    for (at, count) in counts.iter().enumerate() {
+        let mut number = count - if at > 2 { counts[at - 2] } else { 0 };
+        while !(-16..16).contains(&number) {
+            text.push(char::from(b'0' + 32 + (number & 31) as u8));
+            number >>= 5;
+        }
+        text.push(char::from(b'0' + (number & 31) as u8));
+    }
+    text
 }
 
 /// The x of each point where the outline of a polygon crosses a horizontal line.
@@ -257,6 +306,8 @@ mod tests {
             mask(r#"{"size": [64, 16], "counts": "X8P1P10h0XO0000000000P7"}"#),
             expected
         );
+        let runs = [264, 32, 32, 32, 56, 8, 56, 8, 56, 8, 56, 8, 56, 8, 56, 8, 280];
+        assert_eq!(pack(&runs), "X8P1P10h0XO0000000000P7");
         let counts = "[264, 32, 32, 32, 56, 8, 56, 8, 56, 8, 56, 8, 56, 8, 56, 8, 280]";
         assert_eq!(
             mask(&format!(r#"{{"size": [64, 16], "counts": {counts}}}"#)),

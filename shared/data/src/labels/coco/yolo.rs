@@ -17,7 +17,7 @@ use serde::de::IgnoredAny;
 use std::collections::{BTreeMap, HashSet};
 
 /// Larger numbers are pixels, and not shares that reach a little beyond the image.
-const SHARE_MAX: f32 = 2.0;
+pub(super) const SHARE_MAX: f32 = 2.0;
 /// Maximum number of YAML files that are tried.
 const TRIED_MAX: usize = 16;
 
@@ -157,6 +157,19 @@ pub(super) fn labelling(
     })
 }
 
+/// The number of values in a key point, if the boxes have any.
+pub(super) fn point_values(scan: &Scan) -> anyhow::Result<Option<usize>> {
+    #[derive(Deserialize)]
+    struct Points {
+        kpt_shape: Option<[usize; 2]>,
+    }
+    let Some((file, text)) = settings_file(scan).filter(|(_, text)| text.contains("kpt_shape")) else {
+        return Ok(None);
+    };
+    let points: Points = super::yaml::parse(&text).with_context(|| format!("repair {}", file.name))?;
+    Ok(points.kpt_shape.map(|[_, values]| values))
+}
+
 /// The topmost YAML file that describes a dataset, with its text.
 fn settings_file(scan: &Scan) -> Option<(&Entry, String)> {
     let mut files: Vec<&Entry> = scan
@@ -271,7 +284,7 @@ fn below(place: &str, files: &[Entry]) -> Vec<usize> {
     Vec::new()
 }
 
-fn numbers(line: &str) -> Option<Vec<f32>> {
+pub(super) fn numbers(line: &str) -> Option<Vec<f32>> {
     line.split_whitespace().map(number).collect()
 }
 
@@ -289,7 +302,7 @@ fn scene(text: &str, classes: usize, has_points: bool) -> anyhow::Result<Scene> 
     })
 }
 
-fn outline(line: &str, classes: usize, has_points: bool) -> anyhow::Result<Outline> {
+pub(super) fn outline(line: &str, classes: usize, has_points: bool) -> anyhow::Result<Outline> {
     let all = numbers(line).context("it must hold only numbers, with spaces between them")?;
     let corners = match all[1..] {
         // A sixth number is a detector's confidence.

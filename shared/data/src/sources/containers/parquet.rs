@@ -1,6 +1,10 @@
 //! Reads Parquet files. On the Hugging Face Hub, an image is a group of `bytes` and `path`, and the names of the classes are in
 //! the file's metadata.
 
+mod records;
+
+pub(crate) use records::{each_file, headings, is_plain_table};
+
 use super::{Opener, Room};
 use crate::sources::blob::{Blob, Place, Reader};
 use crate::sources::budget::{Budget, CELL_BYTES, ROW_BYTES};

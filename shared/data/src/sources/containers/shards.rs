@@ -33,7 +33,7 @@ pub(crate) fn need_a_table(scan: &Scan, options: &Options) -> bool {
     !options.labels.none && (!options.labels.files.is_empty() || scan.texts.iter().any(is_table))
 }
 
-fn is_parquet(file: &Entry) -> bool {
+pub(crate) fn is_parquet(file: &Entry) -> bool {
     ends_in(&file.name, &["parquet", "pq"])
 }
 
@@ -58,26 +58,20 @@ pub(crate) fn take(scan: &mut Scan) -> Vec<Entry> {
     shards
 }
 
-/// Reads a shard once, from start to end.
-pub(crate) fn open(shard: &Entry, options: &Options) -> anyhow::Result<Opened> {
-    let spool = Spool::new(None, false);
-    let blob = if shard.blob.is_remote() {
-        spool.keep(&mut shard.blob.stream(), shard.blob.bytes)?
-    } else {
-        shard.blob.clone()
-    };
+/// Lists all files of a shard.
+pub(crate) fn open(shard: &Entry, spool: &Spool, options: &Options) -> anyhow::Result<Opened> {
     // Without its split, the name of a shard such as `train/cat.tar` still gives its class.
     let part = shard.part.filter(|_| is_shard(stem(&shard.name)));
     let mut scan = Scan {
         containers: vec![Entry {
-            blob,
             part,
             ..shard.clone()
         }],
+        hidden: Some(Vec::new()),
         ..Scan::default()
     };
     scan.allow_for_containers();
-    let rows = super::open(&mut scan, &spool, options, &(), &mut Findings::default())?;
+    let rows = super::open(&mut scan, spool, options, &(), &mut Findings::default())?;
     Ok((scan, rows))
 }
 

@@ -2,6 +2,7 @@
 //! with the process.
 
 use crate::sources::blob::{Blob, Place};
+use crate::sources::scan::Entry;
 use anyhow::{Context, ensure};
 use imgcalc_program::printable_path;
 use std::io::Read;
@@ -35,6 +36,15 @@ impl Spool {
 
     pub(super) fn wants_images(&self) -> bool {
         !self.is_dry || self.end.load(Relaxed) < DRY_BYTES_MAX
+    }
+
+    /// The same file where it can be read in any order. One in a store is read once, from start to end.
+    pub(crate) fn fetch(&self, file: &Entry) -> anyhow::Result<Entry> {
+        let mut file = file.clone();
+        if file.blob.is_remote() || matches!(file.blob.place, Place::Deflated(..)) {
+            file.blob = self.keep(&mut file.blob.stream(), file.blob.bytes)?;
+        }
+        Ok(file)
     }
 
     /// Appends the next `bytes` bytes of a stream.

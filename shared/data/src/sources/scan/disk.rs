@@ -1,11 +1,12 @@
 //! Lists a folder or a file on this machine.
 
-use super::{Entry, Scan, is_clutter};
+use super::{Entry, Scan, is_clutter, is_residue};
 use crate::base::reach;
-use crate::files::local_files::entries;
+use crate::files::local_files::all_entries;
 use crate::sources::blob::{Blob, Place};
 use anyhow::{Context, ensure};
 use imgcalc_program::{printable, printable_path};
+use imgcalc_shared::digest::Digest;
 use std::fs::Metadata;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
@@ -27,7 +28,7 @@ struct Walk<'a> {
     scan: Scan,
 }
 
-pub(super) fn list(root: &Path, written: Option<&Path>) -> anyhow::Result<Scan> {
+pub(super) fn list(root: &Path, written: Option<&Path>, empty: Scan) -> anyhow::Result<Scan> {
     reach::check(root)?;
     let metadata = std::fs::metadata(root).context("it cannot be read")?;
     if !metadata.is_dir() {
@@ -37,7 +38,7 @@ pub(super) fn list(root: &Path, written: Option<&Path>) -> anyhow::Result<Scan> 
         return Ok(Scan {
             containers,
             is_file: true,
-            ..Scan::default()
+            ..empty
         });
     }
     let written = written.and_then(|path| std::fs::metadata(path).ok());
@@ -46,14 +47,14 @@ pub(super) fn list(root: &Path, written: Option<&Path>) -> anyhow::Result<Scan> 
         written: written.as_ref().map(file_id),
         above: vec![file_id(&metadata)],
         folders: 0,
-        scan: Scan::default(),
+        scan: empty,
     };
-    walk.enter(root)?;
+    walk.enter(root, false)?;
     Ok(walk.scan)
 }
 
 impl Walk<'_> {
-    fn enter(&mut self, folder: &Path) -> anyhow::Result<()> {
+    fn enter(&mut self, folder: &Path, is_hidden: bool) -> anyhow::Result<()> {
         self.folders += 1;
         ensure!(
             self.folders <= FOLDERS_MAX,
@@ -61,9 +62,13 @@ impl Walk<'_> {
         );
         let filled = |scan: &Scan| scan.images.len() + scan.containers.len();
         let (before, empty) = (filled(&self.scan), self.scan.empty.len());
-        for found in entries(folder)? {
+        for found in all_entries(folder)? {
             let path = found.path();
-            if is_clutter(&found.file_name().to_string_lossy()) {
+            let is_hidden = is_hidden || is_clutter(&found.file_name().to_string_lossy());
+            if is_hidden && self.scan.hidden.is_none() {
+                continue;
+            } else if is_hidden && is_residue(&found.file_name().to_string_lossy()) {
+                self.scan.residue.push(printable_path(below(self.root, &path)));
                 continue;
             }
             if !found.file_type().is_ok_and(|kind| kind.is_file()) {
@@ -76,15 +81,21 @@ impl Walk<'_> {
                         self.skip(&path, "it is a link to a folder that holds it".into());
                     } else if self.written != Some(file_id) && !is_base(&path) {
                         self.above.push(file_id);
-                        self.enter(&path)?;
+                        self.enter(&path, is_hidden)?;
                         self.above.pop();
+                    } else {
+                        self.scan.pass_over_base(printable_path(below(self.root, &path)));
                     }
                 }
                 Ok(metadata) if metadata.is_file() => {
                     let name = self
                         .scan
                         .name_of(below(self.root, &path).as_os_str().as_encoded_bytes());
-                    self.scan.add(entry(name, path, &metadata))?;
+                    if is_hidden {
+                        self.scan.hide(entry(name, path, &metadata));
+                    } else {
+                        self.scan.add(entry(name, path, &metadata))?;
+                    }
                 }
                 // Reading a pipe or a device would block forever.
                 Ok(_) => self.skip(&path, "it is not a regular file".into()),
@@ -117,8 +128,11 @@ pub(super) fn entry(name: String, path: PathBuf, metadata: &Metadata) -> Entry {
 
 /// Whether a folder is a base, whatever its name.
 fn is_base(folder: &Path) -> bool {
-    let datasets = folder.join("datasets");
-    datasets.join("objects").is_dir() || datasets.join("names").is_dir()
+    let Ok(objects) = std::fs::read_dir(folder.join(crate::dataset::CONTENT)) else {
+        return false;
+    };
+    let mut names = objects.flatten().map(|object| object.file_name()).take(16);
+    names.any(|name| name.to_string_lossy().parse::<Digest>().is_ok())
 }
 
 fn why_unreadable(path: &Path, error: &std::io::Error) -> String {

@@ -6,11 +6,12 @@ use crate::dataset::CONTENT;
 use crate::sources::blob::{Blob, Place, Store};
 use crate::sources::names::ends_in;
 use anyhow::ensure;
+use imgcalc_shared::digest::Digest;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-pub(super) fn list(url: &str) -> anyhow::Result<Scan> {
+pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
     let halves = url.rsplit_once('/');
     let file = halves.filter(|(folder, file)| !folder.ends_with('/') && ends_in(file, &super::CONTAINERS));
     let base = Base::open_existing(file.map_or(url, |(folder, _)| folder))?;
@@ -28,12 +29,17 @@ pub(super) fn list(url: &str) -> anyhow::Result<Scan> {
     let mut scan = Scan {
         is_file: file.is_some() && objects.len() == 1,
         store: Some(store.clone()),
-        ..Scan::default()
+        ..empty
     };
     let bases = objects
         .iter()
-        .filter_map(|(key, _)| Some(key.split_once(CONTENT)?.0.to_string()));
+        .filter_map(|(key, _)| key.split_once(CONTENT))
+        .filter(|(_, rest)| rest.trim_start_matches('/').parse::<Digest>().is_ok())
+        .map(|(base, _)| base.to_string());
     let bases = BTreeSet::from_iter(bases.filter(|base| base.ends_with('/')));
+    bases
+        .iter()
+        .for_each(|base| scan.pass_over_base(imgcalc_program::printable(base)));
     // Consoles make an empty object for each folder.
     let folders = BTreeSet::from_iter(
         objects
@@ -42,7 +48,8 @@ pub(super) fn list(url: &str) -> anyhow::Result<Scan> {
     );
     for (key, version) in objects {
         let is_in_base = bases.iter().any(|base| key.starts_with(base));
-        if is_in_base || key.is_empty() || folders.contains(&key) || key.split('/').any(is_clutter) {
+        let is_hidden = key.split('/').any(is_clutter);
+        if is_in_base || key.is_empty() || folders.contains(&key) {
             continue;
         }
         let mut changed = DefaultHasher::new();
@@ -52,7 +59,12 @@ pub(super) fn list(url: &str) -> anyhow::Result<Scan> {
             place: Place::Object(store.clone(), key),
             bytes: version.length,
         };
-        scan.add(Entry::new(name, blob, changed.finish().into()))?;
+        let entry = Entry::new(name, blob, changed.finish().into());
+        if is_hidden {
+            scan.hide(entry);
+        } else {
+            scan.add(entry)?;
+        }
     }
     Ok(scan)
 }
