@@ -7,6 +7,7 @@ fn main() {
     let sources = [
         "src/device.cpp",
         "src/driver.cpp",
+        "src/net/operators.cpp",
         "src/optimizer/fused.cpp",
         "src/team.cpp",
     ];

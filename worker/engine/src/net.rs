@@ -2,6 +2,7 @@
 
 mod definition;
 mod graph;
+mod operators;
 #[cfg(test)]
 pub(crate) mod oracle;
 mod script;

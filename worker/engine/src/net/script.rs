@@ -57,6 +57,7 @@ impl Script {
                 "it has {len} bytes, but a script may have at most {SCRIPT_BYTES_MAX}"
             )));
         }
+        super::operators::forbid_files()?;
         let module = CModule::load_data_on_device(&mut &*bytes, device)
             .map_err(|error| fault("cannot be read", error))?;
         match module.method_is::<IValue>(MARK, &[]) {

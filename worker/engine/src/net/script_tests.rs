@@ -185,6 +185,8 @@ fn a_script_that_cannot_be_trained_is_refused_with_a_remedy() {
         ("bad_buffers", "export the net with worker/export/export_net.py"),
         ("bad_half", "`fc.bias` is Half"),
         ("bad_shared", "shares its storage"),
+        ("bad_reads", "aten::from_file"),
+        ("bad_writes", "aten::save"),
         ("bad_none", "no parameter to train"),
     ] {
         let found = refused(name, 8, CLASSES);
