@@ -92,8 +92,18 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
             .starts_with(text(&expected["lead"], "headline")),
         "{replay}\n{printed}"
     );
+    // The lines for the user's code depend on what wins.
+    let is_code = |paragraph: &&str| {
+        ["Loader(", "Resize(", "timm."]
+            .iter()
+            .any(|call| paragraph.contains(call))
+    };
+    let code = printed
+        .split("\n\n")
+        .find(is_code)
+        .map_or(0, |code| code.lines().count() + 1);
     assert!(
-        printed.lines().count() <= 20
+        printed.lines().count() <= 20 + code.min(12)
             && printed.lines().all(|line| line.chars().count() <= 100)
             && printed.contains("× smaller"),
         "{printed}"

@@ -12,7 +12,7 @@ use imgcalc_client::lead::reading;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
-use imgcalc_data::convert::{Conversion, Recipe, Request, Summary, check_apart};
+use imgcalc_data::convert::{Conversion, Recipe, Request, Summary, check_apart, resolved};
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_program::{note, now_ms, printable, printable_path};
 use imgcalc_shared::task::{Portion, Storage};
@@ -160,10 +160,14 @@ impl Args {
             account::of_verification(storage, out.url(), &account, sentence)
         });
         ensure!(
-            account.is_whole(),
-            "keep the source: {} of its {} files have no right result, and {} other results are damaged",
+            account.missing.is_empty(),
+            "keep the source: {} of its {} files have no right result. Move those that cannot be mended out of it, and verify again",
             account.missing.len(),
-            account.files,
+            account.files
+        );
+        ensure!(
+            account.is_whole(),
+            "{} results are damaged",
             account.damaged.len()
         );
         ensure!(
@@ -183,6 +187,9 @@ impl Args {
         let is_url = options.source.to_string_lossy().contains("://");
         let source = if is_url {
             options.source.clone()
+        } else if self.verify {
+            // The source may have been deleted.
+            resolved(&std::path::absolute(&options.source)?)
         } else {
             options
                 .source

@@ -17,6 +17,7 @@ mod maker;
 mod mend;
 mod mix;
 mod pieces;
+mod places;
 mod plan;
 mod receipt;
 mod recipe;
@@ -31,6 +32,7 @@ mod verify;
 
 pub use account::Account;
 pub(crate) use history::left_out;
+pub use places::{check_apart, resolved};
 pub use receipt::Others;
 pub use recipe::Recipe;
 pub use state::Tally;
@@ -117,23 +119,6 @@ impl Request {
     }
 }
 
-/// Refuses a place whose files would be taken for the source's, or could replace them. Both are absolute paths or URLs.
-pub fn check_apart(source: &str, out: &str) -> anyhow::Result<()> {
-    let [source, out] = [source, out].map(|place| {
-        let Ok(path) = imgcalc_program::arguments::local(place) else {
-            return place.into();
-        };
-        let resolved =
-            |above: &std::path::Path| Some(above.canonicalize().ok()?.join(path.strip_prefix(above).ok()?));
-        path.ancestors().find_map(resolved).unwrap_or(path.clone())
-    });
-    ensure!(
-        !out.starts_with(&source) && !source.starts_with(&out),
-        "--out must be neither inside the source nor around it, because the source is never changed"
-    );
-    Ok(())
-}
-
 impl Conversion {
     /// Continues the round that has not ended, or else plans the next one.
     pub fn open(out: Base, request: Request, observer: &dyn Observer) -> anyhow::Result<Conversion> {
@@ -164,11 +149,13 @@ impl Conversion {
         let mut options = request.options();
         // What is left of a source may have only one of the dataset's classes.
         options.continues = history.parts.first().cloned().or(options.continues);
+        let is_deleted = must_exist && options.source.is_absolute() && !options.source.try_exists()?;
         let input = Input::open(
             &options,
             converter.extension(),
             folder.as_deref(),
             &history,
+            is_deleted,
             observer,
         )?;
         Ok(Conversion {

@@ -81,7 +81,7 @@ fn add_files(facts: &mut Facts, account: &Account, missing: &'static str) {
     ];
     let counts = counts
         .iter()
-        .filter(|(count, _)| *count > 0)
+        .filter(|(count, what)| *count > 0 || *what == "converted")
         .map(|(count, what)| format!("{} {what}", units::grouped(*count)));
     facts.push((
         "files of the source",
@@ -97,8 +97,14 @@ fn add_files(facts: &mut Facts, account: &Account, missing: &'static str) {
         "damaged",
         reasons(&account.damaged).filter(|_| !account.damaged.is_empty()),
     );
+    let departed = format!("{} files, whose results stay", units::grouped(account.departed));
+    add(
+        facts,
+        "gone from the source",
+        (account.departed > 0).then_some(departed),
+    );
     add(facts, "copies are in", account.copies.clone());
-    add(facts, "times and places", some(&account.captures));
+    add(facts, "times, places, sizes", some(&account.captures));
     add(facts, "replaced, and kept as", some(&account.replaced));
 }
 

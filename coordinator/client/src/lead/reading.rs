@@ -45,10 +45,6 @@ pub fn for_answer(build: &Build, found: &Confirmation, out: &str) -> String {
         return String::new();
     }
     let storage = found.featured().name;
-    if storage.format().is_some() && build.net.detector().is_some() {
-        // Its answer stores the columns in the build's own dataset.
-        return loader(build, [&build.base, &build.dataset_name, &storage.to_string()]);
-    }
     let unusual = storage
         .input()
         .codec()

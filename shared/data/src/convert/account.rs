@@ -28,6 +28,8 @@ pub struct Account {
     pub losses: Vec<Note>,
     /// Results whose files have left the source, and which are damaged or gone.
     pub damaged: Vec<Skipped>,
+    /// The number of files that have left the source, and whose results stay.
+    pub departed: u64,
     /// Earlier results that are kept under new names.
     pub replaced: Vec<String>,
     /// The tables of times and places.
@@ -158,6 +160,10 @@ impl Conversion {
             keys.sort_unstable();
             keys
         };
+        let kept = self.history.receipts.values().filter(|old| !old.is_void());
+        account.departed = kept
+            .filter(|old| self.input.member(&old.source.name).is_none())
+            .count() as u64;
         account.replaced = listed(REPLACED);
         account.captures = listed(CAPTURES);
         account.copies = Some(self.target.key("")).filter(|folder| !folder.is_empty() && copied > 0);
@@ -166,6 +172,7 @@ impl Conversion {
 
     /// The table of times and places for all images outside shards, unless the result has it already.
     pub(super) fn missing_captures(&self) -> Option<Vec<u8>> {
+        let needs_sizes = self.history.receipts.values().any(Receipt::needs_sizes);
         let current = self
             .history
             .receipts
@@ -179,6 +186,7 @@ impl Conversion {
         let table = String::from_iter(
             current
                 .chain(replaced)
+                .filter(|(_, one)| one.capture.is_some() || needs_sizes && one.size.is_some())
                 .filter_map(|(file, receipt)| receipt.capture_line(file)),
         )
         .into_bytes();

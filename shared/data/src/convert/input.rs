@@ -31,9 +31,14 @@ impl Input {
         extension: Option<&str>,
         out: Option<&Path>,
         history: &History,
+        is_deleted: bool,
         observer: &dyn Observer,
     ) -> anyhow::Result<Input> {
-        let mut scan = Scan::with_hidden(&options.source, out).context("cannot read the source")?;
+        let mut scan = if is_deleted {
+            Scan::default()
+        } else {
+            Scan::with_hidden(&options.source, out).context("cannot read the source")?
+        };
         let store = scan.store.clone();
         // Labels from elsewhere must fit the ordinary files too.
         for path in
@@ -76,10 +81,10 @@ impl Input {
                 history
                     .receipts
                     .get(file.path())
-                    .filter(|old| old.is_mask)
+                    .filter(|old| old.is_mask && options.labels.class_level.is_none())
                     .map(|_| true)
             };
-            Inventory::of_files(scan, &options.labels, has_shards, &history.receipts, was_mask)?
+            Inventory::of_files(scan, options, has_shards, &history.receipts, was_mask)?
         } else if options.prefix.is_some()
             || options.source.is_dir() && idx::find_folder(&options.source)?.is_some()
         {
@@ -89,7 +94,23 @@ impl Input {
             let source = (!(has_shards || may_be_empty && is_empty))
                 .then(|| samples(&mut scan, &mut shards, options, observer))
                 .transpose()?;
-            Inventory::of_samples(scan, source, &options.labels)
+            let mut inventory = Inventory::of_samples(scan, source, options);
+            // A mask stays one after its image has been deleted.
+            let was_copied = |member: &&mut Member| {
+                history
+                    .receipts
+                    .get(&member.name)
+                    .is_some_and(|old| old.others.copied > 0)
+            };
+            for member in inventory
+                .members
+                .iter_mut()
+                .filter(was_copied)
+                .filter(|_| options.labels.class_level.is_none() && options.labels.file_column.is_none())
+            {
+                member.role = Role::Verbatim;
+            }
+            inventory
         };
         inventory
             .members
@@ -182,7 +203,7 @@ fn of_idx(mut scan: Scan, options: &Options, observer: &dyn Observer) -> anyhow:
     let candidates = ids(&source).map(|(part, index)| source.candidate(part, index));
     scan.images
         .extend(candidates.map(|one| placeholder(&one.name, one.bytes, 0)));
-    Ok(Inventory::of_samples(scan, Some(source), &options.labels))
+    Ok(Inventory::of_samples(scan, Some(source), options))
 }
 
 /// Refuses files that would share a name or a result.

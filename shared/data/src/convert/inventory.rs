@@ -8,7 +8,7 @@ use crate::sources::blob::{Blob, Place};
 use crate::sources::containers::shards;
 use crate::sources::names::{ends_in, folded, folder_of, is_prose, joined, last, without_extension, words};
 use crate::sources::note::Notes;
-use crate::sources::options::Labels;
+use crate::sources::options::Options;
 use crate::sources::scan::{CAPTURES, Entry, Scan};
 use crate::sources::source::{Part, Source};
 use imgcalc_codec::sealed::checksum;
@@ -90,7 +90,7 @@ impl Inventory {
     /// For ordinary files. `is_mask` decides about the images that the caller knows.
     pub(super) fn of_files(
         mut scan: Scan,
-        choice: &Labels,
+        options: &Options,
         has_shards: bool,
         earlier: &BTreeMap<String, Receipt>,
         is_mask: impl Fn(&Entry) -> Option<bool>,
@@ -113,7 +113,7 @@ impl Inventory {
             .filter(|old| old.size.is_some() && !stems.contains(&folded(stem(&old.source.name))));
         images.extend(deleted.map(|old| placeholder(&old.source.name, old.source.bytes, old.source.changed)));
         let mut photographs = Vec::new();
-        for (at, (evidence, image)) in masks::find(&images, choice, Evidence::Likely)
+        for (at, (evidence, image)) in masks::find(&images, &options.labels, Evidence::Likely)
             .into_iter()
             .zip(images)
             .enumerate()
@@ -123,14 +123,9 @@ impl Inventory {
                 photographs.push(image);
                 continue;
             }
-            let is_doubtful = evidence == Evidence::Likely;
-            if is_mask(&image)
-                .unwrap_or(evidence == Evidence::Sure || is_doubtful && choice.class_level.is_none())
-            {
-                let what = "files that look like masks or depth maps, and are stored without loss; if their folders are classes, give --class-level";
-                inventory
-                    .warnings
-                    .add_all(what, is_doubtful.then_some(&image.name));
+            if is_mask(&image).unwrap_or_else(|| {
+                evidence == Evidence::Sure || inventory.takes_for_mask(&image, evidence, options)
+            }) {
                 inventory.members.push(Member::new(image, Role::Mask));
             } else {
                 inventory.sizes.push(OnceLock::new());
@@ -164,7 +159,7 @@ impl Inventory {
     }
 
     /// For columns. All files that are no samples are copied, but for images that the import's rules leave out.
-    pub(super) fn of_samples(mut scan: Scan, source: Option<Source>, choice: &Labels) -> Inventory {
+    pub(super) fn of_samples(mut scan: Scan, source: Option<Source>, options: &Options) -> Inventory {
         let mut inventory = Inventory::default();
         let mut samples: HashMap<&str, Vec<Role>> = HashMap::new();
         let mut reasons = HashMap::new();
@@ -177,15 +172,26 @@ impl Inventory {
             }
             reasons.extend(source.skipped.iter().map(|one| (&*one.name, &*one.reason)));
             inventory.warnings = source.findings.warnings.clone();
+            // Masks are not left out here.
+            inventory
+                .warnings
+                .0
+                .retain(|note| !masks::WARNINGS.contains(&&*note.what));
         }
         let images = std::mem::take(&mut scan.images);
-        let evidence = std::cell::LazyCell::new(|| masks::find(&images, choice, Evidence::Likely));
+        let evidence = masks::find(&images, &options.labels, Evidence::Likely);
         for (at, image) in images.iter().enumerate() {
             let role = match (
                 samples.get_mut(&*image.name).and_then(Vec::pop),
                 reasons.get(&*image.name),
             ) {
-                (Some(role), _) => role,
+                (Some(role), _)
+                    if options.labels.file_column.is_some()
+                        || !inventory.takes_for_mask(image, evidence[at], options) =>
+                {
+                    role
+                }
+                (Some(_), _) => Role::Verbatim,
                 (None, Some(&reason)) if evidence[at] == Evidence::None => {
                     scan.skip(image.name.clone(), reason);
                     continue;
@@ -206,6 +212,23 @@ impl Inventory {
             .iter_mut()
             .for_each(|member| member.name.clone_from(&member.entry.name));
         Inventory { source, ..inventory }
+    }
+
+    /// A doubtful file is safer as a mask, unless the user or the build knows its folder as a class.
+    fn takes_for_mask(&mut self, image: &Entry, evidence: Evidence, options: &Options) -> bool {
+        let is_class = |folder: &str| {
+            options
+                .continues
+                .iter()
+                .flat_map(|like| &like.classes)
+                .any(|class| class == folder)
+        };
+        let is_mask = evidence == Evidence::Likely
+            && options.labels.class_level.is_none()
+            && !is_class(last(folder_of(image.path())));
+        let what = "files that look like masks or depth maps, and are not converted as images; if their folders are classes, give --class-level";
+        self.warnings.add_all(what, is_mask.then_some(&image.name));
+        is_mask
     }
 
     fn add_rest(&mut self, scan: Scan, role: Role) {

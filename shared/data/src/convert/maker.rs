@@ -167,10 +167,6 @@ impl<'a> Maker<'a> {
         let metadata = Metadata::of(&bytes);
         let mapping = metadata.size().map(|size| self.of_size(size));
         receipt.describe(metadata, mapping);
-        if self.conversion.request.copy_labels {
-            // Such labels are of use only with the old size, which is in the table.
-            receipt.capture.get_or_insert_default();
-        }
         Ok(bytes)
     }
 
@@ -263,6 +259,10 @@ impl<'a> Maker<'a> {
         };
         match moved() {
             Ok(moved) => {
+                receipt.lose(
+                    Loss::MaskDetail,
+                    (0..2).any(|axis| mapping.scale[axis] * sides(mapping.to)[axis] < sides(size)[axis]),
+                );
                 receipt.lose(Loss::MaskPadding, mapping.pads());
                 Ok(Ok(Some(moved)))
             }
@@ -380,8 +380,8 @@ impl<'a> Maker<'a> {
     fn unmoved<T>(&self, file: &Entry, why: Error, receipt: &mut Receipt) -> anyhow::Result<Option<T>> {
         ensure!(
             self.conversion.request.copy_labels,
-            "{} would not fit the converted images: {why:#}. Labels of COCO, YOLO and Pascal VOC, and masks in image files, move with \
-             their images; to copy this file as it is, add --copy-labels",
+            "{} would not fit the converted images: {why:#}. Mend it, or rewrite such labels as COCO, YOLO or Pascal VOC; \
+             --copy-labels copies it as it is",
             file.name
         );
         receipt.lose(Loss::Positions, true);

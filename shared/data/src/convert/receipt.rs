@@ -64,7 +64,9 @@ pub(super) enum Loss {
     Objects,
     Borders,
     MaskSize,
+    MaskDetail,
     MaskPadding,
+    Rotation,
     Depth,
     Transparency,
     Profile,
@@ -83,7 +85,7 @@ impl Loss {
     pub(super) fn what(self) -> &'static str {
         match self {
             Loss::Pictures => {
-                "only the first of its pages or frames is converted; split it, or move it out of the source"
+                "only the first of its pages, frames or sets of bands is converted; split it, or move it out of the source"
             }
             Loss::Positions => {
                 "files that are copied as they are, so that their positions refer to the source's images"
@@ -91,8 +93,14 @@ impl Loss {
             Loss::Objects => "objects and key points that are cropped away",
             Loss::Borders => "images whose borders are cropped away",
             Loss::MaskSize => "masks and arrays that are copied as they are, and so keep the source's size",
+            Loss::MaskDetail => "masks that shrink, so that dots and thin lines may vanish",
+            Loss::Rotation => {
+                "images that are turned upright by their EXIF rotation; labels and masks are taken to be upright already"
+            }
             Loss::MaskPadding => "masks that get the value 0 where their images are padded",
-            Loss::Depth => "images that lose all but 8 bits of each level",
+            Loss::Depth => {
+                "images that are cut to 8 bits, which takes most of the contrast if their levels lie close together"
+            }
             Loss::Transparency => "images that lose their alpha channel",
             Loss::Profile => "images that lose their colour profile",
             Loss::Tags => "images that lose tags such as camera, author and keywords",
@@ -130,6 +138,7 @@ impl Receipt {
     pub(super) fn describe(&mut self, image: Metadata, mapping: Option<Mapping>) {
         self.lose(Loss::Borders, mapping.is_some_and(|mapping| mapping.crops()));
         self.lose(Loss::Pictures, image.has_more_pictures);
+        self.lose(Loss::Rotation, image.is_turned());
         self.lose(Loss::Depth, image.is_deep);
         self.lose(Loss::Transparency, image.has_alpha);
         self.lose(Loss::Profile, image.has_profile);
@@ -138,7 +147,14 @@ impl Receipt {
         self.capture = (!is_default(&image.capture)).then(|| image.capture.into());
     }
 
-    /// Its line in the table of times and places, if it has one. `file` is the name of its result.
+    /// Whether its result is of use only with the old sizes of the images.
+    pub(super) fn needs_sizes(&self) -> bool {
+        [Loss::Positions, Loss::Unread]
+            .iter()
+            .any(|loss| self.losses.contains_key(loss))
+    }
+
+    /// Its line in the table of times and places. `file` is the name of its result.
     pub(super) fn capture_line(&self, file: &str) -> Option<String> {
         #[derive(Serialize)]
         struct Line<'a> {
@@ -147,13 +163,13 @@ impl Receipt {
             #[serde(flatten)]
             size: Option<Size>,
             #[serde(flatten)]
-            capture: &'a Capture,
+            capture: Option<&'a Capture>,
         }
         let line = Line {
             file,
             source: &self.source.name,
             size: self.size,
-            capture: self.capture.as_ref()?,
+            capture: self.capture.as_deref(),
         };
         Some(serde_json::to_string(&line).ok()? + "\n")
     }

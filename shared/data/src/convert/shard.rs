@@ -93,9 +93,9 @@ impl<'a> Shard<'a> {
                 let is_row = is_parquet && image.path().matches('.').count() == 1;
                 (has_masks || is_row).then_some(has_masks)
             };
-            Inventory::of_files(scan, choice, true, &BTreeMap::new(), is_mask)?
+            Inventory::of_files(scan, options, true, &BTreeMap::new(), is_mask)?
         } else {
-            Inventory::of_samples(scan, source, choice)
+            Inventory::of_samples(scan, source, options)
         };
         inventory.table = inventory.table.or(outer.table.clone());
         for inner in &mut inventory.members {
@@ -139,7 +139,7 @@ impl<'a> Shard<'a> {
                 .map(|one| shards::key(self.inside(&one.name))),
         );
         let mut tar = Tar::default();
-        let mut captures = String::new();
+        let mut captures = Vec::new();
         for samples in samples(inventory).chunks(AT_ONCE) {
             let mut made = maker.each(&samples.concat(), |_, made| made)?.into_iter();
             for members in samples {
@@ -166,11 +166,10 @@ impl<'a> Shard<'a> {
                         whole.receipt.others.adjusted += 1;
                         continue;
                     }
-                    captures.extend(
-                        product
-                            .receipt
-                            .capture_line(product.files.first().map_or(&member.entry.name, |file| &file.0)),
-                    );
+                    if product.receipt.size.is_some() {
+                        let file = product.files.first().map_or(&member.entry.name, |file| &file.0);
+                        captures.push((file.clone(), product.receipt.clone()));
+                    }
                     product
                         .files
                         .iter()
@@ -190,6 +189,11 @@ impl<'a> Shard<'a> {
                 .files
                 .push((outer.result_name(self.member), tar.finish(has_columns)?));
         }
+        let needs_sizes = whole.receipt.needs_sizes() || outer.conversion.request.copy_labels;
+        let wanted = captures
+            .iter()
+            .filter(|(_, receipt)| needs_sizes || receipt.capture.is_some());
+        let captures = String::from_iter(wanted.filter_map(|(file, receipt)| receipt.capture_line(file)));
         if !captures.is_empty() {
             // Loaders would take a name with `.tar` in it for a shard.
             let name = format!(

@@ -39,7 +39,7 @@ pub(super) fn find(stored: &[Stored], sample: &Sample) -> Result<(), &'static st
         .peekable();
     namesakes
         .peek()
-        .ok_or("it is not in the dataset's intact columns; run the conversion again")?;
+        .ok_or("it is not converted yet, or its columns are damaged")?;
     let objects = sample
         .objects
         .iter()
@@ -96,7 +96,7 @@ pub(super) fn read_dataset(
                 Err(failure) if dataset::is_damage(&failure) => account.damaged.push(Skipped {
                     name: part.name.clone(),
                     reason: format!(
-                        "{}; without that object, the next conversion makes it again",
+                        "delete this object if it is there, and run the conversion again: {}",
                         failure.message
                     ),
                 }),

@@ -307,11 +307,7 @@ impl Verifier<'_> {
         } else {
             "run the conversion again"
         };
-        let capture = product
-            .receipt
-            .capture
-            .as_ref()
-            .filter(|capture| ***capture != Default::default());
+        let capture = product.receipt.capture.as_ref();
         ensure!(
             capture.is_none() || capture == old.and_then(|old| old.capture.as_ref()),
             "its time and place are not in the result; {advice}"

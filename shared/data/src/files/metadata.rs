@@ -152,6 +152,8 @@ impl Metadata {
                 let mut decoder = tiff::decoder::Decoder::new(Cursor::new(file)).ok()?;
                 self.sides = decoder.dimensions().ok().map(Into::into);
                 self.is_deep = decoder.colortype().is_ok_and(|colours| colours.bit_depth() > 8);
+                // An extra sample that is not marked as alpha is a band, such as infrared.
+                self.has_more_pictures = matches!(decoder.find_tag_unsigned_vec::<u16>(tiff::tags::Tag::ExtraSamples), Ok(Some(kinds)) if kinds.contains(&0));
                 // Overviews and thumbnails are marked, and show nothing new.
                 while decoder.more_images() && !self.has_more_pictures {
                     let kind = decoder
@@ -187,7 +189,10 @@ impl Metadata {
     fn read_exif(&mut self, read: impl FnOnce(&exif::Reader) -> Result<Exif, exif::Error>) {
         let read = read(exif::Reader::new().continue_on_error(true));
         if let Ok(exif) = read.or_else(|error| error.distill_partial_result(drop)) {
-            self.has_tags = true;
+            // Every TIFF file has numbers that describe its layout.
+            self.has_tags |= exif.fields().any(|field| {
+                matches!(field.value, Value::Ascii(_)) || field.tag.context() != exif::Context::Tiff
+            });
             self.capture.fill(&exif);
         }
     }

@@ -26,6 +26,12 @@ const LARGEST: usize = 64;
 /// Maximum number of images with the number of a mask, among which its own is sought.
 const NAMESAKES_MAX: usize = 256;
 
+/// What an import says about the folders, and about the other files, that it leaves out.
+pub(crate) const WARNINGS: [&str; 2] = [
+    "folders that look like masks or annotations and are left out; --class-level keeps them",
+    "files that look like masks or depth maps and are left out; --class-level or --file-column keeps them",
+];
+
 /// How sure it is that a file is a mask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Evidence {
@@ -83,7 +89,7 @@ pub(crate) fn key(path: &str) -> String {
     own.join(" ")
 }
 
-/// Less than [`key`]: the first long number in a file's name, with those before it.
+/// Less than [`key`]: the numbers in a file's name, without single digits at the end, as in `21_manual1`.
 fn number(path: &str) -> String {
     let mut numbers = words(without_extension(last(path)));
     numbers.retain(|word| is_number(word));
@@ -172,7 +178,7 @@ pub(crate) fn find(images: &[Entry], choice: &Labels, least: Evidence) -> Vec<Ev
             let is_data = matches!(own, Look::Flat | Look::Deep);
             if is_hinted && is_data && own != *plain_look {
                 return Evidence::Sure;
-            } else if !is_hinted && !is_data {
+            } else if !is_hinted && own == Look::Colour {
                 return Evidence::None;
             }
             let own_words = words(file.path());
@@ -196,9 +202,16 @@ pub(crate) fn find(images: &[Entry], choice: &Labels, least: Evidence) -> Vec<Ev
             };
             let (its, its_size) = look(image);
             let fits = its_size.is_none() || its_size == size;
-            let stands_out = fits && own != its && own != Look::Colour && its != Look::Flat;
+            let stands_out = fits
+                && own != its
+                && own != Look::Colour
+                && its != Look::Flat
+                && (is_hinted || is_data || its_size.is_some() && its == Look::Colour);
             let is_beside = folder_of(image.path()) == folder_of(file.path());
-            if is_strong || stands_out && (is_hinted || is_beside) || is_in_name && is_beside && is_data {
+            if is_strong
+                || stands_out && (is_hinted || is_beside && is_data)
+                || is_in_name && is_beside && is_data
+            {
                 Evidence::Sure
             } else if stands_out || is_hinted && fits && own != Look::Colour {
                 Evidence::Likely

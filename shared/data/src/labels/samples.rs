@@ -121,10 +121,7 @@ fn leave_out_masks(scan: &mut Scan, choice: &Labels, findings: &mut Findings) ->
     let folders = BTreeSet::from_iter(scan.images.iter().map(|image| folder_of(image.path())));
     let named = doubts::mask_folders(folders.into_iter().filter(|_| !is_decided));
     let named = BTreeSet::from_iter(named.iter().map(|folder| format!("{folder}/")));
-    findings.warnings.add_all(
-        "folders that look like masks or annotations and are left out; --class-level keeps them",
-        &named,
-    );
+    findings.warnings.add_all(masks::WARNINGS[0], &named);
     let mut positions = Vec::new();
     for (image, evidence) in std::mem::take(&mut scan.images).into_iter().zip(evidence) {
         if evidence == Evidence::Sure {
@@ -136,8 +133,7 @@ fn leave_out_masks(scan: &mut Scan, choice: &Labels, findings: &mut Findings) ->
             {
                 scan.skip(image.name, "it is in a folder of masks or annotations");
             } else {
-                let what = "files that look like masks or depth maps and are left out; --class-level or --file-column keeps them";
-                findings.warnings.add(what, &image.name);
+                findings.warnings.add(masks::WARNINGS[1], &image.name);
                 scan.skip(image.name, "it looks like a mask or a depth map");
             }
         } else {

@@ -91,6 +91,8 @@ fn damaged_results_are_made_again_while_the_source_has_them() {
         bench.out.delete(key).unwrap();
         assert_eq!(bench.verify().damaged.len(), 1);
         assert!(storage != FORMAT || bench.refusal().contains("no longer has all of their images"));
+        std::fs::remove_dir_all(bench.path("source")).unwrap();
+        assert_eq!((bench.verify().departed, bench.verify().damaged.len()), (2, 1));
     }
 }
 

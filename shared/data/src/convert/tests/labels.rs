@@ -183,6 +183,13 @@ fn masks_keep_their_values_in_the_usual_layouts() {
         Luma([1014])
     );
 
+    let matte = encoded(GrayImage::from_fn(64, 32, |x, y| [(x + y) as u8].into()), "1.png");
+    for (storage, expected) in [("webp-75", [1, 1, 0, 0, 0]), (FORMAT, [1, 0, 1, 0, 0])] {
+        let bench = Bench::new(storage, "pad", &["fgr/1.jpg"]);
+        bench.put("pha/1.png", &matte);
+        assert_eq!(counts(&bench.convert()), expected);
+    }
+
     let classes = Bench::new(
         "webp-75",
         "pad",
@@ -202,6 +209,9 @@ fn positions_that_cannot_move_stop_the_run_before_it_writes() {
         ),
         ("labels/1.txt", "0 20 10 30 20"),
         ("bounding_boxes.txt", "1 60.0 27.0 325.0 304.0"),
+        ("train.csv", "id,encoding\n1,118 6 184 7 255 8"),
+        ("train.csv", "id,labels\n1,U+306F 12 3 13 5"),
+        ("all.json", "// exported\n{\"bbox\": [1, 2, 3, 4]}"),
         ("depth/1.npy", "values"),
         ("1.xml", &voc("1.png", [32, 64], &[[1, 1, 8, 8]])),
         (
@@ -218,10 +228,15 @@ fn positions_that_cannot_move_stop_the_run_before_it_writes() {
         assert_eq!(bench.out.objects().unwrap(), []);
         bench.request.copy_labels = true;
         assert_eq!(bench.convert().losses[0].examples, [name]);
+        assert!(
+            bench
+                .text(crate::sources::scan::CAPTURES)
+                .contains(r#""height":32,"width":64"#)
+        );
     }
     let bench = Bench::new("webp-75", "pad", &["1.png"]);
     bench.put("classes.json", r#"{"box": 0, "points": 1, "x": 2}"#);
-    bench.put("labels.csv", "1.png,box\n");
+    bench.put("labels.csv", "1.png,box,3 14 15 92 653 700\n");
     bench.put("1.txt", "2 boxes, 3 cats");
     assert_eq!(counts(&bench.convert()), [1, 0, 3, 0, 0]);
 }

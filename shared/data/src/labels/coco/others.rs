@@ -80,7 +80,8 @@ pub(super) fn positions(file: &Entry, start: &str, has_image: bool) -> Option<St
     if start.is_empty() || ends_in(&file.name, &["yaml", "yml", "cls"]) {
         return None;
     }
-    let is_markup = start.trim_start().starts_with(['{', '[', '<']);
+    let is_markup =
+        start.trim_start().starts_with(['{', '[', '<']) || ends_in(&file.name, &["json", "jsonl", "xml"]);
     let is_separator = |letter: char| ",;\t ".contains(letter);
     let numbers = |line: &str| {
         line.split(is_separator)
@@ -97,7 +98,7 @@ pub(super) fn positions(file: &Entry, start: &str, has_image: bool) -> Option<St
         // Keys, tags and attributes whose values are numbers, or hold others. A class may be called `box`.
         for (end, _) in start.match_indices([':', '=', '>']) {
             let name = start[start.ceil_char_boundary(end.saturating_sub(64))..end]
-                .trim_end_matches(['"', '\'', ' '])
+                .trim_end_matches(['"', '\'', ' ', '\\'])
                 .rsplit(['"', '\'', '<', ' '])
                 .next()?;
             let value = start[end + 1..].trim_start_matches(['"', ' ', '\n', '\r', '\t']);
@@ -152,10 +153,32 @@ pub(super) fn positions(file: &Entry, start: &str, has_image: bool) -> Option<St
             || ends_in(&file.name, &["pts", "tfw", "jgw"])
             || has_rows(2) && start.lines().count() > 1)
         || has_rows(4) && is_named_so()
-        || ends_in(&file.name, &["txt"]) && has_tuples();
+        || ends_in(&file.name, &["txt"]) && has_tuples()
+        || !is_markup && !has_image && start.lines().take(32).any(has_positions_in_a_cell);
     let general = by_name.map(|name| format!("the field `{}`", shown(name.trim_matches('"'))));
     let general = general.or(has_numbers.then(|| "rows of numbers".into()));
     form(&start.to_lowercase()).map(String::from).or(general)
+}
+
+/// Whether a row of a table has run lengths, boxes such as `cat 10 20 30 40`, or `{'x': 10, …}`.
+fn has_positions_in_a_cell(row: &str) -> bool {
+    let in_cell = |cell: &str| {
+        let numbers = Vec::from_iter(
+            cell.trim_matches('"')
+                .split_whitespace()
+                .map(|word| word.parse::<f64>().ok()),
+        );
+        let is_next = |[one, next]: &[[Option<f64>; 2]; 2]| match (one, next) {
+            ([Some(start), Some(length)], [Some(next), Some(own)]) => {
+                start + length <= *next && own < next && *own >= 1.0
+            }
+            _ => false,
+        };
+        let is_box = |five: &[Option<f64>]| matches!(five, [None, Some(_), Some(_), Some(_), Some(_)]);
+        let are_runs = numbers.len() >= 6 && numbers.as_chunks().0.array_windows().all(is_next);
+        cell.len() < row.len() && (are_runs || !numbers.is_empty() && numbers.chunks(5).all(is_box))
+    };
+    ["'x':", "\"x\"\":"].iter().any(|key| row.contains(key)) || row.split([',', ';', '\t']).any(in_cell)
 }
 
 fn form(text: &str) -> Option<&'static str> {
