@@ -153,12 +153,12 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
     );
 
     let running = group.asking(&words(&format!("{COLUMNS} workers")));
-    assert!(within(PATIENCE, || ["round.0/read", "round.0.done"].iter().any(
-        |end| sandbox
+    assert!(within(PATIENCE, || ["round.0/read/0", "round.0.done"]
+        .iter()
+        .any(|end| sandbox
             .path("workers/datasets/conversions/small")
             .join(end)
-            .exists()
-    )));
+            .exists())));
     group.end_worker("w1", Signal::KILL);
     group.start_worker("w2", &[]);
     assert_eq!(running.finish(PATIENCE).json()["new"]["images"], 1199);

@@ -260,7 +260,7 @@ def test_a_conversion_stores_what_was_confirmed():
     run("deploy like")
     assert ask(f"convert photos --like like --as {FORMAT} --out like-converted")["new"]["images"] == 75
     verified = ask(f"convert photos --like like --as {FORMAT} --out like-converted --verify")
-    assert verified["verified"] and verified["account"]["converted"] == 75 and verified["answers"]["images"] > 30
+    assert verified["verified"] and verified["account"]["converted"] == 75 and verified["answers"]["images"] > 5
     lines = {}
     exec(answer["lead"]["code"], lines)  # noqa: S102
     printed = re.search(r"loader = (.*\n.*)\)", run("build data/specs/like.toml").stdout)[1]

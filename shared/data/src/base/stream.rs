@@ -9,7 +9,7 @@ const PIECES_MAX: u64 = 9000;
 
 impl Base {
     /// Writes all of a stream of `bytes` bytes. If the stream fails, even at its end, nothing becomes visible.
-    pub(crate) fn put_stream(&self, key: &str, stream: &mut dyn Read, bytes: u64) -> anyhow::Result<()> {
+    pub fn put_stream(&self, key: &str, stream: &mut dyn Read, bytes: u64) -> anyhow::Result<()> {
         let limits = &self.inner.limits;
         let mut next = |most: u64| {
             let mut piece = Vec::with_capacity(most.min(bytes) as usize);

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::BufWriter;
 
 /// Number of samples whose results are in memory.
-const AT_ONCE: usize = 1024;
+const AT_ONCE: usize = 4096;
 
 /// A shard that is on this machine, and has been listed.
 pub(super) struct Shard<'a> {
@@ -99,6 +99,9 @@ impl<'a> Shard<'a> {
         };
         inventory.table = inventory.table.or(outer.table.clone());
         for inner in &mut inventory.members {
+            if ends_in(&inner.name, &["cls"]) {
+                inner.role = Role::Verbatim;
+            }
             inner.name = if is_parquet {
                 inner.entry.path()
             } else {
@@ -262,7 +265,7 @@ fn samples(inventory: &Inventory) -> Vec<Vec<&Member>> {
     }
     let mut samples = Vec::from_iter(by_key.into_values());
     samples.sort_by_key(|members| match members[0].entry.blob.place {
-        Place::Within(_, offset, _) if members[0].role != Role::Other => offset,
+        Place::Within(_, offset, _) if !matches!(members[0].role, Role::Other | Role::Verbatim) => offset,
         _ => 0,
     });
     samples

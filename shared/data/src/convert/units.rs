@@ -16,6 +16,13 @@ pub(super) struct Batch<'a> {
     pub(super) shards: Vec<(&'a Member, anyhow::Result<Shard<'a>>)>,
 }
 
+/// A unit whose loose files have been written, but not yet its shards.
+struct Converted<'a> {
+    unit: usize,
+    written: Vec<Result<Product, Skipped>>,
+    shards: Vec<(&'a Member, Product)>,
+}
+
 impl Conversion {
     /// Calls `work` with each batch and its number. The shards of the next are fetched meanwhile.
     pub(super) fn each_batch<'a>(
@@ -48,23 +55,54 @@ impl Conversion {
                 .filter_map(|(name, _)| self.input.member(name))
                 .collect()
         };
-        self.each_batch(units.iter().map(members), |nth, batch| {
-            progress.check()?;
-            let unit = self.convert(units[nth], batch);
+        let commit = |pending: Option<Converted<'_>>, progress: &mut Step<'_>| -> anyhow::Result<()> {
+            let Some(converted) = pending else { return Ok(()) };
+            let nth = converted.unit;
+            let unit = self.complete(converted);
             self.check_stores()?;
-            self.state.note(ConvertStep::Read, units[nth], &unit?)?;
-            progress.add(self.plan.unit(units[nth]).len() as u64);
+            self.state.note(ConvertStep::Read, nth, &unit?)?;
+            progress.add(self.plan.unit(nth).len() as u64);
             Ok(())
+        };
+        // This thread waits for the disk or the store, while the cores convert the next unit.
+        let mut pending = None;
+        let converted = self.each_batch(units.iter().map(members), |nth, batch| {
+            progress.check()?;
+            std::thread::scope(|scope| {
+                let next = scope.spawn(|| self.convert(units[nth], batch));
+                commit(pending.take(), &mut progress)?;
+                let next = next
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+                self.check_stores()?;
+                pending = Some(next?);
+                Ok(())
+            })
+        });
+        converted.and(commit(pending, &mut progress))
+    }
+
+    fn convert<'a>(&self, unit: usize, batch: Batch<'a>) -> anyhow::Result<Converted<'a>> {
+        let maker = self.maker();
+        let shards = batch
+            .shards
+            .into_iter()
+            .map(|(member, shard)| Ok((member, shard?.make(&maker)?)));
+        Ok(Converted {
+            unit,
+            written: self
+                .threads
+                .install(|| maker.each(&batch.files, |member, made| self.write(member, made)))?,
+            shards: shards.collect::<anyhow::Result<_>>()?,
         })
     }
 
-    fn convert(&self, nth: usize, batch: Batch<'_>) -> anyhow::Result<Unit> {
-        let maker = self.maker();
-        let mut written = self
-            .threads
-            .install(|| maker.each(&batch.files, |member, made| self.write(member, made)))?;
-        for (member, shard) in batch.shards {
-            written.push(self.write(member, shard?.make(&maker).map(Ok))?);
+    /// Makes the results of a unit durable, and returns its note.
+    fn complete(&self, converted: Converted<'_>) -> anyhow::Result<Unit> {
+        let nth = converted.unit;
+        let mut written = converted.written;
+        for (member, product) in converted.shards {
+            written.push(self.write(member, Ok(Ok(product)))?);
         }
         let mut unit = Unit::default();
         let mut samples = Vec::new();

@@ -26,7 +26,7 @@ use std::collections::HashMap;
 
 /// A model answers for about one image in this many, but for no fewer and no more than these.
 const DRAWN_OF: u64 = 100;
-const DRAWN: [u64; 2] = [60, 300];
+const DRAWN: [u64; 2] = [32, 300];
 
 /// The name of an image, and a model's input from its source and from its result.
 pub type Pair = (String, [Picture; 2]);

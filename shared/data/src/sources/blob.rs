@@ -138,6 +138,7 @@ impl Blob {
                 checked(Box::new(DeflateDecoder::new(packed.reader())), *checksum)
             }
             Place::Within(_, _, Some(checksum)) => checked(Box::new(self.reader()), *checksum),
+            Place::Memory(bytes) => Box::new(io::Cursor::new(bytes.clone())),
             _ => Box::new(self.reader()),
         }
     }

@@ -14,7 +14,8 @@ const RACES: u32 = 10;
 const RACING_MAX: Duration = Duration::from_secs(5);
 
 /// What every base must do. Each check gets an empty one.
-const CHECKS: [fn(&Base); 12] = [
+const CHECKS: [fn(&Base); 13] = [
+    a_stream_becomes_visible_only_if_it_ends_well,
     objects_are_read_as_written_and_traffic_is_counted,
     ranges_are_exact_at_both_ends,
     missing_and_altered_objects_are_bad_data_and_named,
@@ -28,6 +29,16 @@ const CHECKS: [fn(&Base); 12] = [
     only_objects_that_were_not_written_again_are_swept,
     the_probe_for_conditional_puts_passes_and_leaves_nothing,
 ];
+
+fn a_stream_becomes_visible_only_if_it_ends_well(base: &Base) {
+    let bytes: Vec<u8> = (0..251).collect::<Vec<_>>().repeat(LARGE_BYTES / 251 + 1);
+    let length = bytes.len() as u64;
+    // Reading a folder fails.
+    let mut broken = std::io::Read::chain(&bytes[..], std::fs::File::open(".").unwrap());
+    assert!(base.put_stream("a", &mut broken, length).is_err() && !base.exists("a").unwrap());
+    base.put_stream("a", &mut &bytes[..], length).unwrap();
+    assert!(base.get("a").unwrap() == bytes);
+}
 
 /// `url` gives a different base for each name.
 fn check_all(url: impl Fn(&str) -> String, settings: &[(String, String)]) {
