@@ -13,7 +13,8 @@ fn a_search_uses_every_worker_until_its_hours_are_used_up() {
                   budget = { gpu_hours = 0.005 }\n[parameters]\nlearning_rate = { log = [1e-2, 0.3] }";
     let spec = Spec::smallest()
         .with("net.width", 8)
-        .with("training.epochs", 27)
+        // A long baseline would keep one worker until the budget is used up.
+        .with("training.epochs", 3)
         .with("training.train_images", 128)
         .with("training.validation_images", 32)
         .with("workers.count", 5)

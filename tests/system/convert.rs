@@ -160,7 +160,8 @@ fn columns_are_mixed_and_do_not_depend_on_who_made_them() {
             .join(end)
             .exists())));
     group.end_worker("w1", Signal::KILL);
-    group.start_worker("w2", &[]);
+    // Under the same name, it frees its task without a wait for the lease.
+    group.start_worker("w1", &[]);
     assert_eq!(running.finish(PATIENCE).json()["new"]["images"], 1199);
     let [alone, parts, workers] =
         ["alone", "parts", "workers"].map(|out| contents(&sandbox, &format!("{out}/columns")));

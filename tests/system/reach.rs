@@ -63,7 +63,10 @@ fn a_client_can_neither_read_nor_replace_a_workers_files() {
         .finish(PATIENCE)
         .ok();
     symlink(path("private"), path("shared/claimed/checks")).unwrap();
-    refuses(FILES, "shared/photos --out shared/claimed", "claimed/checks");
+    // Client and workers list the result with the same code, so the client refuses first.
+    let running = convert(&group, FILES, "shared/photos --out shared/claimed");
+    let why = running.finish(PATIENCE).refused();
+    assert!(why.contains("claimed/checks is a link"), "{why}");
     assert_eq!(files(&path("private")).len(), 1);
     assert_eq!(fs::read(path("private/000.jpg")).unwrap(), b"secret");
 
