@@ -11,8 +11,10 @@ use std::ops::Range;
 /// The bits after the point in the weights of Pillow, and of OpenCV.
 const PILLOW_BITS: u32 = 22;
 const OPENCV_BITS: u32 = 11;
-/// Number of rows that are scaled together. They are transposed, so that each source pixel is a long vector.
-const TOGETHER: usize = 64;
+/// Number of sums that stay in registers. Rows are transposed, so that a source pixel of several rows fills them.
+const LANES: usize = 48;
+/// Number of pixels that are transposed after one check of bounds.
+const RUN: usize = 8;
 
 /// How one axis is scaled.
 struct Taps {
@@ -83,7 +85,10 @@ fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Tap
     // OpenCV keeps seven more bits between the passes, and shortens each product of the second.
     let is_opencv = down.bits == OPENCV_BITS;
     let (dropped, bits) = if is_opencv { (16, 2) } else { (0, down.bits) };
-    let level = |sum: i32, bits: u32| ((sum + (1 << (bits - 1))) >> bits).clamp(0, 255);
+    let shift = if is_opencv { 4 } else { across.bits };
+    let half = if is_opencv { 0 } else { 1 << (shift - 1) };
+    let most = if is_opencv { i16::MAX.into() } else { 255 };
+    let level = |sum: i32| ((sum + (1 << (bits - 1))) >> bits).clamp(0, 255);
     let width = across.each.len() * CHANNELS;
     let source_width = picture.size.width as usize * CHANNELS;
     let top = down.each.first().map_or(0, |(first, _)| *first);
@@ -92,50 +97,68 @@ fn convolved<const CHANNELS: usize>(picture: &Picture, across: &Taps, down: &Tap
         .last()
         .map_or(0, |(first, weights)| first + weights.len())
         .min(picture.size.height as usize);
-    let mut rows = Vec::with_capacity((bottom - top) * across.each.len());
-    let mut columns = vec![[[0_u8; CHANNELS]; TOGETHER]; picture.size.width as usize];
-    let mut scaled = vec![[[0_i16; CHANNELS]; TOGETHER]; across.each.len()];
-    for strip in picture.samples[top * source_width..bottom * source_width].chunks(TOGETHER * source_width) {
-        let count = TOGETHER.min(strip.len() / source_width);
-        for (nth, row) in (0..count).zip(strip.chunks_exact(source_width)) {
-            for (column, pixel) in columns.iter_mut().zip(row.as_chunks().0) {
-                column[nth] = *pixel;
+    // A pixel is moved as four samples, which takes one instruction. So rows and columns have room after their last pixel.
+    let vectors = (width + RUN * CHANNELS + 4).div_ceil(LANES);
+    let mut rows = vec![[0_i16; LANES]; (bottom - top) * vectors];
+    let mut columns = vec![[0_u8; LANES + 4]; picture.size.width as usize];
+    let mut scaled = vec![[0_i16; LANES + 4]; across.each.len().next_multiple_of(RUN)];
+    let together = LANES / CHANNELS;
+    let strips = picture.samples[top * source_width..bottom * source_width].chunks(together * source_width);
+    for (strip, rows) in strips.zip(rows.chunks_mut(together * vectors)) {
+        for (nth, row) in (0..together).zip(strip.chunks_exact(source_width)) {
+            let lane = nth * CHANNELS;
+            let mut done = 0;
+            while let Some(pixels) = row.get(done * CHANNELS..(done + RUN) * CHANNELS + 4) {
+                let columns = &mut columns[done..done + RUN];
+                for at in 0..RUN {
+                    columns[at][lane..lane + 4].copy_from_slice(&pixels[at * CHANNELS..][..4]);
+                }
+                done += RUN;
+            }
+            for (column, pixel) in columns[done..]
+                .iter_mut()
+                .zip(row[done * CHANNELS..].chunks_exact(CHANNELS))
+            {
+                column[lane..lane + CHANNELS].copy_from_slice(pixel);
             }
         }
-        let mut sums = vec![0; count * CHANNELS];
         for ((first, weights), out) in across.each.iter().zip(&mut scaled) {
-            sums.fill(0);
+            let mut sums = [0; LANES];
             for (column, &weight) in columns[*first..].iter().zip(weights) {
-                for (sum, &sample) in sums.iter_mut().zip(column.as_flattened()) {
-                    *sum += i32::from(sample) * weight;
+                for lane in 0..LANES {
+                    sums[lane] += i32::from(column[lane]) * weight;
                 }
             }
-            for (out, &sum) in out.as_flattened_mut().iter_mut().zip(&sums) {
-                *out = if is_opencv {
-                    sum >> 4
-                } else {
-                    level(sum, across.bits)
-                } as i16;
+            for lane in 0..LANES {
+                out[lane] = ((sums[lane] + half) >> shift).max(0).min(most) as i16;
             }
         }
-        for nth in 0..count {
-            rows.extend(scaled.iter().map(|column| column[nth]));
+        for (nth, row) in (0..together).zip(rows.chunks_exact_mut(vectors)) {
+            let row = row.as_flattened_mut();
+            for (run, columns) in scaled.as_chunks::<RUN>().0.iter().enumerate() {
+                let pixels = &mut row[run * RUN * CHANNELS..][..RUN * CHANNELS + 4];
+                for at in 0..RUN {
+                    pixels[at * CHANNELS..][..4].copy_from_slice(&columns[at][nth * CHANNELS..][..4]);
+                }
+            }
         }
     }
-    let rows = rows.into_flattened();
     let mut samples = Vec::with_capacity(width * down.each.len());
+    let mut row = vec![[0; LANES]; vectors];
     for (first, weights) in &down.each {
-        let mut sums = vec![0; width];
-        for (row, weight) in rows[(first - top) * width..].chunks_exact(width).zip(weights) {
-            for (sum, &value) in sums.iter_mut().zip(row) {
-                *sum += (i32::from(value) * weight) >> dropped;
+        for (at, out) in row.iter_mut().enumerate() {
+            let mut sums = [0; LANES];
+            for (source, &weight) in (first - top..bottom - top).zip(weights) {
+                let values = &rows[source * vectors + at];
+                for lane in 0..LANES {
+                    sums[lane] += (i32::from(values[lane]) * weight) >> dropped;
+                }
+            }
+            for lane in 0..LANES {
+                out[lane] = level(sums[lane]) as u8;
             }
         }
-        let start = samples.len();
-        samples.resize(start + width, 0);
-        for (sample, sum) in samples[start..].iter_mut().zip(sums) {
-            *sample = level(sum, bits) as u8;
-        }
+        samples.extend_from_slice(&row.as_flattened()[..width]);
     }
     Picture {
         size: Size {
