@@ -151,19 +151,21 @@ pub(crate) struct Folder {
     _open: Option<Pinned>,
 }
 
+/// Without a limit, this does not notice that the folder is missing.
 pub(crate) fn folder(path: &Path) -> io::Result<Folder> {
     let open = Reach::enforced().map(|reach| reach.pin(path)).transpose()?;
     let path = open.as_ref().map_or(path.into(), Pinned::path);
-    path.metadata().map(|_| Folder { path, _open: open })
+    Ok(Folder { path, _open: open })
 }
 
 /// Like [`folder`], but creates it and those above it if they are missing.
 pub(crate) fn make_folder(path: &Path) -> io::Result<Folder> {
-    match (folder(path), path.parent().zip(path.file_name())) {
+    let existing = || folder(path).and_then(|folder| folder.path.metadata().map(|_| folder));
+    match (existing(), path.parent().zip(path.file_name())) {
         (Err(error), Some((above, name))) if error.kind() == ErrorKind::NotFound => {
             let made = std::fs::create_dir(make_folder(above)?.path.join(name));
             // Another thread may have been faster.
-            folder(path).map_err(|error| made.err().unwrap_or(error))
+            existing().map_err(|error| made.err().unwrap_or(error))
         }
         (found, _) => found,
     }

@@ -198,12 +198,17 @@ impl Target {
         let mut stream = summed(blob, expected);
         let mut time = 0;
         if let Some([root, unfinished]) = &self.folders {
-            let folder = reach::make_folder(&root.join(folder_of(name)))?;
-            let unfinished = reach::make_folder(unfinished)?;
             let mode = like.map_or(0o666, |like| like.permissions().mode() & 0o777 | 0o600);
-            let mut file = tempfile::Builder::new()
-                .permissions(Permissions::from_mode(mode))
-                .tempfile_in(&unfinished.path)?;
+            let start = |folder: reach::Folder| {
+                let file = tempfile::Builder::new()
+                    .permissions(Permissions::from_mode(mode))
+                    .tempfile_in(&folder.path)?;
+                io::Result::Ok((folder, file))
+            };
+            // Nearly all files find their folders, so those are made only after a failure.
+            let (_unfinished, mut file) = reach::folder(unfinished)
+                .and_then(start)
+                .or_else(|_| start(reach::make_folder(unfinished)?))?;
             io::copy(&mut stream, &mut file)?;
             // Some network drives refuse this.
             let _ = like.map(|like| file.as_file().set_modified(like.modified()?));
@@ -211,8 +216,14 @@ impl Target {
             if expected.is_some() {
                 file.as_file().sync_all()?;
             }
-            file.persist(folder.path.join(last(name)))
-                .map_err(|failed| failed.error)?;
+            let publish = |folder: reach::Folder| {
+                std::fs::rename(file.path(), folder.path.join(last(name))).map(|()| folder)
+            };
+            let path = root.join(folder_of(name));
+            let folder = reach::folder(&path)
+                .and_then(publish)
+                .or_else(|_| publish(reach::make_folder(&path)?))?;
+            file.disable_cleanup(true);
             if expected.is_some() {
                 crate::local_files::sync_folder(&folder.path)?;
             }

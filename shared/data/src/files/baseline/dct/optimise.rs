@@ -33,7 +33,8 @@ pub(in crate::files::baseline) fn optimised(file: &[u8], size: Size, channels: u
     }
 
     let (start, mut headers) = file[..file.len() - parsed.data.len()].split_at(2);
-    let mut written = start.to_vec();
+    let mut written = Vec::with_capacity(file.len());
+    written.extend(start);
     while let &[_, kind, high, low, ..] = headers {
         let (segment, rest) = headers.split_at_checked(2 + usize::from(u16::from_be_bytes([high, low])))?;
         if kind == 0xDA {
@@ -50,22 +51,28 @@ pub(in crate::files::baseline) fn optimised(file: &[u8], size: Size, channels: u
     }
 
     let (mut pending, mut held) = (0_u64, 0);
-    let mut put = |(bits, length): (u16, u8)| {
+    let mut put = |bits: u32, length: u8| {
         (pending, held) = (pending << length | u64::from(bits), held + length);
         while held >= 8 {
             held -= 8;
             let byte = (pending >> held) as u8;
             written.push(byte);
             // A zero tells this byte from the start of a marker.
-            written.extend((byte == 0xFF).then_some(0));
+            if byte == 0xFF {
+                written.push(0);
+            }
         }
     };
     for coded in &symbols {
-        put(codes[coded.table][usize::from(coded.symbol)]);
-        put((coded.number, coded.symbol & 15));
+        let (code, length) = codes[coded.table][usize::from(coded.symbol)];
+        let digits = coded.symbol & 15;
+        put(
+            u32::from(code) << digits | u32::from(coded.number),
+            length + digits,
+        );
     }
     // Fills the last byte with ones.
-    put((0x7F, 7));
+    put(0x7F, 7);
     written.extend([0xFF, 0xD9]);
     Some(written)
 }
@@ -84,7 +91,8 @@ fn symbols(parsed: &Parsed, size: Size) -> Option<Vec<Coded>> {
     let groups = groups(size.height, 0)? * groups(size.width, 1)?;
     let group = (0..components.len())
         .flat_map(|at| std::iter::repeat_n(components[at].tables, blocks(at)[0] * blocks(at)[1]));
-    let (mut bits, mut symbols) = (Bits::new(parsed.data), Vec::new());
+    let mut bits = Bits::new(parsed.data);
+    let mut symbols = Vec::with_capacity(2 * parsed.data.len());
     for [dc, ac] in group.collect::<Vec<_>>().repeat(groups) {
         let mut at = 0;
         while at < 64 {
@@ -119,15 +127,17 @@ fn write_table(frequencies: &[u64; 256], tables: &mut Vec<u8>) -> [(u16, u8); 25
         .iter()
         .map(|&symbol| frequencies[usize::from(symbol)])
         .chain([0]);
-    let mut trees: BinaryHeap<_> = weights.map(|weight| Reverse((weight, vec![0_usize]))).collect();
+    let mut trees: BinaryHeap<_> = weights.map(|weight| Reverse((weight, vec![0_u8]))).collect();
     let mut counts = [0_usize; 257];
-    while let Some(Reverse((weight, depths))) = trees.pop() {
+    while let Some(Reverse((weight, mut depths))) = trees.pop() {
         match trees.pop() {
             Some(Reverse((other, more))) => {
-                let depths = depths.iter().chain(&more).map(|depth| depth + 1);
-                trees.push(Reverse((weight + other, depths.collect())));
+                depths.extend(more);
+                // Weights of 64 bits allow fewer than 100 levels.
+                depths.iter_mut().for_each(|depth| *depth += 1);
+                trees.push(Reverse((weight + other, depths)));
             }
-            None => depths.iter().for_each(|&depth| counts[depth] += 1),
+            None => depths.iter().for_each(|&depth| counts[usize::from(depth)] += 1),
         }
     }
     // Of two sibling leaves that are too deep, one replaces their parent, and the other joins a shallower leaf.
