@@ -1,6 +1,7 @@
 //! What must change in the user's own code before it can read converted images. The indented lines are Python.
 
 use crate::target::Target;
+use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_program::printable;
@@ -154,6 +155,49 @@ fn literal(text: &str) -> String {
         }
     });
     format!("\"{}\"", String::from_iter(escaped))
+}
+
+/// The commands that act on a confirmation; empty if it says to keep the files. `source` is as a shell takes it.
+pub fn next_steps(view: &BuildView, found: &Confirmation, source: &str, target: &Target) -> String {
+    let guess = found
+        .best_guess
+        .map(|guess| guess.name)
+        .filter(|_| found.winner == Winner::Reference);
+    if found.winner == Winner::Reference && guess.is_none() {
+        return String::new();
+    }
+    let storage = guess.unwrap_or(found.used().name);
+    let heading = if guess.is_some() {
+        "To act on the best guess"
+    } else {
+        "Next"
+    };
+    let chosen = |option: &str| guess.map_or(String::new(), |guess| format!(" --{option} {guess}"));
+    let id = &view.id;
+    let flag = target.flag();
+    let is_unlabelled = found.model.as_ref().is_some_and(|model| !model.labelled)
+        && storage.format().is_some()
+        && !source.contains(" --");
+    let labels = if is_unlabelled { " --no-labels" } else { "" };
+    let out = suggested_out(&view.build, target);
+    let store = format!(
+        "imgcalc convert {source}{labels} --like {id}{} --out {out} {flag}",
+        chosen("as")
+    );
+    match storage.format() {
+        Some(_) => format!(
+            "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
+            chosen("format")
+        ),
+        None if view.build.net.detector().is_some()
+            && !storage.input().codec().is_some_and(|codec| codec.is_avif()) =>
+        {
+            format!(
+                "{heading}, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
+            )
+        }
+        None => format!("{heading}, convert all images:\n  {store}"),
+    }
 }
 
 #[cfg(test)]

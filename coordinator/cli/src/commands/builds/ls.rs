@@ -1,0 +1,30 @@
+//! `imgcalc ls`: lists builds.
+
+use crate::show::output::{self, ListOutput};
+use imgcalc_client::target::Target;
+use imgcalc_client::units::date;
+use imgcalc_coordinator::view::BuildSummary;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    output: ListOutput,
+}
+
+pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let overview = target.source().await?.overview().await?;
+    arguments.output.print(&overview.builds, |builds| {
+        let row = |build: &BuildSummary| {
+            [
+                build.id.to_string(),
+                build.dataset.clone(),
+                build.phase.to_string(),
+                format!("{}/{}", build.done, build.expected),
+                build.priority.to_string(),
+                date(build.submitted_at_ms),
+            ]
+        };
+        let headings = "build | dataset | state | >tasks | >priority | submitted";
+        output::table(headings, builds.iter().map(row))
+    })
+}

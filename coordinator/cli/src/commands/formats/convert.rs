@@ -1,0 +1,252 @@
+//! `imgcalc convert`: stores a whole source in the way that a build recommends.
+
+mod account;
+mod answers;
+mod group;
+
+use crate::run::source::SourceArgs;
+use crate::show::image_progress::Display;
+use crate::show::output::Output;
+use anyhow::{Context, ensure};
+use imgcalc_client::lead::reading;
+use imgcalc_client::target::Target;
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::Base;
+use imgcalc_data::convert::{Conversion, Recipe, Request, Summary, check_apart, resolved};
+use imgcalc_planning::confirm::result::Winner;
+use imgcalc_program::{note, now_ms, printable, printable_path};
+use imgcalc_shared::task::{Portion, Storage};
+use serde_json::json;
+use tokio::task::block_in_place;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// The build whose recommendation is applied, with its size and its fit.
+    #[arg(long, value_name = "BUILD")]
+    like: String,
+    /// Where the result goes: a folder or an s3://, gs:// or az:// URL. For ordinary files it must be new; for a format it is a base.
+    #[arg(long, value_name = "PLACE")]
+    out: String,
+    /// Use this instead of the recommendation: a format, or files such as webp-75.
+    #[arg(long = "as", value_name = "STORAGE", value_parser = storage)]
+    storage: Option<Storage>,
+    /// The name of the dataset, for a format [default: that of the build].
+    #[arg(long)]
+    name: Option<String>,
+    /// Do only share I of N, counted from 0. For a format, run all shares, and then all again [default: with --to, the group's
+    /// workers do the work; otherwise all is done here].
+    #[arg(long, value_name = "I/N")]
+    part: Option<Portion>,
+    /// Change nothing, but check every result against the source, and say what deleting the source would lose. The status is 0 only
+    /// if nothing is missing.
+    #[arg(long, conflicts_with_all = ["part", "withdraw"])]
+    verify: bool,
+    /// Copy label files as they are if their positions cannot be made to fit the converted images, instead of stopping.
+    #[arg(long)]
+    copy_labels: bool,
+    /// Stop the group's work on the conversion to --out. The build continues, and what is done is kept.
+    #[arg(long, conflicts_with = "part")]
+    withdraw: bool,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let view = target.view(Some(&arguments.like)).await?;
+    if arguments.withdraw {
+        return group::withdraw(&view, &arguments.out, &arguments.output, target).await;
+    }
+    let request = block_in_place(|| arguments.request(&view))?;
+    if arguments.verify {
+        return block_in_place(|| arguments.verify(request, &view));
+    }
+    let storage = request.recipe.storage;
+    let name = request.name.clone();
+    let out = block_in_place(|| Base::open(&arguments.out))?;
+    let mut conversion = block_in_place(|| Conversion::open(out.clone(), request, &Display::new()))?;
+    warn(&conversion.warnings());
+    loop {
+        if !arguments.work(&conversion, &out, &view, target).await? {
+            return Ok(());
+        }
+        block_in_place(|| conversion.finish())?;
+        if arguments.part.is_some() || !block_in_place(|| conversion.go_on())? {
+            break;
+        }
+    }
+    let summary = block_in_place(|| conversion.close(&Display::new()))?;
+    warn(&summary.warnings);
+    let Summary {
+        new,
+        earlier,
+        account,
+        ..
+    } = &summary;
+    let value = json!({
+        "complete": true, "storage": storage, "out": out.url(), "name": storage.format().map(|_| &name),
+        "new": new, "earlier": earlier, "changed": account.changed, "account": account,
+    });
+    let lines = reading::changes(&view.build, storage, out.url(), &name, conversion.has_shards());
+    arguments
+        .output
+        .print(&value, |_| account::of_run(storage, out.url(), &summary, &lines))?;
+    ensure!(new.images + earlier.images > 0, "there is no usable image");
+    if storage.format().is_some() {
+        block_in_place(|| conversion.name_format(&view.build.name))?;
+    }
+    Ok(())
+}
+
+fn warn(warnings: &[String]) {
+    warnings
+        .iter()
+        .for_each(|warning| note!("warning: {}", printable(warning)));
+}
+
+impl Args {
+    /// Does the steps of a round. Returns false if other parts are still to do theirs.
+    async fn work(
+        &self,
+        conversion: &Conversion,
+        out: &Base,
+        view: &BuildView,
+        target: &Target,
+    ) -> anyhow::Result<bool> {
+        for &step in conversion.steps() {
+            if !target.is_local() && self.part.is_none() {
+                group::work(conversion, step, out.url(), &view.id, target).await?;
+                continue;
+            }
+            block_in_place(|| conversion.work(step, self.part.unwrap_or(Portion::WHOLE), &Display::new()))?;
+            if let [all, left] = block_in_place(|| conversion.left(step))?
+                && left > 0
+            {
+                ensure!(
+                    self.part.is_some(),
+                    "{left} of {all} units are not done; the same command continues"
+                );
+                let next = if conversion.steps().last() == Some(&step) {
+                    "the last to end completes the result"
+                } else {
+                    "once all have ended, run them all again to mix the images"
+                };
+                self.output
+                    .print(&json!({"complete": false, "step": step, "left": left}), |_| {
+                        format!("This part is done. The others have {left} of {all} units left; {next}.")
+                    })?;
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn verify(&self, request: Request, view: &BuildView) -> anyhow::Result<()> {
+        let storage = request.recipe.storage;
+        let out = Base::open_existing(&self.out)?;
+        let (account, sample) =
+            imgcalc_data::convert::verify(out.clone(), request, now_ms(), &Display::new())?;
+        let answers = (!sample.is_empty())
+            .then(|| answers::compare(view, &sample))
+            .transpose()?;
+        let is_answered = !answers.as_ref().is_some_and(|answers| answers.contradicts);
+        let value = json!({
+            "verified": account.is_whole() && is_answered, "storage": storage, "out": out.url(), "account": account, "answers": answers,
+        });
+        let sentence = answers.map(|answers| answers.sentence());
+        // A closed pipe must not hide the verdict.
+        let printed = self.output.print(&value, |_| {
+            account::of_verification(storage, out.url(), &account, sentence)
+        });
+        ensure!(
+            account.missing.is_empty(),
+            "keep the source: {} of its {} files have no right result. Move those that cannot be mended out of it, and verify again",
+            account.missing.len(),
+            account.files
+        );
+        ensure!(
+            account.is_whole(),
+            "{} results are damaged",
+            account.damaged.len()
+        );
+        ensure!(
+            is_answered,
+            "keep the source: too many of the model's answers change"
+        );
+        printed
+    }
+
+    fn request(&self, view: &BuildView) -> anyhow::Result<Request> {
+        let build = &view.build;
+        let mut options = self.source.options(String::new());
+        ensure!(
+            options.fit.is_none() && options.white.is_none() && options.labels.order.is_empty(),
+            "the fit, the white and the order of the classes are those of the build, so leave their options out"
+        );
+        let is_url = options.source.to_string_lossy().contains("://");
+        let source = if is_url {
+            options.source.clone()
+        } else if self.verify {
+            // The source may have been deleted.
+            resolved(&std::path::absolute(&options.source)?)
+        } else {
+            options
+                .source
+                .canonicalize()
+                .with_context(|| format!("cannot read {}", printable_path(&options.source)))?
+        };
+        let source = source
+            .to_str()
+            .context("the path of the source is not UTF-8")?
+            .trim_end_matches('/');
+        check_apart(
+            source,
+            &imgcalc_program::arguments::base(&self.out, "".as_ref())
+                .map_err(anyhow::Error::msg)?
+                .to_string(),
+        )?;
+        // Workers have other working directories.
+        options
+            .labels
+            .files
+            .iter_mut()
+            .for_each(|file| *file = file.canonicalize().unwrap_or(file.clone()));
+        let storage = self.storage.map_or_else(|| recommended(view), Ok)?;
+        Ok(Request {
+            source: source.into(),
+            name: self.name.clone().unwrap_or(build.name.clone()),
+            recipe: Recipe::new(
+                &Base::open_existing(&build.base)?,
+                &build.dataset,
+                build.model.as_ref().map(|setup| &setup.model),
+                storage,
+            )?,
+            labels: options.labels,
+            classes: options.classes,
+            prefix: options.prefix,
+            copy_labels: self.copy_labels,
+        })
+    }
+}
+
+fn storage(text: &str) -> anyhow::Result<Storage> {
+    Ok(if text.starts_with(|first: char| first.is_ascii_digit()) {
+        Storage::Format(text.parse()?)
+    } else {
+        Storage::Files(text.parse().map_err(anyhow::Error::msg)?)
+    })
+}
+
+fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
+    let id = &view.id;
+    let found = view.plan().answer(&view.build).confirmation.with_context(|| {
+        format!("{id} has confirmed nothing yet; run `imgcalc confirm {id}`, or choose with --as")
+    })?;
+    ensure!(
+        found.winner != Winner::Reference,
+        "{id} has not shown that anything holds its margin, so keep your files; to convert all the same, add --as {}",
+        found.featured().name
+    );
+    Ok(found.used().name)
+}

@@ -1,0 +1,354 @@
+//! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
+
+mod early;
+mod levers;
+mod model;
+mod net;
+mod publish;
+mod shown;
+
+use crate::run::worker_program;
+use crate::show::output::Output;
+use anyhow::{Context, bail, ensure};
+use imgcalc_client::limits::LimitArgs;
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, percent};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::{Base, dataset, local_files};
+use imgcalc_program::note;
+use imgcalc_shared::dataset::{Manifest, Subset};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::{Format, Sampling, Size};
+use imgcalc_shared::package::order::{Delivery, Order, OrderedNet};
+use imgcalc_shared::package::{InputType, Package, Precision, Variant};
+use imgcalc_shared::task::{Files, Storage};
+use imgcalc_shared::training::Net;
+use levers::{Levers, Standard};
+use net::TrainedNet;
+use shown::Shown;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::task::block_in_place;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The build: its id, a prefix of its id, or its name.
+    build: String,
+    /// The package to write, an ONNX file [default: BUILD.onnx in the current folder].
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Deploy this format [default: the confirmed one; with limits or without a confirmation, the most accurate
+    /// one within the limits; with --min-accuracy, the fastest one].
+    #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy"])]
+    format: Option<Format>,
+    /// Deploy a net for ordinary files instead, such as jpeg-source or jpeg444-90/2. The build must have a confirmation.
+    #[arg(long, conflicts_with_all = ["format", "time", "space", "energy", "min_accuracy", "all_images", "first_keep", "steps", "input_type"])]
+    files: Option<Files>,
+    #[command(flatten)]
+    limits: LimitArgs,
+    /// Train on all training images of the dataset, even if the build used only some.
+    #[arg(long)]
+    all_images: bool,
+    /// Let nets on smaller pictures answer first, in as many steps as pay. Clients send more of an image only while the nets are unsure.
+    #[arg(long)]
+    incremental: bool,
+    /// The most time that all steps together may take for one image on one thread here, for example 5ms.
+    #[arg(long, value_name = "TIME", requires = "incremental", value_parser = humantime::parse_duration)]
+    latency: Option<Duration>,
+    /// Use exactly these early steps. 2x3,4 is an ensemble of three nets on keep 2, and then one net on keep 4.
+    #[arg(long, value_name = "KEEP[xNETS],…", value_delimiter = ',', requires = "incremental", conflicts_with_all = ["first_keep", "latency"])]
+    steps: Vec<early::NamedStep>,
+    /// Try only one early step, with this keep.
+    #[arg(long, value_name = "N", requires = "incremental")]
+    first_keep: Option<u16>,
+    /// The numbers that the net computes with. int8 is faster on a CPU, and is calibrated on training images.
+    #[arg(long, default_value = "float32")]
+    precision: PrecisionArg,
+    /// Maximum loss of accuracy due to --incremental, --precision and a confirmed format together. The limit holds with 95 %
+    /// certainty [default: that of the confirmation, or else 1%].
+    #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
+    lose: Option<f64>,
+    /// The type of the package's input. TensorRT needs float32.
+    #[arg(long, default_value = "int16", value_name = "TYPE")]
+    input_type: InputTypeArg,
+    /// Number of local workers to start if no coordinator is running.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    workers: u16,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum PrecisionArg {
+    Float32,
+    Int8,
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum InputTypeArg {
+    Int16,
+    Float32,
+}
+
+pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let mut source = target.source().await?;
+    let id = source.find(Some(&arguments.build)).await?;
+    let before = source.view(&id).await?;
+    if let Some(setup) = &before.build.model {
+        return block_in_place(|| model::deploy(&arguments, &before, setup));
+    }
+    let (storage, confirmation) = arguments.choose(&before)?;
+    let build = &before.build;
+    let manifest = block_in_place(|| {
+        let base = Base::open_existing(&build.base)?;
+        let manifest = dataset::load_manifest(&base, &build.dataset)?;
+        // Packaging needs pixels, which should not be found missing after a training.
+        ensure!(
+            base.exists(&manifest.images[0].key)?,
+            "dataset {} has no pixels in {}, which a deployment needs; import its source again with the same options",
+            manifest.name,
+            base.url()
+        );
+        Ok(manifest)
+    })?;
+    let confirmed = confirmation.as_ref().and_then(|found| {
+        // Files that were no finalist are trained like the reference.
+        let reference = || {
+            arguments
+                .files
+                .and(arguments.confirmed(&before, found, found.reference.name, &manifest))
+        };
+        arguments
+            .confirmed(&before, found, storage, &manifest)
+            .or_else(reference)
+    });
+    let confirmation = confirmation.filter(|_| confirmed.is_some());
+    let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
+    arguments.check(&before, storage, &manifest, &standard)?;
+    let mut steps = arguments.early_steps(build, storage)?;
+    // A confirmed net has had another training than the stored step.
+    let stored = storage
+        .format()
+        .filter(|_| confirmed.is_none())
+        .and_then(|format| arguments.stored_step(&before, format, &manifest));
+    if let Some(prefix) = stored {
+        note!(
+            "the net that was deployed on {prefix} is the only early step; --steps or --latency train others"
+        );
+        steps.clear();
+    }
+    if manifest.splits.test == 0 && confirmed.is_none() {
+        note!(
+            "dataset {} has no test images, so the accuracy comes from the validation images, which were also used to choose the format",
+            manifest.name
+        );
+    }
+    let (after, original) = match confirmed {
+        Some(net) => (before.clone(), net),
+        None => {
+            arguments
+                .train(
+                    &before,
+                    storage.format().context("the reference has no net")?,
+                    &manifest,
+                    target,
+                )
+                .await?
+        }
+    };
+    original.check_weights(&after)?;
+    let is_choice = arguments.steps.is_empty() && steps.len() > 1 || arguments.latency.is_some();
+    let is_tested = original.storage == storage;
+    if !is_tested {
+        steps.insert(0, (storage, 1));
+    }
+    let mut trained = arguments.repeat(&after, &original, &steps, target).await?;
+    if is_tested {
+        trained.insert(0, original);
+    }
+    if let Some(prefix) = stored {
+        trained.push(arguments.train(&after, prefix, &manifest, target).await?.1);
+    }
+    let nets = trained
+        .iter()
+        .map(|net| arguments.ordered(&after, &manifest, net))
+        .collect::<anyhow::Result<_>>()?;
+    let order = Order {
+        validation: if is_choice {
+            standard.validation
+        } else {
+            Subset::first(0, 0, 0)
+        },
+        base: build.base.clone(),
+        nets,
+        precisions: match arguments.precision {
+            PrecisionArg::Float32 => vec![Precision::Float32],
+            PrecisionArg::Int8 => vec![Precision::Float32, Precision::Int8],
+        },
+        images: if arguments.has_levers() || !is_tested {
+            standard.images
+        } else {
+            Subset::first(0, 0, 0)
+        },
+        reference: build.reference(),
+    };
+    // Hosts may be serving the packages from an earlier deployment, so those are replaced only at the end.
+    let scratch = tempfile::tempdir()?;
+    let file = scratch.path().join("order.json");
+    local_files::write(&file, &serde_json::to_vec(&order)?)?;
+    let delivery: Delivery = block_in_place(|| worker_program::ask("package", [], &file))?;
+    let steps = levers::steps(&order, &delivery, &standard, arguments.latency)?;
+    let levers = Levers::judge(&order, &delivery, &standard, &steps, !arguments.steps.is_empty())?;
+    if arguments.incremental && levers.cascade.is_none() {
+        note!(
+            "writing only one package: an earlier step would save too little, or not fit into --lose or --latency"
+        );
+    }
+
+    let out = arguments
+        .out
+        .clone()
+        .unwrap_or_else(|| format!("{}.onnx", build.name).into());
+    let (file, incremental) = publish::all(&order, &delivery, &levers, &standard, &out)?;
+    let last = trained.swap_remove(levers.last);
+    let shown = Shown {
+        last: file,
+        measure: last.measure,
+        guessing: last.guessing,
+        beats_guessing: last.beats_guessing,
+        train_images: last.train_images,
+        train_images_available: manifest.splits.train,
+        logit_difference: delivery.packages[levers.last][0].logit_difference,
+        incremental,
+        levers,
+    };
+    arguments.output.print(&shown, Shown::text)?;
+    if !last.beats_guessing {
+        note!(
+            "warning: this net is no better than guessing, which scores {}; train for longer, or choose a denser format",
+            percent(Some(last.guessing))
+        );
+    }
+    if arguments.has_levers() && confirmation.is_none() {
+        note!(
+            "--lose does not cover what the format itself loses against JPEG; it does for the net of `imgcalc confirm {id} --formats {storage} --trainings 0`"
+        );
+    }
+    let quoted = |path: &Path| imgcalc_cluster::quoted(&path.to_string_lossy());
+    let early: String = shown
+        .incremental
+        .iter()
+        .flat_map(|all| all.steps.iter().rev())
+        .map(|step| format!(" {}", quoted(&step.file)))
+        .collect();
+    note!("serve it: imgcalc host {}{early}", quoted(&out));
+    if let Some(all) = shown.incremental.filter(|_| arguments.files.is_some()) {
+        note!(
+            "with ordinary files, your program takes the steps: it asks the next model while the confidence is below {}",
+            all.effect.threshold
+        );
+    }
+    Ok(())
+}
+
+impl Args {
+    /// Whether accuracy may be traded for time.
+    fn has_levers(&self) -> bool {
+        self.incremental || self.precision == PrecisionArg::Int8
+    }
+
+    /// Refuses what would otherwise fail only after the training.
+    fn check(
+        &self,
+        view: &BuildView,
+        storage: Storage,
+        manifest: &Manifest,
+        standard: &Standard,
+    ) -> anyhow::Result<()> {
+        if let Some(format) = storage.format()
+            && let Some(why) = view.build.unfit(&self.amendment(view, format, manifest))
+        {
+            bail!("{why}");
+        }
+        ensure!(
+            !self.incremental || view.build.net.detector().is_none(),
+            "--incremental needs a classifier: a detector cannot be sure that it has missed nothing"
+        );
+        if self.has_levers() {
+            standard.check_provable(&manifest.name)?;
+        } else {
+            ensure!(
+                self.lose.is_none() || self.files.is_some(),
+                "--lose needs --incremental or --precision int8; `imgcalc confirm --lose` limits the loss of the format alone"
+            );
+        }
+        let is_script = matches!(view.build.net, Net::Torchscript { .. });
+        for (is_needed, work) in [
+            (is_script, "export"),
+            (self.precision == PrecisionArg::Int8, "quantise"),
+        ] {
+            if is_needed {
+                block_in_place(|| worker_program::ask::<()>("can-package", [], Path::new(work)))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn ordered(
+        &self,
+        view: &BuildView,
+        manifest: &Manifest,
+        trained: &TrainedNet,
+    ) -> anyhow::Result<OrderedNet> {
+        trained.check_weights(view)?;
+        let build = &view.build;
+        let format = trained.storage.format();
+        let shape = early::shape(build, trained.storage);
+        let size = if format.is_some() {
+            build.size
+        } else {
+            Size {
+                height: shape.height.into(),
+                width: shape.width.into(),
+            }
+        };
+        let fit = match manifest.fit {
+            Fit::Inset(inner) => Fit::Inset(Size {
+                height: (inner.height * size.height).div_ceil(build.size.height),
+                width: (inner.width * size.width).div_ceil(build.size.width),
+            }),
+            fit => fit,
+        };
+        let package = Package {
+            name: build.name.clone(),
+            format: format.unwrap_or(Format::new(Sampling::Full, 8, 8, 1)?),
+            size,
+            channels: build.channels,
+            classes: manifest.classes.clone(),
+            accuracy: trained.accuracy,
+            images: trained.images,
+            dataset: build.dataset,
+            task: trained.task,
+            first: None,
+            codebook: None,
+            fit,
+            model: None,
+            variant: Variant {
+                finds: trained.net.truth(),
+                precision: Precision::Float32,
+                input: match self.input_type {
+                    _ if format.is_none() => InputType::Pixels,
+                    InputTypeArg::Int16 => InputType::Int16,
+                    InputTypeArg::Float32 => InputType::Float32,
+                },
+            },
+        };
+        Ok(OrderedNet {
+            package,
+            storage: trained.storage,
+            net: trained.net.clone(),
+            weights: trained.weights.clone(),
+            answers: trained.answers.clone(),
+        })
+    }
+}

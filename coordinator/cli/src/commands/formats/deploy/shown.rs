@@ -1,0 +1,186 @@
+//! What `imgcalc deploy` prints.
+
+use super::levers::{Effect, Levers, Row};
+use crate::show::output;
+use imgcalc_client::units::{self, percent};
+use imgcalc_shared::package::{Package, Precision};
+use imgcalc_shared::task::{Input, Storage};
+use serde::Serialize;
+use std::path::PathBuf;
+
+/// A package that was written.
+#[derive(Serialize)]
+pub(super) struct File {
+    pub(super) file: PathBuf,
+    pub(super) bytes: u64,
+    pub(super) package: Package,
+    /// The file with the package's codebook; `None` if the package was written to a pipe or a device.
+    pub(super) codebook: Option<PathBuf>,
+}
+
+#[derive(Serialize)]
+pub(super) struct EarlyStep {
+    pub(super) file: PathBuf,
+    pub(super) model: String,
+    pub(super) input: Storage,
+    pub(super) nets: usize,
+    /// The share of all images that end here.
+    pub(super) answers: f64,
+}
+
+#[derive(Serialize)]
+pub(super) struct Incremental {
+    /// The step just before the last.
+    pub(super) first: File,
+    /// All before the last, in the order in which they run.
+    pub(super) steps: Vec<EarlyStep>,
+    #[serde(flatten)]
+    pub(super) effect: Effect,
+}
+
+#[derive(Serialize)]
+pub(super) struct Shown {
+    #[serde(flatten)]
+    pub(super) last: File,
+    /// What the package's accuracy measures, and what guessing would score.
+    pub(super) measure: String,
+    pub(super) guessing: f64,
+    pub(super) beats_guessing: bool,
+    pub(super) train_images: u32,
+    pub(super) train_images_available: u32,
+    pub(super) logit_difference: Option<f32>,
+    pub(super) incremental: Option<Incremental>,
+    #[serde(flatten)]
+    pub(super) levers: Levers,
+}
+
+impl Shown {
+    pub(super) fn text(&self) -> String {
+        let File {
+            file,
+            bytes,
+            package,
+            codebook,
+        } = &self.last;
+        let images = format!("{} of {} images", percent(Some(package.accuracy)), package.images);
+        let (used, all) = (self.train_images, self.train_images_available);
+        let trained = if used < all {
+            format!("{used} of {all} training images; --all-images uses them all")
+        } else {
+            format!("all {all} training images")
+        };
+        let mut facts = vec![
+            ("package", file.display().to_string()),
+            ("format", self.levers.input.to_string()),
+            (&self.measure, images),
+            ("guessing", percent(Some(self.guessing))),
+            ("trained on", trained),
+            ("size", units::bytes(*bytes as f64)),
+        ];
+        facts.extend(
+            codebook
+                .as_ref()
+                .map(|file| ("codebook", format!("{}, for small files", file.display()))),
+        );
+        facts.extend(self.logit_difference.map(|most| {
+            (
+                "logits",
+                format!("within {most:.1e} of the trained net's, in floats"),
+            )
+        }));
+        for step in self.incremental.iter().flat_map(|all| &all.steps) {
+            let nets = if step.nets == 1 {
+                "one net".into()
+            } else {
+                format!("{} nets", step.nets)
+            };
+            facts.push((
+                "early step",
+                format!(
+                    "{}: {nets} on {}, which answers {}",
+                    step.file.display(),
+                    step.input,
+                    percent(Some(step.answers))
+                ),
+            ));
+        }
+        facts.extend(self.levers.rows.last().and_then(|row| row.latency_us).map(|us| {
+            (
+                "latency",
+                format!("{} for a single image, through all steps", units::time(us)),
+            )
+        }));
+        output::sections([output::facts(facts), self.levers.text()])
+    }
+}
+
+impl Levers {
+    /// A table without the columns that say nothing, and how to read it.
+    pub(super) fn text(&self) -> String {
+        let has_int8 = self.rows.iter().any(|row| row.precision == Precision::Int8);
+        let times = |factor: f64| format!("{factor:.1}×");
+        let points = |share: f64| format!("{:+.2}", 100.0 * share);
+        let column = |cell: &dyn Fn(&Row) -> Option<String>| Vec::from_iter(self.rows.iter().map(cell));
+        let mut columns = vec![
+            ("served on", column(&|row| Some(row.name()))),
+            (
+                ">bytes",
+                column(&|row| Some(units::grouped(row.bytes.round() as u64))),
+            ),
+            (">time", column(&|row| row.time_us.map(units::time))),
+            (">faster", column(&|row| row.speedup.map(times))),
+            (
+                ">at equal precision",
+                column(&|row| row.speedup_same_precision.filter(|_| has_int8).map(times)),
+            ),
+            (
+                ">accuracy",
+                column(&|row| row.accuracy.map(|share| percent(Some(share)))),
+            ),
+            (">difference", column(&|row| row.difference.map(points))),
+            (">at worst", column(&|row| row.difference_low.map(points))),
+        ];
+        columns.retain(|(_, cells)| cells.iter().any(Option::is_some));
+        let headings = Vec::from_iter(columns.iter().map(|(heading, _)| *heading));
+        let row = |at: usize| {
+            Vec::from_iter(
+                columns
+                    .iter()
+                    .map(|(_, cells)| cells[at].clone().unwrap_or_default()),
+            )
+        };
+        let mut text = output::table(&headings.join(" | "), (0..self.rows.len()).map(row)).trim_fmt();
+        if headings.contains(&">time") {
+            text += "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.";
+        }
+        if headings.contains(&">difference") {
+            let reference = name(self.reference);
+            text += &format!(
+                "\nDifferences are in points from {reference}; the limit for the last row is {}.",
+                points(-self.lose)
+            );
+        }
+        text
+    }
+}
+
+impl Row {
+    fn name(&self) -> String {
+        let incremental = if self.incremental { ", incremental" } else { "" };
+        let int8 = if self.precision == Precision::Int8 {
+            ", int8"
+        } else {
+            ""
+        };
+        format!("{}{incremental}{int8}", name(self.input))
+    }
+}
+
+fn name(input: Storage) -> String {
+    match input {
+        Storage::Files(files) if files.is_whole_jpeg() => "JPEG files".into(),
+        Storage::Files(files) if files.input() == Input::Pixels => "PNG files".into(),
+        Storage::Files(files) => files.to_string(),
+        Storage::Format(_) => "the format".into(),
+    }
+}

@@ -1,0 +1,62 @@
+//! `imgcalc extend`: gives a search a larger budget, or lets more of its trials run concurrently.
+
+use crate::run::amendment::{HowArgs, amend};
+use anyhow::bail;
+use imgcalc_client::target::Target;
+use imgcalc_planning::build::Amendment;
+use imgcalc_planning::search::{Budget, Hours};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The build: its id, a prefix of its id, or its name.
+    build: String,
+    /// Maximum number of trials or nets that the search may start in total, including those already started.
+    #[arg(long, value_name = "N")]
+    trainings: Option<u32>,
+    /// Maximum number of epochs that the search may train in total, including those already trained.
+    #[arg(long, value_name = "N")]
+    epochs: Option<u64>,
+    /// Maximum wall-clock hours of training, regardless of how many trials run concurrently, including hours already used.
+    #[arg(long, value_name = "HOURS")]
+    wall_hours: Option<Hours>,
+    /// Maximum device hours of training, summed over all devices, including hours already used.
+    #[arg(long, value_name = "HOURS")]
+    gpu_hours: Option<Hours>,
+    /// Number of trials that a search over hyper-parameters runs concurrently from now on.
+    #[arg(long, value_name = "N", conflicts_with_all = ["trainings", "epochs", "wall_hours", "gpu_hours"])]
+    parallel: Option<u16>,
+    #[command(flatten)]
+    how: HowArgs,
+}
+
+pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let mut source = target.source().await?;
+    let id = source.find(Some(&arguments.build)).await?;
+    let before = source.view(&id).await?;
+    let more = Budget {
+        trainings: arguments.trainings,
+        epochs: arguments.epochs,
+        wall_hours: arguments.wall_hours,
+        gpu_hours: arguments.gpu_hours,
+    };
+    let amendment = match arguments.parallel {
+        Some(slots) => Amendment::Slots { slots, after: 0 },
+        None => Amendment::Budget(more),
+    };
+    if let Some(why) = before.build.unfit(&amendment) {
+        bail!("{why}");
+    }
+    let now = before
+        .build
+        .search_budget()
+        .filter(|_| arguments.parallel.is_none());
+    if let Some(now) =
+        now.filter(|now| now.raised(more) == *now && !before.build.amendments.contains(&amendment))
+    {
+        bail!("the search in {id} already has a budget of {now}; ask for more");
+    }
+    match amend(source, &before, &amendment, "extend", &arguments.how, target).await? {
+        Some(after) => arguments.how.answer.give(&after, None, target),
+        None => Ok(()),
+    }
+}

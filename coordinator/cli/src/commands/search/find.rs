@@ -1,0 +1,348 @@
+//! `imgcalc find`: from a folder of images to a confirmed recommendation. It imports the images, writes a spec for a design or a model,
+//! and builds that. Every step continues or is cheap when it is run again.
+
+mod detector;
+mod duration;
+mod model;
+mod net;
+mod spec;
+
+use crate::run::build::{BuildArgs, Cost, to_end};
+use crate::run::import;
+use crate::run::model::ModelArgs;
+use crate::run::source::SourceArgs;
+use crate::show::answer::print_confirmation;
+use crate::show::output::Output;
+use anyhow::{Context, ensure};
+use imgcalc_client::target::Target;
+use imgcalc_client::units::{self, parse_size};
+use imgcalc_cluster::hardware_class;
+use imgcalc_data::files::avif;
+use imgcalc_data::import::{Survey, survey};
+use imgcalc_data::{Base, dataset, local_files};
+use imgcalc_planning::confirm::USUAL_SIDE;
+
+use imgcalc_planning::spec::DatasetFacts;
+use imgcalc_program::{note, printable_path};
+use imgcalc_shared::dataset::{NAME_RULE, Splits, Truth, is_name};
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::format::Size;
+
+use net::Named;
+use spec::Recipe;
+use std::path::{Path, PathBuf};
+use tokio::task::block_in_place;
+
+/// Percentages of the images for validation and for testing, where the source has no such split.
+const HELD_OUT: u32 = 20;
+/// The default limit on the images from each of the source's splits, and the least that it allows for an average class.
+const LIMIT: u32 = 10_000;
+const CLASS_IMAGES: u32 = 20;
+/// A longer run gets advice on how to shorten it, in seconds.
+const PATIENCE: f64 = 3600.0;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    images: SourceArgs,
+    /// Test this model as it is, without training or labels: an ONNX file, a name on the Hugging Face Hub, or a folder of timm or transformers.
+    #[arg(long, conflicts_with_all = ["net", "weights", "epochs", "fit"])]
+    model: Option<PathBuf>,
+    /// What ordinary files for a model store: the whole image, which your code reads as before; or only the model's input, which is
+    /// often smaller [default: whole].
+    #[arg(long, value_name = "PART", value_parser = ["whole", "input"], requires = "model")]
+    store: Option<String>,
+    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224, or more for small objects;
+    /// with --model, the model's].
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    size: Option<Size>,
+    /// Use at most this many images from each of the source's splits [default: 10,000, or 20 a class if that is more; twice as many
+    /// if the source has no test images; with --model, 5,000 in all].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
+    /// The net: a name from `imgcalc nets`; a model on the Hugging Face Hub such as timm/mobilenetv4_conv_small.e2400_r224_in1k, or
+    /// its folder; or JSON with the fields that a net has in a spec. For images with boxes, it is the backbone of a Faster R-CNN.
+    #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = Named::parse)]
+    net: Named,
+    /// Maximum loss of accuracy against your images; 1% is one percentage point. For a model without labels, the share of
+    /// its answers that may change.
+    #[arg(long, value_parser = units::parse_share, value_name = "SHARE", default_value = "1%")]
+    lose: f64,
+    /// The cost to minimise.
+    #[arg(long = "for", value_name = "COST", default_value = "bytes")]
+    goal: Cost,
+    /// Pretrained weights, as for `imgcalc weights add`, or `none` [default: the net's ImageNet weights, if it has any].
+    #[arg(long, value_name = "FILE")]
+    weights: Option<String>,
+    /// Epochs of the first trainings [default: enough to see 16,000 images, from 4 to 30; at least 20 without weights].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    epochs: Option<u32>,
+    /// Name of the dataset and the build [default: that of the folder].
+    #[arg(long)]
+    name: Option<String>,
+    /// Base for the dataset and the nets: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
+    #[arg(long)]
+    base: Option<String>,
+    /// Number of local workers [default: one with a GPU; otherwise two; with --model, up to four].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    workers: Option<u16>,
+    /// Import the images and write the spec, but do not build it.
+    #[arg(long, conflicts_with = "json")]
+    spec_only: bool,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
+    running: ModelArgs,
+}
+
+pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let target = &target.here();
+    let spec = block_in_place(|| match &arguments.model {
+        Some(place) => arguments.prepare_for_model(place, &target.data_dir.0),
+        None => arguments.prepare(&target.data_dir.0),
+    })?;
+    if arguments.spec_only {
+        return crate::show::output::line(printable_path(&spec));
+    }
+    let what = format!("imgcalc find {}", arguments.images.source.display());
+    let build = BuildArgs {
+        spec,
+        ..BuildArgs::default()
+    };
+    let view = to_end(&build, &what, target).await?;
+    if let Some(why) = imgcalc_client::status::refusal(&view.phase) {
+        anyhow::bail!("the build cannot be done: {why}");
+    }
+    print_confirmation(
+        &view,
+        arguments.output,
+        None,
+        &arguments.images.as_typed(),
+        target,
+    )
+}
+
+impl Args {
+    /// Returns the spec.
+    fn prepare(&self, data_dir: &Path) -> anyhow::Result<PathBuf> {
+        let name = self.name()?;
+        ensure!(
+            self.running == ModelArgs::default(),
+            "options such as --resize, --mean and --kind describe a model; name it with --model"
+        );
+        let base = self.base(data_dir)?;
+        let mut options = self.images.options(name.clone());
+        ensure!(
+            !options.labels.none,
+            "a net cannot be trained without labels; --model tests a trained one without them"
+        );
+        options.sample = Some(self.limit.unwrap_or(2 * LIMIT));
+        let mut found = survey(&base, &options)?;
+        options.limit = self.sample(&mut found);
+        let usual = found
+            .boxes
+            .map_or(usual_size(found.size), |boxes| detector::size(found.size, boxes));
+        let size = self.size.unwrap_or(usual);
+        let mut net = self.net.clone();
+        if let Some(boxes) = found.boxes {
+            net = detector::around(&net, boxes)?;
+            let pixels =
+                boxes.anchors.sizes[0] * f64::from(size.height).sqrt() * f64::from(size.width).sqrt();
+            note!(
+                "the images have boxes, so the net is {}, and accuracy means mAP@50",
+                net.in_spec().name()
+            );
+            if pixels < detector::OBJECT_PIXELS / 2.0 {
+                note!(
+                    "warning: small objects get only {pixels:.0} pixels a side, and will be found poorly; raise --size, or cut the images into tiles"
+                );
+            }
+        }
+        let (workers, threads) = self.workers()?;
+        let mut recipe = Recipe {
+            name,
+            base: base.url().into(),
+            net: net.in_spec(),
+            weights: None,
+            script_rate: None,
+            epochs: self.epochs,
+            lose: self.lose,
+            goal: self.goal.goal(),
+            workers,
+            threads,
+        };
+        // What is wrong with the options is said before anything is downloaded.
+        recipe.file(&expected(&found, size, 3))?;
+        let channels = net.add(&base, self.weights.as_deref(), size, &mut recipe)?;
+        let channels = channels.unwrap_or(if found.grey { 1 } else { 3 });
+        let seconds = duration::seconds(&recipe, &expected(&found, size, channels))?;
+        let Size { height, width } = size;
+        note!(
+            "at {height}×{width} pixels, a first run takes about {} here. After Ctrl-C, the same command continues",
+            units::time_left(seconds)
+        );
+        if seconds > PATIENCE {
+            note!("{}", net.how_to_save_time());
+        }
+        if !avif::is_available() {
+            note!("AVIF will not be compared, because libavif is missing; `pip install pillow` brings it");
+        }
+        let split = if found.images.test > 0 {
+            format!("{}/{HELD_OUT}", 100 - HELD_OUT)
+        } else {
+            format!("{}/{HELD_OUT}/{HELD_OUT}", 100 - 2 * HELD_OUT)
+        };
+        (options.size, options.grey) = (Some(size), Some(channels == 1));
+        options.split = split.parse().map_err(anyhow::Error::msg)?;
+        let imported = import::with_progress(&base, &options)?.imported;
+        note!("{}", import::text(&imported, base.url()));
+        let manifest = &imported.manifest;
+
+        let facts = DatasetFacts {
+            labels: dataset::load_labels(&base, manifest)?,
+            has_avif: avif::is_available(),
+            ..manifest.into()
+        };
+        save(data_dir, &recipe.name, &recipe.text(&facts))
+    }
+
+    fn base(&self, data_dir: &Path) -> anyhow::Result<Base> {
+        Ok(Base::open(
+            &self
+                .base
+                .clone()
+                .unwrap_or_else(|| data_dir.join("base").display().to_string()),
+        )?)
+    }
+
+    fn name(&self) -> anyhow::Result<String> {
+        if let Some(name) = &self.name {
+            ensure!(is_name(name), "--name {name:?}: {NAME_RULE}");
+            return Ok(name.clone());
+        }
+        let folder = self
+            .images
+            .source
+            .canonicalize()
+            .unwrap_or(self.images.source.clone());
+        let own = folder.file_name().unwrap_or_default().to_string_lossy();
+        let words = own
+            .split(|letter: char| !letter.is_ascii_alphanumeric())
+            .filter(|word| !word.is_empty());
+        let name: String = Vec::from_iter(words).join("-").chars().take(40).collect();
+        Ok(if is_name(&name) { name } else { "images".into() })
+    }
+
+    /// The limit of the import, if the source exceeds it. `found` then describes the sample.
+    fn sample(&self, found: &mut Survey) -> Option<u32> {
+        let all = found.images;
+        let usual = LIMIT.max(CLASS_IMAGES * found.classes) * if all.test == 0 { 2 } else { 1 };
+        let limit = self.limit.unwrap_or(usual);
+        let [train, validation, test] = [all.train, all.validation, all.test].map(|images| images.min(limit));
+        found.images = Splits {
+            train,
+            validation,
+            test,
+        };
+        (found.images != all).then(|| {
+            note!(
+                "using a random sample of {} of the {} images; --limit changes that",
+                units::grouped(found.images.total().into()),
+                units::grouped(all.total().into())
+            );
+            limit
+        })
+    }
+
+    /// The number of workers, and the threads of each. There are two threads for each core: a lone task then uses them
+    /// all, and a second one fills the gaps in which the first uses only one.
+    fn workers(&self) -> anyhow::Result<(u16, u16)> {
+        let cores = cores();
+        let has_gpu = !hardware_class(1, 1)?.starts_with("cpu-");
+        let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });
+        Ok((workers, (2 * cores / workers).clamp(1, cores)))
+    }
+}
+
+/// The cores of this machine, up to the most threads that a spec allows.
+fn cores() -> u16 {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256) as u16)
+}
+
+/// Writes a spec to the data directory, and returns its path.
+fn save(data_dir: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
+    let spec = data_dir.join("specs").join(format!("{name}.toml"));
+    std::fs::create_dir_all(data_dir.join("specs"))
+        .with_context(|| format!("cannot create {}", printable_path(&spec)))?;
+    local_files::write_keeping(&spec, text.as_bytes())?;
+    note!(
+        "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
+        printable_path(&spec)
+    );
+    Ok(spec)
+}
+
+/// About what the import of a source will give.
+fn expected(found: &Survey, size: Size, channels: u16) -> DatasetFacts {
+    let own = found.images;
+    let taken = |own_images: u32| {
+        if own_images > 0 {
+            0
+        } else {
+            own.train / (100 / HELD_OUT)
+        }
+    };
+    let (validation, test) = (taken(own.validation), taken(own.test));
+    DatasetFacts {
+        digest: Digest::of(b"expected"),
+        size,
+        channels,
+        classes: found.classes,
+        splits: Splits {
+            train: (own.train - validation - test).max(1),
+            validation: (own.validation + validation).max(1),
+            test: (own.test + test).max(1),
+        },
+        has_jpeg_files: false,
+        source: Default::default(),
+        has_avif: avif::is_available(),
+        // Whether there are masks too is checked after the import.
+        truth: if found.boxes.is_some() {
+            Truth::Masks
+        } else {
+            Truth::Classes
+        },
+        labels: Vec::new(),
+    }
+}
+
+/// The size of the source, up to [`USUAL_SIDE`]. It is rounded up if no usual block tiles it, or if it is too small for most nets.
+fn usual_size(source: Size) -> Size {
+    let sides = [source.height, source.width].map(|side| side.clamp(32, USUAL_SIDE));
+    let is_tiled = (8..=16).any(|block| sides.iter().all(|side| side.is_multiple_of(block)));
+    let [height, width] = if is_tiled {
+        sides
+    } else {
+        sides.map(|side| side.next_multiple_of(8))
+    };
+    Size { height, width }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn images_are_never_shrunk_below_224_pixels() {
+        for ([height, width], expected) in [
+            ([64, 64], [64, 64]),
+            ([533, 400], [224, 224]),
+            ([100, 100], [100, 100]),
+            ([101, 640], [104, 224]),
+            ([28, 28], [32, 32]),
+        ] {
+            let size = usual_size(Size { height, width });
+            assert_eq!([size.height, size.width], expected);
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! The net that `imgcalc find` trains, and its pretrained weights.
+
+use super::spec::Recipe;
+use crate::run::worker_program;
+use anyhow::ensure;
+use imgcalc_data::{Base, hub, nets};
+use imgcalc_program::{note, printable};
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::net::{SCRIPT_SIDE_MAX, ScriptFacts, WeightsFacts};
+use imgcalc_shared::training::Net;
+use std::path::Path;
+
+/// An accurate net that is fast on a CPU.
+const CHEAP: &str = "timm/mobilenetv4_conv_small.e2400_r224_in1k";
+
+/// The learning rate for a pretrained script that asks for no other.
+const SCRIPT_RATE: f64 = 0.001;
+
+/// The value of `--net`.
+#[derive(Clone, Debug)]
+pub(super) enum Named {
+    BuiltIn(Net),
+    /// What `imgcalc nets add` takes.
+    Added(String),
+}
+
+impl Named {
+    pub(super) fn parse(text: &str) -> Result<Named, String> {
+        let published = Net::PUBLISHED.into_iter().find(|net| net.name() == text);
+        if text.to_lowercase().ends_with(".onnx") {
+            return Err("an ONNX file cannot be trained; --model tests it as it is".into());
+        }
+        match published.or_else(|| serde_json::from_str(text).ok()) {
+            Some(Net::Torchscript { .. }) => {
+                Err("give the script's file, or the model that it was made from".into())
+            }
+            Some(net) => Ok(Named::BuiltIn(net)),
+            None if hub::is_model(text) || Path::new(text).exists() => Ok(Named::Added(text.into())),
+            None => Err(format!(
+                "write one of {}, a model on the Hub such as {CHEAP}, or JSON such as {}",
+                Net::PUBLISHED.map(|net| net.name()).join(", "),
+                r#"'{"name": "small_resnet", "width": 16, "blocks": [1, 1, 1]}'"#
+            )),
+        }
+    }
+
+    pub(super) fn in_spec(&self) -> Net {
+        match self {
+            Named::BuiltIn(net) => net.clone(),
+            Named::Added(source) => Net::Torchscript {
+                script: name_of("net", source),
+            },
+        }
+    }
+
+    pub(super) fn how_to_save_time(&self) -> String {
+        let is_cheap = matches!(self, Named::Added(source) if source == CHEAP)
+            || matches!(self, Named::BuiltIn(Net::MobilenetV3Small {}));
+        let net = if is_cheap || self.in_spec().detector().is_some() {
+            String::new()
+        } else {
+            format!("a cheaper net, such as --net {CHEAP}, or ")
+        };
+        format!(
+            "if time is short, use {net}a lower --limit; a smaller --size would hide what shrinking loses"
+        )
+    }
+
+    /// Puts the net or its weights into the base, unless a download is there already, and tells the recipe. Returns the number of
+    /// channels that the net needs, if it needs any.
+    pub(super) fn add(
+        &self,
+        base: &Base,
+        weights: Option<&str>,
+        size: Size,
+        recipe: &mut Recipe,
+    ) -> anyhow::Result<Option<u16>> {
+        let net = match self {
+            Named::BuiltIn(net) => net,
+            Named::Added(source) => {
+                ensure!(
+                    weights.is_none(),
+                    "--weights is for built-in nets; {} has its own",
+                    printable(source)
+                );
+                let facts = add_script(base, source, size)?;
+                recipe.script_rate = facts
+                    .pretrained
+                    .map(|_| facts.learning_rate.unwrap_or(SCRIPT_RATE));
+                return Ok((!facts.adapts).then_some(facts.channels));
+            }
+        };
+        let net = &net
+            .detector()
+            .map_or(net.clone(), |detector| detector.backbone.net());
+        let published = match net {
+            Net::Resnet18 {} => Some("timm/resnet18.a1_in1k"),
+            Net::Resnet50 {} => Some("timm/resnet50.a1_in1k"),
+            net => Net::PUBLISHED.contains(net).then_some("torchvision:DEFAULT"),
+        };
+        let Some(source) = weights.or(published).filter(|source| *source != "none") else {
+            note!("the net starts from random weights; --weights gives it pretrained ones");
+            return Ok(None);
+        };
+        recipe.weights = Some(name_of(net.name(), source));
+        Ok(Some(add_weights(base, net, source)?.channels))
+    }
+}
+
+pub(super) fn name_of(kind: &str, source: &str) -> String {
+    format!("{kind}-{}", Digest::of(source.as_bytes()).short())
+}
+
+fn add_script(base: &Base, source: &str, size: Size) -> anyhow::Result<ScriptFacts> {
+    let name = name_of("net", source);
+    let side = size.height.max(size.width).min(SCRIPT_SIDE_MAX.into());
+    if let Ok(facts) = nets::script_by_name(base, &name)
+        && !Path::new(source).exists()
+        && facts.sides.last().is_some_and(|run| u32::from(run.last) >= side)
+    {
+        return Ok(facts);
+    }
+    let options = [
+        ("base", base.url().into()),
+        ("name", name),
+        ("side-max", side.to_string()),
+        ("seconds-max", "300".into()),
+    ];
+    worker_program::ask("add-net", options, Path::new(source))
+}
+
+fn add_weights(base: &Base, net: &Net, source: &str) -> anyhow::Result<WeightsFacts> {
+    let name = name_of(net.name(), source);
+    if let Ok(facts) = nets::weights_by_name(base, &name)
+        && !Path::new(source).exists()
+    {
+        return Ok(facts);
+    }
+    note!(
+        "getting the weights {}; --weights takes a file instead",
+        printable(source)
+    );
+    let options = [
+        ("base", base.url().into()),
+        ("name", name),
+        ("net", serde_json::to_string(net)?),
+    ];
+    worker_program::ask("add-weights", options, Path::new(source))
+}

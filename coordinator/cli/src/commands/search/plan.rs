@@ -1,0 +1,65 @@
+//! `imgcalc plan`: shows what a build would do and cost.
+
+use crate::show::budgets;
+use crate::show::output::{self, Output};
+use imgcalc_client::dry_run::dry_run;
+use imgcalc_client::source::Source;
+use imgcalc_client::spec_file::{self};
+use imgcalc_client::target::Target;
+use imgcalc_client::units::parse_size;
+use imgcalc_coordinator::view::{BuildView, HoursBudget};
+use imgcalc_program::note;
+use imgcalc_shared::format::Size;
+use serde_json::json;
+use std::path::PathBuf;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Build spec, a TOML file.
+    spec: PathBuf,
+    /// Plan for images of this size, for example 256x256, instead of looking up the dataset.
+    #[arg(long, value_parser = parse_size)]
+    size: Option<Size>,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// `target` is where this build may have run before; its measured times are then used to resolve relative budgets.
+pub(crate) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Result<()> {
+    let file = spec_file::read(&arguments.spec)?;
+    let (earlier, budgets) = match target {
+        Some(target) => look_up(target, &file.spec.name).await.unwrap_or_default(),
+        None => Default::default(),
+    };
+    let earlier = earlier.map(|view| (view.plan(), view));
+    let mut found = dry_run(
+        &file,
+        arguments.size,
+        earlier.as_ref().map(|(plan, view)| (plan, view)),
+        &|| false,
+    )?;
+    found
+        .facts
+        .extend(budgets::budget_facts(&budgets, found.value.hours));
+    let mut value = serde_json::to_value(found.value)?;
+    value["budgets"] = json!(budgets);
+    arguments.output.print(&value, |_| output::facts(found.facts))?;
+    note!(
+        "What is trained depends on measured times and accuracies; the cost is estimated with made-up ones."
+    );
+    Ok(())
+}
+
+/// The latest build of this name, and the budgets of the pools that are being served.
+async fn look_up(target: &Target, name: &str) -> anyhow::Result<(Option<BuildView>, Vec<HoursBudget>)> {
+    let mut source = target.source().await?;
+    let budgets = match source {
+        Source::Running(_) => budgets::budgets(&source.overview().await?.pools),
+        Source::Offline(_) => Vec::new(),
+    };
+    let earlier = match source.find(Some(name)).await {
+        Ok(id) => Some(source.view(&id).await?),
+        Err(_) => None,
+    };
+    Ok((earlier, budgets))
+}

@@ -1,0 +1,62 @@
+//! `imgcalc submit`: submits a build to a group of coordinators and their workers.
+
+use crate::show::answer::AnswerArgs;
+use crate::show::watch::watched;
+use imgcalc_client::recorded::{self};
+use imgcalc_client::source::Source;
+use imgcalc_client::spec_file::{self};
+use imgcalc_client::submit::submit;
+use imgcalc_client::target::Target;
+use imgcalc_program::note;
+use std::path::PathBuf;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Build spec, a TOML file; the workers must be able to reach its base.
+    spec: PathBuf,
+    /// Priority of the build; builds with higher priority get workers first.
+    #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
+    priority: i32,
+    /// Hardware class to profile on [default: the one in the spec, or else that of the recorded profile, or else
+    /// the class of the workers and pools if they all share one].
+    #[arg(long)]
+    hardware: Option<String>,
+    /// Use a profile recorded with `imgcalc profile export` instead of measuring.
+    #[arg(long, value_name = "FILE")]
+    profile: Option<PathBuf>,
+    /// Wait until the build ends and print the answer; Ctrl-C stops waiting, but the build continues.
+    #[arg(long, short)]
+    wait: bool,
+    #[command(flatten)]
+    answer: AnswerArgs,
+}
+
+pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    if !arguments.wait {
+        arguments.answer.refuse_report_without_wait()?;
+    }
+    let file = spec_file::read(&arguments.spec)?;
+    let group = target.group().await?;
+    let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
+    let (id, known) = submit(
+        &file,
+        arguments.hardware,
+        recorded,
+        arguments.priority,
+        &group,
+        target,
+    )
+    .await?;
+    if known {
+        note!("build {id} already exists; it will continue unless it has ended");
+    } else {
+        note!("submitted build {id}");
+    }
+    if !arguments.wait {
+        arguments.answer.print_id(&id)?;
+        note!("watch it: imgcalc status {id} {}", target.flag());
+        return Ok(());
+    }
+    let view = watched(&mut Source::Running(group), &id).await?;
+    arguments.answer.give(&view, None, target)
+}

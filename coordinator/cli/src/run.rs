@@ -1,0 +1,14 @@
+//! The work that several commands share, with its options: the local coordinator, its workers, imports and deletions.
+
+pub(crate) mod amendment;
+pub(crate) mod build;
+pub(crate) mod import;
+pub(crate) mod local;
+pub(crate) mod members;
+pub(crate) mod model;
+pub(crate) mod named;
+pub(crate) mod named_format;
+pub(crate) mod shrink;
+pub(crate) mod source;
+pub(crate) mod space;
+pub(crate) mod worker_program;

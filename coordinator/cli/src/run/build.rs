@@ -1,0 +1,217 @@
+//! Runs the build of a spec on this machine.
+
+use crate::run::local::LocalCoordinator;
+use anyhow::bail;
+use imgcalc_client::confirm::Forecast;
+use imgcalc_client::target::Target;
+use imgcalc_client::{classes, earlier_class, first_weights, notes, recorded, spec_file};
+use imgcalc_cluster::hardware_class;
+use imgcalc_coordinator::ledger::Record;
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::Base;
+use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::plan::{Ended, Stage, plan};
+use imgcalc_program::note;
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::profile::class_serves;
+use imgcalc_shared::task::{Outcome, TaskId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use tokio::task::block_in_place;
+
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct BuildArgs {
+    /// Build spec, a TOML file.
+    pub(crate) spec: PathBuf,
+    /// Use a profile recorded with `imgcalc profile export` instead of measuring; it may come from any hardware
+    /// class.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) profile: Option<PathBuf>,
+    /// Number of local workers [default: as in the spec].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(crate) workers: Option<u16>,
+    /// Priority of the build; higher-priority builds get workers first.
+    #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
+    pub(crate) priority: i32,
+}
+
+/// Runs the build until it ends. `what` describes this process to others that want the data directory.
+pub(crate) async fn to_end(
+    arguments: &BuildArgs,
+    what: &str,
+    target: &Target,
+) -> anyhow::Result<Box<BuildView>> {
+    let file = spec_file::read(&arguments.spec)?;
+    let dataset = spec_file::dataset(&file)?;
+    let workers = arguments.workers.unwrap_or(file.spec.workers.count);
+    let own = hardware_class(file.spec.workers.threads, 1)?;
+    let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
+    let named = file.spec.profile.hardware.as_ref();
+    let wanted = named.or(recorded.as_ref().map(|recorded| &recorded.hardware));
+    let mut hardware = wanted
+        .filter(|wanted| class_serves(&own, wanted))
+        .unwrap_or(&own)
+        .clone();
+    let measured_on = recorded.as_ref().map_or(&hardware, |recorded| &recorded.hardware);
+    if let Some(named) = named.filter(|named| recorded.is_none() && **named != hardware) {
+        bail!(
+            "profile.hardware = {named:?}: this machine is {hardware:?}; supply a recorded profile with --profile"
+        );
+    }
+    let mut surroundings = spec_file::surroundings(&file, dataset, measured_on.clone())?;
+    if wanted.is_none()
+        && own.starts_with("gpu-")
+        && target.has_ledger()?
+        && let Some(class) =
+            earlier_class::of_known_build(&file, &surroundings, &mut target.source().await?).await?
+    {
+        surroundings.hardware.clone_from(&class);
+        hardware = class;
+    }
+    let mut build = file.spec.resolve(&surroundings)?;
+    if let Some(confirm) = &mut build.confirm {
+        confirm.hardware.clone_from(&hardware);
+    }
+    let id = build.id();
+    let records = recorded.map(|recorded| recorded.of(&build)).transpose()?;
+    if let Some(records) = &records
+        && build.hardware != hardware
+    {
+        let ended = |record: &Record| Ended {
+            order: 0,
+            took: None,
+            outcome: Some(record.outcome.clone()),
+        };
+        let results: BTreeMap<_, _> = records
+            .iter()
+            .map(|record| (record.task.id(), ended(record)))
+            .collect();
+        let (profiled, profiles) = plan(&build, &results).progress(Stage::Profile);
+        anyhow::ensure!(
+            profiled == profiles,
+            "the recorded profile has only {profiled} of the {profiles} results for {}, but this machine is {hardware}; \
+             export it from a build of the same space, net and batch",
+            build.hardware
+        );
+    }
+    anyhow::ensure!(
+        build.hardware == hardware || build.search_nets.is_none(),
+        "search.nets: the nets must be measured on {}, but this machine is {hardware}; use `imgcalc submit` with workers \
+         of that class",
+        build.hardware
+    );
+
+    anyhow::ensure!(
+        build.hardware == hardware
+            || build
+                .design
+                .as_ref()
+                .is_none_or(|design| design.factors.is_empty()),
+        "method = \"design\": the learned formats must be measured on {}, but this machine is {hardware}; use `imgcalc submit` \
+         with workers of that class",
+        build.hardware
+    );
+
+    let data_dir = &target.data_dir;
+    let here = LocalCoordinator::open(data_dir, what).await?;
+    let peer = &here.peer;
+    if let Some(records) = records {
+        let adopted = peer.adopt(records).await?;
+        note!("imported {adopted} recorded profile results");
+    }
+    let (_, known) = peer.submit(build.clone(), arguments.priority).await?;
+    first_weights::check(&peer.view(id.clone()).await?)?;
+    notes::leave_note(&build, &peer.needs().await?, target);
+    note!(
+        "{} build {id} in {}, on {own}",
+        if known { "continuing" } else { "started" },
+        data_dir.0.display()
+    );
+    let dataset = &surroundings.dataset;
+    let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure)
+        .filter(|_| build.model.is_none());
+    let forecast = build
+        .confirm
+        .iter()
+        .flat_map(|request| Forecast::of(&build, request).lines().split_off(1));
+    advice
+        .into_iter()
+        .chain(forecast)
+        .for_each(|line| note!("{line}"));
+
+    let view = here.run(&id, workers, file.spec.workers.threads).await?;
+    warn_of_missing(&view);
+    if view.build.hardware.starts_with("gpu-") {
+        let execute = view.plan().findings.execute;
+        let times = execute
+            .values()
+            .map(|profile| (profile.shape.values(), profile.batch.median_us));
+        if is_flat(&Vec::from_iter(times)) {
+            note!(
+                "warning: the net takes about the same time for small and large planes, so the GPU mostly waited for its kernels to \
+                 be launched; to tell formats apart, raise profile.batch from {}",
+                view.build.batch
+            );
+        }
+    }
+    Ok(view)
+}
+
+/// Whether planes with at least four times the values take hardly longer. `times` holds numbers of values, each with its time.
+fn is_flat(times: &[(usize, f64)]) -> bool {
+    let values = |time: &&(usize, f64)| time.0;
+    let ends = times
+        .iter()
+        .min_by_key(values)
+        .zip(times.iter().max_by_key(values));
+    ends.is_some_and(|(small, large)| large.0 >= 4 * small.0 && large.1 < 1.25 * small.1)
+}
+
+/// Warns if objects of a build's results are not in its base. Nothing is read but one listing.
+fn warn_of_missing(view: &BuildView) {
+    let Ok(listed) = block_in_place(|| Base::open_existing(&view.build.base)?.list("tasks")) else {
+        return;
+    };
+    let keys: BTreeSet<String> = listed.into_iter().map(|(key, _)| key).collect();
+    let missing = objects(view)
+        .filter(|(_, object)| !keys.contains(&object.key))
+        .count();
+    if missing > 0 {
+        let (base, id) = (&view.build.base, &view.id);
+        note!("warning: weights that are not in {base}: {missing}; `imgcalc repair {id}` makes them again");
+    }
+}
+
+pub(crate) fn objects(view: &BuildView) -> impl Iterator<Item = (TaskId, &ObjectRef)> {
+    view.results.iter().flat_map(|(task, ended)| {
+        let objects = ended.outcome.iter().flat_map(Outcome::objects);
+        objects.map(|(_, object)| (*task, object))
+    })
+}
+
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(crate) enum Cost {
+    Time,
+    Bytes,
+}
+
+impl Cost {
+    pub(crate) fn goal(self) -> Goal {
+        match self {
+            Cost::Time => Goal::Time,
+            Cost::Bytes => Goal::Bytes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_flat_if_much_larger_planes_take_hardly_longer() {
+        assert!(is_flat(&[(1024, 5.5), (16, 5.0), (64, 9.0)]));
+        assert!(!is_flat(&[(1024, 20.0), (16, 5.0)]));
+        assert!(!is_flat(&[(32, 5.0), (16, 5.0)]) && !is_flat(&[]));
+    }
+}

@@ -1,0 +1,152 @@
+//! The options that say how a model is run, for `imgcalc find` and `imgcalc nets add`.
+
+use crate::run::worker_program;
+use anyhow::{Context, ensure};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use imgcalc_client::spec_file;
+use imgcalc_data::local_files;
+use imgcalc_program::note;
+use imgcalc_shared::fit::{Filter, Frame};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::{Kind, ModelFacts, Settings, Source};
+use std::path::Path;
+
+const HEADING: &str =
+    "How a model is run [default: as its files say; otherwise what is usual, with a warning]";
+const NAMES_BYTES_MAX: u64 = 4 << 20;
+
+#[derive(Clone, Debug, Default, PartialEq, clap::Args)]
+pub(crate) struct ModelArgs {
+    /// How an image gets the model's size: stretch; crop-256 (shorter side to 256, then the centre); letterbox; shorter-800-1333; or none.
+    #[arg(long, value_name = "RULE", help_heading = HEADING)]
+    resize: Option<Frame>,
+    /// Pillow's nearest, bilinear, bicubic or lanczos; torch-bilinear or torch-bicubic; or opencv.
+    #[arg(long, help_heading = HEADING)]
+    filter: Option<Filter>,
+    /// The order of the colours.
+    #[arg(long, value_name = "ORDER", value_parser = ["rgb", "bgr"], help_heading = HEADING)]
+    channel_order: Option<String>,
+    /// What white is before --mean and --std apply.
+    #[arg(long, value_parser = ["1", "255"], help_heading = HEADING)]
+    range: Option<String>,
+    /// What is subtracted from each channel, such as 0.485,0.456,0.406, or one number for all.
+    #[arg(long, value_name = "NUMBERS", value_parser = by_channel, allow_hyphen_values = true, help_heading = HEADING)]
+    pub(crate) mean: Option<[f64; 3]>,
+    /// What each channel is then divided by.
+    #[arg(long, value_name = "NUMBERS", value_parser = by_channel, help_heading = HEADING)]
+    pub(crate) std: Option<[f64; 3]>,
+    /// What the outputs mean.
+    #[arg(long, help_heading = HEADING)]
+    #[arg(value_parser = PossibleValuesParser::new(Kind::ALL.map(|(_, name)| name)).try_map(|name| serde_json::from_value::<Kind>(name.into())))]
+    kind: Option<Kind>,
+    /// The output to read, if there are several.
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    model_output: Option<String>,
+    /// The classes in the order of the outputs: names with commas between them, or a file with one on each line.
+    #[arg(long, value_name = "NAMES", help_heading = HEADING)]
+    model_classes: Option<String>,
+    /// The score from which a detector's object counts [default: 0.5; for YOLO, 0.25].
+    #[arg(long, value_name = "SCORE", value_parser = imgcalc_client::units::parse_share, help_heading = HEADING)]
+    threshold: Option<f64>,
+}
+
+impl ModelArgs {
+    /// Whether any option is set that a net for training has no use for.
+    pub(crate) fn has_more_than_normalisation(&self) -> bool {
+        *self
+            != ModelArgs {
+                mean: self.mean,
+                std: self.std,
+                ..ModelArgs::default()
+            }
+    }
+
+    /// Adds a model to a base, and says how it is run.
+    pub(crate) fn add(
+        &self,
+        place: &Path,
+        size: Option<Size>,
+        base: &str,
+        name: &str,
+    ) -> anyhow::Result<ModelFacts> {
+        let settings = Settings {
+            kind: self.kind,
+            output: self.model_output.clone(),
+            size,
+            resize: self.resize,
+            filter: self.filter,
+            bgr: self.channel_order.as_ref().map(|order| order == "bgr"),
+            range: self.range.as_deref().map(str::parse).transpose()?,
+            mean: self.mean,
+            std: self.std,
+            threshold: self.threshold,
+            names: self
+                .model_classes
+                .as_deref()
+                .map(names)
+                .transpose()
+                .context("--model-classes")?,
+        };
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(
+            &file,
+            serde_json::to_vec(&Source {
+                place: place.into(),
+                base: base.into(),
+                name: name.into(),
+                settings,
+            })?,
+        )?;
+        let facts: ModelFacts = worker_program::ask("add-model", [], file.path())?;
+        note!("model: {}; {}", facts.model.kind.name(), facts.model);
+        if !facts.assumed.is_empty() {
+            note!(
+                "warning: its files do not say how it is run. Assumed, unless you give other values: {}",
+                facts.assumed.join(" ")
+            );
+        }
+        Ok(facts)
+    }
+}
+
+/// Also takes a list as it is copied from Python.
+fn by_channel(text: &str) -> Result<[f64; 3], &'static str> {
+    let numbers = text
+        .trim_matches(['[', ']', '(', ')', ' ', ','])
+        .split(',')
+        .map(|number| {
+            number
+                .trim()
+                .parse()
+                .ok()
+                .filter(|number: &f64| number.is_finite())
+        });
+    match numbers.collect::<Option<Vec<f64>>>().as_deref() {
+        Some(&[all]) => Ok([all; 3]),
+        Some(&[a, b, c]) => Ok([a, b, c]),
+        _ => Err("write one number, or three with commas between them, such as 0.485,0.456,0.406"),
+    }
+}
+
+fn names(given: &str) -> anyhow::Result<Vec<String>> {
+    let file = imgcalc_program::arguments::local(given)
+        .ok()
+        .filter(|file| file.exists() || !given.contains(','));
+    let names = match file {
+        Some(file) => {
+            let bytes = local_files::read(&file, NAMES_BYTES_MAX)?;
+            let text = spec_file::text(&bytes)?;
+            serde_json::from_str(text)
+                .unwrap_or_else(|_| text.split(['\r', '\n']).map(String::from).collect())
+        }
+        None => Vec::from_iter(given.split(',').map(String::from)),
+    };
+    let names = Vec::from_iter(
+        names
+            .iter()
+            .map(|name| name.trim().to_string())
+            .filter(|name| !name.is_empty()),
+    );
+    ensure!(!names.is_empty(), "there is no name in {given:?}");
+    Ok(names)
+}

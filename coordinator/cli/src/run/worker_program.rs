@@ -1,0 +1,63 @@
+//! Starts `imgcalc-worker` for work that needs libtorch.
+
+use crate::show::output::Exit;
+use anyhow::{Context, bail};
+use serde::de::DeserializeOwned;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::Stdio;
+use tokio::process::Command;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Runs a subcommand of `imgcalc-worker` on a file and returns its JSON output. Its stderr is shown as it
+/// arrives. If it fails, this program exits with the same status. SIGINT and SIGTERM stop both programs.
+pub(crate) fn ask<T: DeserializeOwned>(
+    verb: &str,
+    options: impl IntoIterator<Item = (&'static str, String)>,
+    file: &Path,
+) -> anyhow::Result<T> {
+    let options = options
+        .into_iter()
+        .map(|(name, value)| format!("--{name}={value}"));
+    tokio::runtime::Handle::current().block_on(async {
+        let (mut interrupt, mut terminate) =
+            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let program = imgcalc_cluster::find_program()?;
+        let child = Command::new(&program)
+            .arg(verb)
+            .args(options)
+            .arg("--")
+            .arg(file)
+            .envs(imgcalc_program::KEEP_MEMORY)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .with_context(|| format!("cannot start {}", program.display()))?;
+        let report = async {
+            loop {
+                tokio::time::sleep(crate::show::watch::LINE_EVERY).await;
+                imgcalc_program::note!("still working: {verb}");
+            }
+        };
+        let output = tokio::select! {
+            never = report => never,
+            output = child.wait_with_output() => output?,
+            _ = interrupt.recv() => bail!(Exit::INTERRUPTED),
+            _ = terminate.recv() => bail!(Exit(143)),
+        };
+        match (output.status.code(), output.status.signal()) {
+            (Some(0), _) => serde_json::from_slice(&output.stdout).with_context(|| {
+                format!(
+                    "the output of {} cannot be parsed; is it a different version?",
+                    program.display()
+                )
+            }),
+            // The worker program has already reported the reason.
+            (Some(status), _) => bail!(Exit(status as u8)),
+            // Ctrl-C reaches both programs.
+            (None, Some(2)) => bail!(Exit::INTERRUPTED),
+            (None, _) => bail!("{} was terminated: {}", program.display(), output.status),
+        }
+    })
+}

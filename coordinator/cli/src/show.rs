@@ -1,0 +1,16 @@
+//! What several commands print: tables, progress and answers.
+
+pub(crate) mod aliases;
+pub(crate) mod answer;
+pub(crate) mod budgets;
+pub(crate) mod embedding;
+pub(crate) mod image_progress;
+pub(crate) mod lead;
+pub(crate) mod net_search;
+pub(crate) mod output;
+pub(crate) mod progress;
+pub(crate) mod report;
+pub(crate) mod sensitivity;
+pub(crate) mod sizes;
+pub(crate) mod trials;
+pub(crate) mod watch;

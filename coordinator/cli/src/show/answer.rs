@@ -1,0 +1,288 @@
+//! The answer of a build: the recommended format for each of several budgets, compared with JPEG.
+
+use crate::show::output::{self, Output};
+use crate::show::{lead, net_search, report, sensitivity};
+use anyhow::{Context, bail, ensure};
+use imgcalc_client::candidate;
+use imgcalc_client::lead::{Lead, reading};
+use imgcalc_client::table::budgets;
+use imgcalc_client::target::Target;
+use imgcalc_client::units::percent;
+use imgcalc_coordinator::ledger::{BuildPhase, Ending};
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::build::{Build, BuildId};
+use imgcalc_planning::confirm::result::Confirmation;
+use imgcalc_planning::explore::{Answer, Recommendation};
+use imgcalc_planning::plan::Plan;
+use imgcalc_program::note;
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+pub(crate) const LEARNED_NOTHING: &str = "no trained format is better than guessing, so the accuracies say \
+                                          nothing about the formats; train for longer, or check the images and labels";
+
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct AnswerArgs {
+    #[command(flatten)]
+    output: Output,
+    /// Write the report to this file [default: a file in the data directory].
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+}
+
+impl AnswerArgs {
+    /// Refuses options that need the answer, because the program exits before the build ends.
+    pub(crate) fn refuse_report_without_wait(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.report.is_none(),
+            "--report needs --wait: the report is written when the build ends"
+        );
+        Ok(())
+    }
+
+    /// Prints the id of a build without waiting for its answer.
+    pub(crate) fn print_id(&self, id: &BuildId) -> anyhow::Result<()> {
+        self.output.print(&json!({ "build": id }), |_| id)
+    }
+
+    /// Prints the answer of a build that has ended, and writes its report. `changed` is the effect of a
+    /// refinement: its JSON replaces that of the answer, and its text is printed above the answer. This fails
+    /// afterwards if any result is missing.
+    pub(crate) fn give(
+        self,
+        view: &BuildView,
+        changed: Option<(Value, String)>,
+        target: &Target,
+    ) -> anyhow::Result<()> {
+        if let BuildPhase::Ended {
+            ending: Ending::Refused(reason),
+            ..
+        } = &view.phase
+        {
+            bail!("the build cannot be done: {reason}");
+        }
+        let plan = view.plan();
+        let answer = plan.answer(&view.build);
+        let report = report::save(view, &plan, &answer, self.report, target)?;
+        let amended = changed.is_some();
+        let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
+        let value = crate::show::aliases::added(value);
+        let next = answer
+            .confirmation
+            .as_ref()
+            .map(|found| reading::next_steps(view, found, "SOURCE", target));
+        let out = reading::suggested_out(&view.build, target);
+        let changes = answer
+            .confirmation
+            .as_ref()
+            .map(|found| reading::for_answer(&view.build, found, &out));
+        let next = output::sections([
+            changes.unwrap_or_default(),
+            lead::commands(&next.unwrap_or_default()),
+        ]);
+        if view.build.model.is_some() {
+            self.output
+                .print(&value, |_| output::sections([lead::brief(&answer), next]))?;
+            note!("the whole answer: imgcalc explore {} {}", view.id, target.flag());
+            note!("report: {}", report.display());
+            ensure!(
+                answer.missing.is_empty(),
+                "the answer lacks {}; `imgcalc status {1} --tasks` shows why, and `imgcalc retry {1}` tries again",
+                answer.missing.join(", "),
+                view.id
+            );
+            return Ok(());
+        }
+        self.output.print(&value, |_| {
+            output::sections([above, lead::brief(&answer), text(view, &answer), next])
+        })?;
+        hint(view, &plan, &answer, target);
+        if answer.confirmation.is_none() {
+            note!(
+                "to train on a format in your own code: {} FORMAT {}",
+                command_to_store(&view.build),
+                target.flag()
+            );
+        }
+        note!("report: {}", report.display());
+        if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
+            bail!("the search over {search} has no result; `missing` above says why");
+        }
+        ensure!(
+            amended || plan.chain_expected == 0 || !answer.chain.is_empty(),
+            "every training of the chain failed; `missing` above says why"
+        );
+        ensure!(
+            answer.missing.is_empty(),
+            "the answer is incomplete; `missing` above says what it lacks, and `imgcalc retry {}` tries abandoned tasks again",
+            view.id
+        );
+        Ok(())
+    }
+}
+
+/// The search, if any, that produced no result in a finished build.
+fn fruitless(build: &Build, answer: &Answer) -> Option<&'static str> {
+    let nets = answer.nets.as_ref().and_then(|nets| nets.best);
+    let trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
+    match (&build.search_nets, &build.search_hyper) {
+        (Some(_), _) if nets.is_none() => Some("nets"),
+        (_, Some(_)) if trial.is_none() => Some("hyper-parameters"),
+        _ => None,
+    }
+}
+
+/// The answer as JSON. The field names are part of the public interface.
+fn value(view: &BuildView, answer: &Answer) -> Value {
+    let recommendation = |one: &Recommendation| {
+        json!({
+            "time_max": one.time,
+            "time_us_max": one.query.time_us,
+            "bytes_max": one.query.bytes,
+            "recommended": one.best.map(candidate::value),
+        })
+    };
+    let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
+    let recommendations: Vec<Value> = recommendations.iter().map(recommendation).collect();
+    json!({
+        "build": answer.build,
+        "lead": Lead::of(answer),
+        "confirmation": answer.confirmation,
+        "guessing": answer.guessing,
+        "recommendations": recommendations,
+        "baselines": answer.baselines,
+        "strategies": answer.strategies,
+        "recommended": answer.embedding.as_ref().map(|embedding| &embedding.steps),
+        "sensitivity": answer.sensitivity,
+        "best_net": answer.nets.as_ref().and_then(net_search::best_value),
+        "best_trial": answer.hyper.as_ref().and_then(|search| search.best.as_ref()),
+        "missing": answer.missing,
+    })
+}
+
+fn text(view: &BuildView, answer: &Answer) -> String {
+    let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
+    let table = output::render(&budgets::estimates(answer, &recommendations).without(&[
+        "95 % interval",
+        "as a file",
+        "smaller as a file",
+    ]));
+    let caption =
+        "Estimates for other budgets. Bytes are per image in a dataset, and ratios are against JPEG.";
+    let has_budgets = !(view.build.times.is_empty() && view.build.spaces.is_empty());
+    let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
+    let nets = answer.nets.as_ref();
+    let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));
+    let best_net = best_net.map(|(words, format)| format!("best net: {words}, on {format}"));
+    let best_trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
+    let best_trial = best_trial.map(|best| {
+        format!(
+            "best trial: {} in {} after {} epochs, with {}",
+            percent(Some(best.accuracy)),
+            best.trial,
+            best.epochs,
+            best.point
+        )
+    });
+    output::sections(
+        [
+            (has_budgets || answer.confirmation.is_none()).then(|| format!("{caption}\n{table}")),
+            analysis,
+            best_net,
+            best_trial,
+        ]
+        .into_iter()
+        .flatten(),
+    )
+}
+
+fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
+    let build = &answer.build;
+    if plan.has_learned_nothing(&view.build) {
+        note!("{LEARNED_NOTHING}");
+    }
+    if let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
+        note!(
+            "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best}"
+        );
+    }
+    for missing in &answer.missing {
+        note!("missing: {missing}");
+    }
+    if let Some(doubt) = doubt(answer) {
+        note!("{doubt}");
+    }
+    if view.quarantined().next().is_some() {
+        note!("tasks were abandoned; `imgcalc logs {build}` shows why");
+    }
+    note!(
+        "the whole answer, and other budgets: imgcalc explore {build} {}",
+        target.flag()
+    );
+}
+
+/// The command that stores the dataset of a build in the format that is appended to it.
+pub(crate) fn command_to_store(build: &imgcalc_planning::build::Build) -> String {
+    format!(
+        "imgcalc data columns {} --base {} --format",
+        build.dataset_name,
+        imgcalc_cluster::quoted(&build.base)
+    )
+}
+
+/// Says how many inference times were probably affected by other work; `None` if there are none.
+pub(crate) fn doubt(answer: &Answer) -> Option<String> {
+    let (doubtful, all) = answer.doubtful();
+    (doubtful > 0).then(|| {
+        format!(
+            "a `?` marks {doubtful} of {all} inference times as doubtful: other work was running when they were measured, so they may \
+             be too long; to measure again on a quiet machine, use another --data-dir"
+        )
+    })
+}
+
+#[derive(Serialize)]
+struct Shown<'a> {
+    build: &'a BuildId,
+    #[serde(flatten)]
+    confirmation: &'a Confirmation,
+    lead: Lead,
+}
+
+/// Prints the confirmation of a build that has ended, and writes its report. `source` is for the commands below it.
+pub(crate) fn print_confirmation(
+    after: &BuildView,
+    output: Output,
+    report: Option<PathBuf>,
+    source: &str,
+    target: &Target,
+) -> anyhow::Result<()> {
+    let id = &after.id;
+    let plan = after.plan();
+    let answer = plan.answer(&after.build);
+    let (confirmation, lead) = answer.confirmation.as_ref().zip(Lead::of(&answer)).with_context(|| {
+        format!(
+            "build {id} lacks {}; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again",
+            answer.missing.last().map_or("its confirmation", String::as_str)
+        )
+    })?;
+    let next = reading::next_steps(after, confirmation, source, target);
+    let out = reading::suggested_out(&after.build, target);
+    let shown = Shown {
+        build: id,
+        confirmation,
+        lead,
+    };
+    output.print(&shown, |_| {
+        output::sections([
+            lead::brief(&answer),
+            reading::for_answer(&after.build, confirmation, &out),
+            lead::commands(&next),
+        ])
+    })?;
+    note!("the whole answer: imgcalc explore {id} {}", target.flag());
+    let report = report::save(after, &plan, &answer, report, target)?;
+    note!("report: {}", report.display());
+    Ok(())
+}

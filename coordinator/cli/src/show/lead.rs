@@ -1,0 +1,130 @@
+//! The first lines of an answer, for a terminal.
+
+use crate::show::output;
+use imgcalc_client::lead::{Lead, savings};
+use imgcalc_client::table::Table;
+use imgcalc_planning::explore::Answer;
+
+/// The width of an answer, in characters.
+const COLUMNS: usize = 100;
+/// The columns of a confirmation that an answer leaves to `imgcalc explore`.
+const DETAILS: [&str; 8] = [
+    "difference",
+    "faster",
+    "images/s",
+    "as a file",
+    "small file",
+    "objects lost",
+    "gained",
+    "decoding",
+];
+
+/// What to use, what it saves and what it may lose. Empty until a format has an accuracy.
+pub(crate) fn brief(answer: &Answer) -> String {
+    let Some(lead) = Lead::of(answer) else {
+        return String::new();
+    };
+    let Some(found) = &answer.confirmation else {
+        return wrapped(&text(&lead));
+    };
+    let top = text(&Lead {
+        headline: lead.headline,
+        warnings: lead.warnings,
+        ..Lead::default()
+    });
+    let mut table = Table {
+        heads: lead.heads,
+        rows: lead.rows,
+    }
+    .without(&DETAILS);
+    table.rows.retain(|row| row[0] != "guessing");
+    // The digits of a learned table would fill the line.
+    for row in &mut table.rows {
+        if let Some((start, _)) = row[0].split_once("-z").filter(|_| row[0].contains("-t")) {
+            row[0] = format!("{start}…");
+        }
+    }
+    output::sections([
+        wrapped(&top),
+        output::render(&table).trim_fmt(),
+        wrapped(&savings(found)),
+    ])
+}
+
+/// Breaks long commands before their options, as a shell continues them.
+pub(crate) fn commands(text: &str) -> String {
+    let broken = |line: &str| {
+        let unquoted = line.rfind('\'').filter(|_| line.contains('\\')).unwrap_or(0);
+        let is_outside = |&at: &usize| at > unquoted && line[at..].matches('\'').count().is_multiple_of(2);
+        let mut start = 0;
+        let ends = line
+            .match_indices(" --")
+            .map(|(at, _)| at)
+            .filter(is_outside)
+            .chain([line.len()]);
+        filled(
+            ends.map(|end| &line[std::mem::replace(&mut start, end + 1)..end]),
+            COLUMNS - 6,
+        )
+        .join(" \\\n    ")
+    };
+    text.lines().map(broken).collect::<Vec<_>>().join("\n")
+}
+
+fn wrapped(text: &str) -> String {
+    text.lines()
+        .flat_map(|line| filled(line.split(' '), COLUMNS))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// Lines of at most this width. A longer word stays whole, so that it can be copied.
+fn filled<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < width => *line += &format!(" {word}"),
+            _ => lines.push(word.into()),
+        }
+    }
+    lines
+}
+
+fn text(lead: &Lead) -> String {
+    let warnings = lead
+        .warnings
+        .iter()
+        .map(|warning| format!("\nWarning: {warning}"));
+    let top = lead.headline.clone() + &warnings.collect::<String>();
+    if lead.rows.is_empty() {
+        return format!("{top}\n{}", lead.notes.join("\n"));
+    }
+    let table = output::table(&lead.heads.join(" | "), &lead.rows);
+    output::sections([
+        top,
+        table.trim_fmt(),
+        lead.notes.join("\n"),
+        lead.code.trim_end().into(),
+    ])
+}
+
+/// The answer with all that qualifies it. Empty until a format has an accuracy.
+pub(crate) fn of(answer: &Answer) -> String {
+    Lead::of(answer).map_or(String::new(), |lead| text(&lead))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_broken_only_outside_its_quotes() {
+        for name in ["my --photos", "Ada's --photos"] {
+            let start = format!("  imgcalc convert {}", imgcalc_cluster::quoted(&name.repeat(9)));
+            assert_eq!(
+                commands(&format!("{start} --like a --out b")),
+                format!("{start} \\\n    --like a --out b")
+            );
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! Live progress of a build on stderr: bars on a terminal, otherwise lines.
+
+use crate::show::net_search;
+use crate::show::output::Exit;
+use crate::show::progress::{running_words, stage_words};
+use anyhow::bail;
+use imgcalc_client::missing_worker::waits_for;
+use imgcalc_client::progress::{bytes_read, time_left};
+use imgcalc_client::source::Source;
+use imgcalc_client::units::{self, percent};
+use imgcalc_coordinator::ledger::BuildPhase;
+use imgcalc_coordinator::view::BuildView;
+use imgcalc_planning::build::BuildId;
+use imgcalc_planning::plan::{Plan, Results, Stage};
+use imgcalc_program::note;
+use imgcalc_shared::task::{Outcome, TaskId};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+/// Time between two lines of progress without a terminal.
+pub(crate) const LINE_EVERY: Duration = Duration::from_secs(45);
+
+/// Displays successive views of a build.
+pub(crate) struct Watch {
+    bars: Option<Bars>,
+    /// Results that were in the first view or have been reported since; `None` before the first view.
+    reported: Option<BTreeSet<TaskId>>,
+    stages: BTreeMap<Stage, (usize, usize)>,
+    /// What the build was waiting for when last checked, and whether that has been printed.
+    waits: Option<(String, bool)>,
+    /// Number of the build's raised versions that have been reported.
+    raises: usize,
+    last_line: Instant,
+}
+
+struct Bars {
+    all: MultiProgress,
+    summary: ProgressBar,
+    running: Vec<ProgressBar>,
+}
+
+impl Watch {
+    pub(crate) fn new() -> Watch {
+        let bars = std::io::stderr().is_terminal().then(|| {
+            let all = MultiProgress::new();
+            let style = ProgressStyle::with_template("{spinner} {elapsed} {bar:30} {pos}/{len} {wide_msg}");
+            let summary = all
+                .add(ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())));
+            summary.enable_steady_tick(std::time::Duration::from_millis(250));
+            Bars {
+                all,
+                summary,
+                running: Vec::new(),
+            }
+        });
+        Watch {
+            bars,
+            reported: None,
+            stages: BTreeMap::new(),
+            waits: None,
+            raises: 0,
+            last_line: Instant::now(),
+        }
+    }
+
+    /// Prints what the build is waiting for, once, if it is the same in two successive calls.
+    pub(crate) fn waits(&mut self, reason: Option<String>) {
+        let is_printed = match (&self.waits, &reason) {
+            (Some((before, false)), Some(now)) if before == now => {
+                self.say(&format!("the build is waiting for {now}"));
+                true
+            }
+            (Some((before, is_printed)), Some(now)) => *is_printed && before == now,
+            _ => false,
+        };
+        self.waits = reason.map(|reason| (reason, is_printed));
+    }
+
+    /// Prints a line above the bars, if there are any.
+    pub(crate) fn say(&self, line: &str) {
+        match &self.bars {
+            Some(bars) => bars.summary.suspend(|| note!("{line}")),
+            None => note!("{line}"),
+        }
+    }
+
+    pub(crate) fn show(&mut self, view: &BuildView) {
+        let plan = view.plan();
+        for raise in view.build.versions.raises.iter().skip(self.raises) {
+            self.say(&raise.to_string());
+        }
+        self.raises = view.build.versions.raises.len();
+        self.report_finished(view, &plan);
+        if self.bars.is_none() && self.last_line.elapsed() >= LINE_EVERY {
+            self.last_line = Instant::now();
+            let running = view
+                .running
+                .iter()
+                .take(2)
+                .map(|running| format!("; {}", running_words(running)));
+            note!(
+                "{}{}{}",
+                stage_words(&plan),
+                left_words(view, &plan),
+                String::from_iter(running)
+            );
+        }
+        let Some(bars) = &mut self.bars else { return };
+        let left = left_words(view, &plan);
+        let (done, expected) = plan.counts();
+        bars.summary.set_length(expected as u64);
+        bars.summary.set_position(done as u64);
+        let read = units::bytes(bytes_read(view) as f64);
+        bars.summary
+            .set_message(format!("{}, {read} read{left}", stage_words(&plan)));
+        while bars.running.len() < view.running.len() {
+            let line = ProgressBar::new_spinner().with_style(
+                ProgressStyle::with_template("  {wide_msg}")
+                    .unwrap_or_else(|_| ProgressStyle::default_spinner()),
+            );
+            bars.running.push(bars.all.add(line));
+        }
+        for (index, bar) in bars.running.iter().enumerate() {
+            bar.set_message(view.running.get(index).map(running_words).unwrap_or_default());
+        }
+    }
+
+    /// Prints a line for every training that has finished since the last view and, without a terminal, for
+    /// the profile, the columns and the measured nets, once each is complete.
+    fn report_finished(&mut self, view: &BuildView, plan: &Plan) {
+        let first = self.reported.is_none();
+        let mut reported = self.reported.take().unwrap_or_default();
+        for planned in &plan.tasks {
+            let Some(outcome) = view.results.outcome(&planned.id) else {
+                continue;
+            };
+            if !reported.insert(planned.id) || first {
+                continue;
+            }
+            if let Outcome::Table { table } = outcome {
+                self.say(&format!("{}: {table}", planned.task));
+            }
+            if let Outcome::Train(trained) = outcome {
+                let (accuracy, seconds) = (percent(Some(trained.accuracy)), units::duration(trained.seconds));
+                let left = left_words(view, plan);
+                let chain = plan.progress(Stage::Chain).0;
+                let count = match planned.stage {
+                    Stage::Trials => trial_count(plan),
+                    Stage::Design => "for the design".into(),
+                    Stage::Baseline if view.build.design.is_some() => "a baseline".into(),
+                    Stage::Confirm => "for the confirmation".into(),
+                    Stage::Nets => net_search::stage_words(plan).unwrap_or_default(),
+                    Stage::Profile
+                    | Stage::Embedding
+                    | Stage::Columns
+                    | Stage::Chain
+                    | Stage::Compared
+                    | Stage::Baseline
+                    | Stage::Final => format!("{chain}/{} of the chain", plan.chain_expected),
+                };
+                let what = match net_search::of_task(plan, planned.id) {
+                    Some((at, candidate)) => format!("train net {at}, {}", candidate.words()),
+                    None => planned.task.to_string(),
+                };
+                self.say(&format!(
+                    "{what}: accuracy {accuracy}, loss {:.3}, {seconds} ({count}{left})",
+                    trained.loss
+                ));
+            }
+        }
+        self.reported = Some(reported);
+        if self.bars.is_some() {
+            return;
+        }
+        let stages: BTreeSet<Stage> = plan.tasks.iter().map(|planned| planned.stage).collect();
+        for stage in stages {
+            let Some(name) = reported_as(stage) else { continue };
+            let now = plan.progress(stage);
+            if self.stages.insert(stage, now) != Some(now) && now.0 == now.1 {
+                note!("{name}: {} of {} done", now.0, now.1);
+            }
+        }
+        if let Some(facts) = &plan.findings.nets {
+            let now = (facts.measured, facts.candidates.len());
+            if self.stages.insert(Stage::Nets, now) != Some(now) && now.0 == now.1 {
+                note!("nets: {} candidates measured, {} fast enough", now.0, facts.fit);
+            }
+        }
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        if let Some(bars) = &self.bars {
+            let _ = bars.all.clear();
+        }
+    }
+}
+
+/// The name of a stage that gets a line when all its tasks have ended. Trainings get a line each instead.
+fn reported_as(stage: Stage) -> Option<&'static str> {
+    match stage {
+        Stage::Profile => Some("profile"),
+        Stage::Columns => Some("columns"),
+        Stage::Design => Some("design"),
+        Stage::Embedding
+        | Stage::Chain
+        | Stage::Nets
+        | Stage::Trials
+        | Stage::Compared
+        | Stage::Baseline
+        | Stage::Confirm
+        | Stage::Final => None,
+    }
+}
+
+/// The estimated time left, after a comma; empty if there is no estimate yet.
+fn left_words(view: &BuildView, plan: &Plan) -> String {
+    time_left(view, plan).map_or(String::new(), |seconds| {
+        format!(", about {} left", units::time_left(seconds))
+    })
+}
+
+/// Progress of the trials in words. A trial is trained in legs, with one task per leg.
+fn trial_count(plan: &Plan) -> String {
+    let (ended, known) = plan.progress(Stage::Trials);
+    match plan.trials_unknown {
+        0 => format!("leg {ended}/{known} of the trials"),
+        more => format!("leg {ended} of the trials, {more} trials to start"),
+    }
+}
+
+const POLL: Duration = Duration::from_millis(500);
+
+/// Watches a build on running coordinators until it ends. Ctrl-C stops watching, but the build continues.
+pub(crate) async fn watched(source: &mut Source, id: &BuildId) -> anyhow::Result<BuildView> {
+    tokio::select! {
+        view = watch(source, id) => view,
+        _ = tokio::signal::ctrl_c() => {
+            note!("no longer watching; build {id} continues");
+            bail!(Exit::INTERRUPTED)
+        }
+    }
+}
+
+async fn watch(source: &mut Source, id: &BuildId) -> anyhow::Result<BuildView> {
+    let mut display = Watch::new();
+    loop {
+        let view = source.view(id).await?;
+        display.show(&view);
+        if view.phase == BuildPhase::Running && view.running.is_empty() {
+            let overview = source.overview().await?;
+            display.waits(waits_for(&view, &view.plan(), &overview));
+        }
+        match view.phase {
+            BuildPhase::Ended { .. } => return Ok(view),
+            BuildPhase::Cancelled => bail!("build {id} was cancelled; submit it again to continue"),
+            BuildPhase::Running | BuildPhase::Paused => {}
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
