@@ -156,4 +156,4 @@ simulate-days: setup set-up-nextest
 		$(NEXTEST) --profile long --no-capture simulation::tests::day
 
 dataset-sequences: setup set-up-nextest
-	IMGCALC_TEST_SEED=$(or $(FROM),1) IMGCALC_SIMULATE_SEEDS=$(or $(SEEDS),5000) $(NEXTEST) --profile long --no-capture model_test::
+	IMGCALC_TEST_SEED=$(or $(FROM),1) IMGCALC_SIMULATE_SEEDS=$(or $(SEEDS),5000) $(NEXTEST) --profile long --no-capture sequences::

@@ -16,7 +16,7 @@ pub use estimate::{accuracy_words, within};
 
 /// Plain text. The field names are part of the public interface.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Lead {
+pub struct Summary {
     /// Whether it rests on a confirmation.
     pub confirmed: bool,
     /// The answer, in a few sentences.
@@ -33,9 +33,9 @@ pub struct Lead {
     pub code: String,
 }
 
-impl Lead {
+impl Summary {
     /// `None` until a format has an accuracy.
-    pub fn of(answer: &Answer) -> Option<Lead> {
+    pub fn of(answer: &Answer) -> Option<Summary> {
         match &answer.confirmation {
             Some(
                 found @ Confirmation {

@@ -1,6 +1,6 @@
 //! The progress and the results of a build, as `--json` and the page's API give them.
 
-use crate::lead::Lead;
+use crate::lead::Summary;
 use crate::progress;
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
@@ -19,7 +19,7 @@ use serde::Serialize;
 #[derive(Serialize)]
 pub struct Headline<'a> {
     build: &'a BuildId,
-    lead: Option<Lead>,
+    lead: Option<Summary>,
     state: String,
     refused: Option<&'a str>,
     tasks_done: usize,
@@ -64,7 +64,7 @@ impl<'a> Headline<'a> {
         let (tasks_done, tasks_expected) = plan.counts();
         Headline {
             build: &view.id,
-            lead: Lead::of(answer),
+            lead: Summary::of(answer),
             state: view.phase.to_string(),
             refused: refusal(&view.phase),
             tasks_done,

@@ -10,7 +10,7 @@
 //! - [`field`]: what each search chooses from.
 //! - [`curve`]: the settings between those that were measured, and bytes at equal accuracy.
 //! - [`ladder`]: the candidates without gaps, which of them are trained, and which become finalists.
-//! - [`search`]: a coarser search, for files without estimates and for confirmations without [`Terms`].
+//! - [`search`]: a coarser search, for files without estimates and for confirmations without [`Reference`].
 //! - [`paired`]: the difference between two nets, with its bounds.
 //! - [`result`]: the decisions, and what to use.
 //! - [`model`]: what differs for a model, which is never trained.
@@ -94,13 +94,13 @@ pub struct Confirm {
     pub groups: Option<ObjectRef>,
     /// `None` in a confirmation of release e82cca72, which keeps that release's tasks and figures. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub terms: Option<Terms>,
+    pub terms: Option<Reference>,
 }
 
 /// What the finalists are compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Terms {
+pub struct Reference {
     /// Files that give the dataset's pixels.
     pub reference: Files,
     /// The size of a typical image of the source, if it is known.
@@ -172,7 +172,7 @@ impl Confirm {
         self.search_images.test == 0 && [used, self.search_images].map(run).into_iter().all(is_apart)
     }
 
-    /// See [`Terms::counts_changes`].
+    /// See [`Reference::counts_changes`].
     pub fn counts_changes(&self) -> bool {
         self.terms.is_some_and(|terms| terms.counts_changes)
     }

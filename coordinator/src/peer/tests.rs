@@ -19,7 +19,7 @@ use imgcalc_shared::task::{Failure, FailureClass};
 use std::path::Path;
 use std::time::Duration;
 
-/// Terms under which no lease expires during a test.
+/// Reference under which no lease expires during a test.
 fn terms() -> LeaseTerms {
     LeaseTerms {
         heartbeat: Duration::from_millis(50),

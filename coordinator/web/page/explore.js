@@ -1,7 +1,7 @@
 // The answer of a build: the best format within the budgets, and what images look like in it.
 
 import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
-import { Lead } from './lead.js';
+import { Summary } from './lead.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
 import { Action, bytes, Empty, filesName, interval, percent, Table, time, Trouble } from './parts.js';
@@ -153,10 +153,10 @@ export function Explore({ id, build, reload, query }) {
   const chosen = at >= 0 ? at : found[0];
   const best = useMemo(() => ({ formats, axes: axesOf, found, chosen }), [found, chosen]);
   const pick = useCallback(at => setPicked(formats.format[at]), [formats]);
-  if (!data && !problem) return html`<${Lead} id=${id} build=${build} reload=${reload} /><${Loading} id=${id} />`;
+  if (!data && !problem) return html`<${Summary} id=${id} build=${build} reload=${reload} /><${Loading} id=${id} />`;
   // The build of a model has a confirmation, but no profiled formats.
   if (!formats && build.lead) {
-    return html`<${Trouble} problem=${problem} /><${Lead} id=${id} build=${build} reload=${reload} />
+    return html`<${Trouble} problem=${problem} /><${Summary} id=${id} build=${build} reload=${reload} />
       <${Chart} heading="Formats and ordinary files" path=${`${place}/charts/design?results=${build.tasks_done}`} />`;
   }
   if (!formats) {
@@ -179,7 +179,7 @@ export function Explore({ id, build, reload, query }) {
   };
   const hasLimit = name => formats[LIMITS[name].column].some(value => value != null);
   return html`<${Trouble} problem=${problem} />
-    <${Lead} id=${id} build=${build} reload=${reload} />
+    <${Summary} id=${id} build=${build} reload=${reload} />
     <section class="limits" aria-label="Budgets">
       ${Object.keys(LIMITS).filter(hasLimit).map(name => html`<${Limit} key=${name} name=${name} values=${formats[LIMITS[name].column]} value=${limits[name]} set=${set(name)} />`)}
     </section>

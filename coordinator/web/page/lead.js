@@ -17,7 +17,7 @@ const withCode = text => text.split('`').map((part, at) => (at % 2 ? html`<code>
  * @param {{ id: string, build: { lead: Words | null, confirming: boolean }, reload: () => void }} props
  * @returns {unknown}
  */
-export function Lead({ id, build: { lead, confirming }, reload }) {
+export function Summary({ id, build: { lead, confirming }, reload }) {
   if (!lead) return null;
   return html`<section class="lead">
     <h2>What to use</h2>

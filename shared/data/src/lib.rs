@@ -25,9 +25,9 @@ pub mod import;
 mod in_order;
 mod labels;
 pub mod loader;
-#[cfg(test)]
-mod model_test;
 mod observer;
+#[cfg(test)]
+mod sequences;
 mod sources;
 mod upkeep;
 

@@ -4,7 +4,7 @@ use crate::show::output::{self, Output};
 use crate::show::{lead, net_search, report, sensitivity};
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::candidate;
-use imgcalc_client::lead::{Lead, reading};
+use imgcalc_client::lead::{Summary, reading};
 use imgcalc_client::table::budgets;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::percent;
@@ -147,7 +147,7 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
     let recommendations: Vec<Value> = recommendations.iter().map(recommendation).collect();
     json!({
         "build": answer.build,
-        "lead": Lead::of(answer),
+        "lead": Summary::of(answer),
         "confirmation": answer.confirmation,
         "guessing": answer.guessing,
         "recommendations": recommendations,
@@ -247,7 +247,7 @@ struct Shown<'a> {
     build: &'a BuildId,
     #[serde(flatten)]
     confirmation: &'a Confirmation,
-    lead: Lead,
+    lead: Summary,
 }
 
 /// Prints the confirmation of a build that has ended, and writes its report. `source` is for the commands below it.
@@ -261,7 +261,7 @@ pub(crate) fn print_confirmation(
     let id = &after.id;
     let plan = after.plan();
     let answer = plan.answer(&after.build);
-    let (confirmation, lead) = answer.confirmation.as_ref().zip(Lead::of(&answer)).with_context(|| {
+    let (confirmation, lead) = answer.confirmation.as_ref().zip(Summary::of(&answer)).with_context(|| {
         format!(
             "build {id} lacks {}; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again",
             answer.missing.last().map_or("its confirmation", String::as_str)

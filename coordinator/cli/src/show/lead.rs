@@ -1,7 +1,7 @@
 //! The first lines of an answer, for a terminal.
 
 use crate::show::output;
-use imgcalc_client::lead::{Lead, savings};
+use imgcalc_client::lead::{Summary, savings};
 use imgcalc_client::table::Table;
 use imgcalc_planning::explore::Answer;
 
@@ -21,16 +21,16 @@ const DETAILS: [&str; 8] = [
 
 /// What to use, what it saves and what it may lose. Empty until a format has an accuracy.
 pub(crate) fn brief(answer: &Answer) -> String {
-    let Some(lead) = Lead::of(answer) else {
+    let Some(lead) = Summary::of(answer) else {
         return String::new();
     };
     let Some(found) = &answer.confirmation else {
         return wrapped(&text(&lead));
     };
-    let top = text(&Lead {
+    let top = text(&Summary {
         headline: lead.headline,
         warnings: lead.warnings,
-        ..Lead::default()
+        ..Summary::default()
     });
     let mut table = Table {
         heads: lead.heads,
@@ -90,7 +90,7 @@ fn filled<'a>(words: impl Iterator<Item = &'a str>, width: usize) -> Vec<String>
     lines
 }
 
-fn text(lead: &Lead) -> String {
+fn text(lead: &Summary) -> String {
     let warnings = lead
         .warnings
         .iter()
@@ -110,7 +110,7 @@ fn text(lead: &Lead) -> String {
 
 /// The answer with all that qualifies it. Empty until a format has an accuracy.
 pub(crate) fn of(answer: &Answer) -> String {
-    Lead::of(answer).map_or(String::new(), |lead| text(&lead))
+    Summary::of(answer).map_or(String::new(), |lead| text(&lead))
 }
 
 #[cfg(test)]

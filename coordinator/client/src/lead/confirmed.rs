@@ -1,7 +1,7 @@
 //! A confirmation in words.
 
 use super::headline::{best_guess, described, headline};
-use super::{Lead, SIZE, SPEED, compared};
+use super::{SIZE, SPEED, Summary, compared};
 use crate::classes::ADVICE;
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::GROUPS_MIN;
@@ -9,7 +9,7 @@ use imgcalc_planning::confirm::result::{Avif, Bottleneck, Confirmation, Contende
 use imgcalc_program::printable;
 use imgcalc_shared::task::{Codec, Files, Storage};
 
-pub(super) fn lead(found: &Confirmation) -> Lead {
+pub(super) fn lead(found: &Confirmation) -> Summary {
     let measure = format!(">{}", found.measure);
     let heads = [
         "stored as",
@@ -28,7 +28,7 @@ pub(super) fn lead(found: &Confirmation) -> Lead {
     let mut guessing = vec!["guessing".into(), percent(Some(found.guessing))];
     guessing.resize(heads.len(), String::new());
     rows.push(guessing);
-    Lead {
+    Summary {
         confirmed: true,
         headline: headline(found),
         warnings: warnings(found),
@@ -283,7 +283,7 @@ mod tests {
             .confirmation
             .unwrap();
         for is_scaled in [true, false] {
-            let Lead { headline, rows, .. } = lead(&found);
+            let Summary { headline, rows, .. } = lead(&found);
             let first = headline.split(". ").next().unwrap();
             assert_eq!(
                 first.ends_with("was scaled to 32×32 pixels, and this loss was not measured"),

@@ -1,6 +1,6 @@
 //! The answer of a build that has not been confirmed.
 
-use super::{Lead, SIZE, SPEED, compared};
+use super::{SIZE, SPEED, Summary, compared};
 use crate::units::{self, percent};
 use imgcalc_planning::explore::{Answer, Baseline, Candidate, Query};
 use imgcalc_shared::task::Files;
@@ -8,7 +8,7 @@ use imgcalc_shared::task::Files;
 /// The loss against JPEG that the estimate allows. Rounding must not exclude a format that loses exactly this much.
 const LOSE: f64 = 0.01 + 1e-9;
 
-pub(super) fn lead(answer: &Answer) -> Option<Lead> {
+pub(super) fn lead(answer: &Answer) -> Option<Summary> {
     let best = *answer.within(Query::default()).first()?;
     best.accuracy?;
     let reference = answer.reference().and_then(|jpeg| Some((jpeg, jpeg.accuracy?)));
@@ -45,14 +45,14 @@ pub(super) fn lead(answer: &Answer) -> Option<Lead> {
     let scaled = "The net saw your files at the dataset's size. If the import shrank them, the ratios include that saving, but its \
                   loss was not measured.";
     let is_source = reference.is_some_and(|(jpeg, _)| !matches!(jpeg.files, Files::Encoded(_)));
-    Some(Lead {
+    Some(Summary {
         headline,
         warnings: Vec::from_iter((guessers > 0).then_some(warning)),
         notes: [note]
             .into_iter()
             .chain(is_source.then(|| scaled.into()))
             .collect(),
-        ..Lead::default()
+        ..Summary::default()
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::confirmed::{self, about_avif, decision_word, worst_class};
 use super::headline::{best_guess, described, headline};
-use super::{Lead, SIZE, compared, points, python};
+use super::{SIZE, Summary, compared, points, python};
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
@@ -11,7 +11,7 @@ use imgcalc_shared::model::Kind;
 /// If one answer has this share, few answers could change, and the test says little.
 const COMMONEST_MAX: f64 = 0.9;
 
-pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Lead {
+pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     let mut heads = vec![
         "stored as".into(),
         ">bytes".into(),
@@ -30,7 +30,7 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Lead {
         shown.insert(1, shrunk);
     }
     let has_advice = found.winner != Winner::Reference || found.best_guess.is_some();
-    Lead {
+    Summary {
         confirmed: true,
         headline: headline(found),
         warnings: [warnings(model), confirmed::warnings(found)].concat(),

@@ -5,7 +5,7 @@ use super::ladder::{bisect, order_of_tests, rungs};
 use super::paired::Paired;
 use super::result::{Decision, compare};
 use super::search::Tried;
-use super::{Confirm, Goal, Terms};
+use super::{Confirm, Goal, Reference};
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::detection::RESAMPLES;
 use imgcalc_shared::format::{Format, Sampling};
@@ -77,7 +77,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         hardware: String::new(),
         avif: None,
         groups: None,
-        terms: Some(Terms {
+        terms: Some(Reference {
             counts_changes: false,
             reference: Files::Source,
             source_size: None,

@@ -35,7 +35,7 @@ pub struct ConfirmProgress {
 }
 
 /// Why a step has no result.
-enum Lacking {
+enum Pending {
     /// Its tasks have not ended.
     Waits,
     /// This was abandoned.
@@ -80,20 +80,20 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
     } else if is_profiled {
         confirming.run()
     } else {
-        Err(Lacking::Waits)
+        Err(Pending::Waits)
     };
-    let (is_over, unknown) = (!matches!(found, Err(Lacking::Waits)), confirming.unknown);
+    let (is_over, unknown) = (!matches!(found, Err(Pending::Waits)), confirming.unknown);
     let mut ahead = Work::default();
     confirming
         .ahead
         .into_iter()
         .for_each(|side| ahead.add(f64::from(!is_over), side));
     match found {
-        Err(Lacking::Missing(what)) => draft
+        Err(Pending::Missing(what)) => draft
             .findings
             .missing
             .push(format!("the confirmation, for lack of {what}")),
-        Err(Lacking::Waits) | Ok(()) => {}
+        Err(Pending::Waits) | Ok(()) => {}
     }
     ConfirmProgress {
         is_over,
@@ -103,21 +103,21 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
 }
 
 /// All results, or the most serious reason why not. Unlike `collect`, it plans the steps after one that waits.
-fn all<T>(steps: impl Iterator<Item = Result<T, Lacking>>) -> Result<Vec<T>, Lacking> {
+fn all<T>(steps: impl Iterator<Item = Result<T, Pending>>) -> Result<Vec<T>, Pending> {
     let mut steps: Vec<_> = steps.collect();
-    steps.sort_by_key(|step| !matches!(step, Err(Lacking::Missing(_))));
+    steps.sort_by_key(|step| !matches!(step, Err(Pending::Missing(_))));
     steps.into_iter().collect()
 }
 
 impl<'a> Confirming<'_, 'a> {
-    fn run(&mut self) -> Result<(), Lacking> {
+    fn run(&mut self) -> Result<(), Pending> {
         let reference = Storage::Files(self.draft.build.reference());
         let steps = (
             self.evaluate(reference, 0, self.request.search_images, false),
             self.nets(reference, true),
         );
         let reference = match steps {
-            (Err(missing @ Lacking::Missing(_)), _) | (_, Err(missing @ Lacking::Missing(_))) => {
+            (Err(missing @ Pending::Missing(_)), _) | (_, Err(missing @ Pending::Missing(_))) => {
                 return Err(missing);
             }
             (_, nets) => nets,
@@ -181,7 +181,7 @@ impl<'a> Confirming<'_, 'a> {
         work
     }
 
-    fn formats(&mut self) -> Result<Searched, Lacking> {
+    fn formats(&mut self) -> Result<Searched, Pending> {
         if !self.request.formats.is_empty() {
             // Formats with tables have no cost until the design has ended.
             if self
@@ -191,7 +191,7 @@ impl<'a> Confirming<'_, 'a> {
                 .as_ref()
                 .is_some_and(|design| !design.complete)
             {
-                return Err(Lacking::Waits);
+                return Err(Pending::Waits);
             }
             let named = self.named();
             // Their scores say where they belong among the tests of the files.
@@ -199,7 +199,7 @@ impl<'a> Confirming<'_, 'a> {
             let tried = all(named
                 .iter()
                 .filter(|_| is_ranked)
-                .map(|&name| self.tried(name).ok_or(Lacking::Waits)))?;
+                .map(|&name| self.tried(name).ok_or(Pending::Waits)))?;
             return Ok(Searched {
                 tried,
                 finalists: Some(named),
@@ -215,7 +215,7 @@ impl<'a> Confirming<'_, 'a> {
         }))
     }
 
-    fn rivals(&mut self) -> Result<Searched, Lacking> {
+    fn rivals(&mut self) -> Result<Searched, Pending> {
         if self.request.trainings == 0 {
             return Ok(Searched {
                 finalists: Some(Vec::new()),
@@ -237,8 +237,8 @@ impl<'a> Confirming<'_, 'a> {
     /// The trainings of a search, and the nets of its finalists.
     fn finalists(
         &mut self,
-        searched: Result<Searched, Lacking>,
-    ) -> Result<(Vec<Tried>, Vec<Nets<'a>>), Lacking> {
+        searched: Result<Searched, Pending>,
+    ) -> Result<(Vec<Tried>, Vec<Nets<'a>>), Pending> {
         let left = searched
             .as_ref()
             .map_or(self.request.trainings.into(), |searched| searched.left);
@@ -249,7 +249,7 @@ impl<'a> Confirming<'_, 'a> {
         else {
             let again = self.request.compared_seeds().filter(|seed| *seed > 0).count();
             self.unknown += left.ceil() as usize + again * FINALISTS_MAX;
-            return Err(searched.err().unwrap_or(Lacking::Waits));
+            return Err(searched.err().unwrap_or(Pending::Waits));
         };
         let nets = all(finalists.into_iter().map(|storage| self.nets(storage, false)))?;
         Ok((searched?.tried, nets))
@@ -262,8 +262,8 @@ impl<'a> Confirming<'_, 'a> {
         let [own, reference] =
             [name, reference].map(|storage| match self.evaluate(storage, 0, images, false) {
                 Ok((_, evaluated)) => Some(Some([&evaluated.answers])),
-                Err(Lacking::Missing(_)) => Some(None),
-                Err(Lacking::Waits) => None,
+                Err(Pending::Missing(_)) => Some(None),
+                Err(Pending::Waits) => None,
             });
         let (own, reference) = (own?, reference?);
         let accuracy = |answers: [&Answers; 1]| Score::of(&answers, measure).accuracy;
@@ -281,9 +281,9 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// Plans an equal training, with the build's seed increased by `seed`. Fails if it was abandoned.
-    fn train(&mut self, storage: Storage, seed: u64) -> Result<TaskId, Lacking> {
+    fn train(&mut self, storage: Storage, seed: u64) -> Result<TaskId, Pending> {
         let draft = &mut *self.draft;
-        let missing = || Lacking::Missing(format!("the training on {storage}"));
+        let missing = || Pending::Missing(format!("the training on {storage}"));
         let columns = storage.format().map(|format| draft.columns_of(format));
         if columns.is_some_and(|columns| columns.is_abandoned()) {
             return Err(missing());
@@ -291,7 +291,7 @@ impl<'a> Confirming<'_, 'a> {
         let is_revised = self.request.terms.is_some();
         let parent = design::parent(draft, storage.input(), is_revised);
         if draft.build.design.is_some() && parent.is_none() {
-            return Err(Lacking::Missing("the shared net".into()));
+            return Err(Pending::Missing("the shared net".into()));
         }
         let mut task = training(draft.build, storage.input(), parent, draft.findings.batch);
         if let Task::Train(task) = &mut task {
@@ -309,7 +309,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// The nets that are compared on the unseen images.
-    fn nets(&mut self, storage: Storage, is_reference: bool) -> Result<Nets<'a>, Lacking> {
+    fn nets(&mut self, storage: Storage, is_reference: bool) -> Result<Nets<'a>, Pending> {
         let (seeds, images) = (self.request.compared_seeds(), self.request.images);
         let first = *seeds.start();
         let each =
@@ -328,7 +328,7 @@ impl<'a> Confirming<'_, 'a> {
         seed: u64,
         images: Subset,
         names: bool,
-    ) -> Result<(TaskId, &'a Evaluated), Lacking> {
+    ) -> Result<(TaskId, &'a Evaluated), Pending> {
         let (build, weights) = (self.draft.build, self.train(storage, seed)?);
         let columns = storage.format().map(|format| {
             let task = ColumnsTask {
@@ -340,7 +340,7 @@ impl<'a> Confirming<'_, 'a> {
             self.draft.want(Task::Columns(task), Stage::Columns)
         });
         if columns.is_some_and(|columns| columns.is_abandoned()) {
-            return Err(Lacking::Missing(format!("the columns of {storage}")));
+            return Err(Pending::Missing(format!("the columns of {storage}")));
         }
         let task = Task::Evaluate(EvaluateTask {
             dataset: build.dataset,
@@ -354,17 +354,17 @@ impl<'a> Confirming<'_, 'a> {
         });
         match self.outcome(columns.map(|columns| columns.id), task)? {
             Outcome::Evaluate(evaluated) => Ok((weights, evaluated)),
-            _ => Err(Lacking::Waits),
+            _ => Err(Pending::Waits),
         }
     }
 
     /// Plans a task, and returns its outcome. It reads the columns that the task `columns` makes.
-    fn outcome(&mut self, columns: Option<TaskId>, task: Task) -> Result<&'a Outcome, Lacking> {
+    fn outcome(&mut self, columns: Option<TaskId>, task: Task) -> Result<&'a Outcome, Pending> {
         let what = task.to_string();
         let wanted = self.draft.want_after(columns, task, Stage::Confirm);
         if wanted.is_abandoned() {
-            return Err(Lacking::Missing(format!("the task “{what}”")));
+            return Err(Pending::Missing(format!("the task “{what}”")));
         }
-        wanted.outcome.ok_or(Lacking::Waits)
+        wanted.outcome.ok_or(Pending::Waits)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::DatasetFacts;
 use crate::build::Build;
-use crate::confirm::{Confirm, Goal, Terms, USUAL_SIDE};
+use crate::confirm::{Confirm, Goal, Reference, USUAL_SIDE};
 use crate::time_budget::number_and_unit;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::field::{FieldError, ensure, within};
@@ -112,7 +112,7 @@ impl ConfirmSpec {
         // The same request keeps its answer, also one from an earlier release.
         if build.confirmation() != Some(&request) {
             let terms = terms(dataset, request.avif);
-            request.terms = Some(build.model.as_ref().map_or(terms, |setup| Terms {
+            request.terms = Some(build.model.as_ref().map_or(terms, |setup| Reference {
                 reference: Files::Source,
                 is_scaled: false,
                 counts_changes: setup.outputs.is_empty(),
@@ -150,7 +150,7 @@ impl ConfirmSpec {
 }
 
 /// The source's files are the reference only if the net gets all that the user's own would get of them.
-fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Terms {
+fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
     let source = &dataset.source;
     let is_smaller = |source: Size| {
         dataset.size.height < source.height.min(USUAL_SIDE)
@@ -160,7 +160,7 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Terms {
         height: USUAL_SIDE,
         width: USUAL_SIDE,
     }));
-    Terms {
+    Reference {
         reference: if dataset.has_jpeg_files && !is_scaled {
             Files::Source
         } else {

@@ -2,12 +2,12 @@
 
 use super::tables;
 use super::text::escape;
-use imgcalc_client::lead::Lead;
+use imgcalc_client::lead::Summary;
 use imgcalc_planning::explore::Answer;
 
 /// Empty until a format has an accuracy.
 pub(super) fn section(answer: &Answer) -> String {
-    let Some(lead) = Lead::of(answer) else {
+    let Some(lead) = Summary::of(answer) else {
         return String::new();
     };
     let paragraphs = |class: &str, texts: &[String]| -> String {

@@ -23,7 +23,7 @@ use imgcalc_shared::package::order::{Delivery, Order, OrderedNet};
 use imgcalc_shared::package::{InputType, Package, Precision, Variant};
 use imgcalc_shared::task::{Files, Storage};
 use imgcalc_shared::training::Net;
-use levers::{Levers, Standard};
+use levers::{Levers, LossLimit};
 use net::TrainedNet;
 use shown::Shown;
 use std::path::{Path, PathBuf};
@@ -123,8 +123,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             .or_else(reference)
     });
     let confirmation = confirmation.filter(|_| confirmed.is_some());
-    let standard = Standard::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
-    arguments.check(&before, storage, &manifest, &standard)?;
+    let limit = LossLimit::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
+    arguments.check(&before, storage, &manifest, &limit)?;
     let mut steps = arguments.early_steps(build, storage)?;
     // A confirmed net has had another training than the stored step.
     let stored = storage
@@ -175,7 +175,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .collect::<anyhow::Result<_>>()?;
     let order = Order {
         validation: if is_choice {
-            standard.validation
+            limit.validation
         } else {
             Subset::first(0, 0, 0)
         },
@@ -186,7 +186,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
             PrecisionArg::Int8 => vec![Precision::Float32, Precision::Int8],
         },
         images: if arguments.has_levers() || !is_tested {
-            standard.images
+            limit.images
         } else {
             Subset::first(0, 0, 0)
         },
@@ -197,8 +197,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let file = scratch.path().join("order.json");
     local_files::write(&file, &serde_json::to_vec(&order)?)?;
     let delivery: Delivery = block_in_place(|| worker_program::ask("package", [], &file))?;
-    let steps = levers::steps(&order, &delivery, &standard, arguments.latency)?;
-    let levers = Levers::judge(&order, &delivery, &standard, &steps, !arguments.steps.is_empty())?;
+    let steps = levers::steps(&order, &delivery, &limit, arguments.latency)?;
+    let levers = Levers::judge(&order, &delivery, &limit, &steps, !arguments.steps.is_empty())?;
     if arguments.incremental && levers.cascade.is_none() {
         note!(
             "writing only one package: an earlier step would save too little, or not fit into --lose or --latency"
@@ -209,7 +209,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         .out
         .clone()
         .unwrap_or_else(|| format!("{}.onnx", build.name).into());
-    let (file, incremental) = publish::all(&order, &delivery, &levers, &standard, &out)?;
+    let (file, incremental) = publish::all(&order, &delivery, &levers, &limit, &out)?;
     let last = trained.swap_remove(levers.last);
     let shown = Shown {
         last: file,
@@ -263,7 +263,7 @@ impl Args {
         view: &BuildView,
         storage: Storage,
         manifest: &Manifest,
-        standard: &Standard,
+        limit: &LossLimit,
     ) -> anyhow::Result<()> {
         if let Some(format) = storage.format()
             && let Some(why) = view.build.unfit(&self.amendment(view, format, manifest))
@@ -275,7 +275,7 @@ impl Args {
             "--incremental needs a classifier: a detector cannot be sure that it has missed nothing"
         );
         if self.has_levers() {
-            standard.check_provable(&manifest.name)?;
+            limit.check_provable(&manifest.name)?;
         } else {
             ensure!(
                 self.lose.is_none() || self.files.is_some(),

@@ -1,6 +1,6 @@
 //! The formats and the ordinary files that the confirmation of a build chooses from.
 
-use super::{Confirming, Lacking, all};
+use super::{Confirming, Pending, all};
 use crate::confirm::curve::line;
 use crate::confirm::field::{Candidate, Field, Ranking, Set, ordinary_files};
 use crate::design::Estimate;
@@ -22,7 +22,7 @@ const HOPELESS_SCORED: f64 = 0.03;
 
 impl<'a> Confirming<'_, 'a> {
     /// The ladder of formats, by the estimates that the build had when the confirmation was requested.
-    pub(super) fn field_of_formats(&self) -> Result<Field, Lacking> {
+    pub(super) fn field_of_formats(&self) -> Result<Field, Pending> {
         let slack = if self.draft.build.design.is_some() {
             HOPELESS_SCORED
         } else {
@@ -35,9 +35,9 @@ impl<'a> Confirming<'_, 'a> {
         ))
     }
 
-    pub(super) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Lacking> {
+    pub(super) fn estimated_formats(&self) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
         let (build, findings) = (self.draft.build, &self.draft.findings);
-        let next_round = self.draft.confirmed_before.ok_or(Lacking::Waits)?;
+        let next_round = self.draft.confirmed_before.ok_or(Pending::Waits)?;
         if build.design.is_some() {
             return self.scored(|name| name.format().is_some());
         }
@@ -56,8 +56,8 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// What a design has scored: either formats or files.
-    fn scored(&self, is_wanted: impl Fn(Storage) -> bool) -> Result<Vec<(Candidate, Option<f64>)>, Lacking> {
-        self.draft.confirmed_before.ok_or(Lacking::Waits)?;
+    fn scored(&self, is_wanted: impl Fn(Storage) -> bool) -> Result<Vec<(Candidate, Option<f64>)>, Pending> {
+        self.draft.confirmed_before.ok_or(Pending::Waits)?;
         let estimated = |one: &Estimate| {
             let (bytes, confidence) = (one.scores.bytes, Some(one.scores.confidence));
             match one.name.input() {
@@ -100,7 +100,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// JPEG and WebP files of all sizes that the net can be trained on.
-    pub(super) fn field_of_files(&mut self) -> Result<Field, Lacking> {
+    pub(super) fn field_of_files(&mut self) -> Result<Field, Pending> {
         let reference = self.draft.build.reference();
         if self.draft.build.design.is_some() {
             let scored = self.scored(|name| name.format().is_none() && name != Storage::Files(reference))?;
@@ -118,7 +118,7 @@ impl<'a> Confirming<'_, 'a> {
         &mut self,
         mut sizes: Vec<Vec<Encoding>>,
         images: u32,
-    ) -> Result<Field, Lacking> {
+    ) -> Result<Field, Pending> {
         let reference = self.draft.build.reference();
         let most = Set::BITS as usize / sizes[0].len();
         sizes.retain(|encodings| self.draft.takes(encodings[0]));
@@ -137,7 +137,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// The bytes per image of each storage, counted on up to this many images.
-    pub(super) fn bytes(&mut self, storages: Vec<Storage>, images: u32) -> Result<&'a [ImageBytes], Lacking> {
+    pub(super) fn bytes(&mut self, storages: Vec<Storage>, images: u32) -> Result<&'a [ImageBytes], Pending> {
         let build = self.draft.build;
         let fitting = (PIXEL_BYTES_MAX / build.pixel_shape().values()).max(1);
         let task = Task::Sizes(SizesTask {
@@ -147,7 +147,7 @@ impl<'a> Confirming<'_, 'a> {
         });
         match self.outcome(None, task)? {
             Outcome::Sizes { rows } => Ok(rows),
-            _ => Err(Lacking::Waits),
+            _ => Err(Pending::Waits),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The last step of a confirmation: measures the costs of the finalists, and puts the result together.
 
-use super::{Confirming, Lacking, Nets, all};
+use super::{Confirming, Nets, Pending, all};
 use crate::confirm::Goal;
 use crate::confirm::curve::{EqualAccuracy, line};
 use crate::confirm::field::nearly_lossless;
@@ -36,7 +36,7 @@ impl Confirming<'_, '_> {
         &mut self,
         reference: &Nets,
         sides: &[(Vec<Tried>, Vec<Nets>)],
-    ) -> Result<Confirmation, Lacking> {
+    ) -> Result<Confirmation, Pending> {
         let (build, request) = (self.draft.build, self.request);
         let [(_, formats), (_, rivals)] = sides else {
             unreachable!("there are two searches");
@@ -57,7 +57,7 @@ impl Confirming<'_, '_> {
             hardware: request.hardware.clone(),
         });
         let Outcome::ProfileAlternating { rows: times } = self.outcome(None, timing)? else {
-            return Err(Lacking::Waits);
+            return Err(Pending::Waits);
         };
 
         let sequences = sequences(
@@ -81,7 +81,7 @@ impl Confirming<'_, '_> {
         bytes: &[ImageBytes],
         times: &[Vec<InferenceTime>],
         input_share: impl Fn(Storage) -> Option<f64>,
-    ) -> Result<Confirmation, Lacking> {
+    ) -> Result<Confirmation, Pending> {
         let build = self.draft.build;
         let request = self.request;
         let tested = Vec::from_iter(sides.iter().flat_map(|(_, nets)| nets));
@@ -192,7 +192,7 @@ impl Confirming<'_, '_> {
     }
 
     /// The bytes of each storage, all counted on the same images.
-    fn counted(&mut self, storages: &[Storage]) -> Result<Vec<ImageBytes>, Lacking> {
+    fn counted(&mut self, storages: &[Storage]) -> Result<Vec<ImageBytes>, Pending> {
         let Some(terms) = self.request.terms else {
             return Ok(self.bytes(storages.into(), ROW_GROUP_IMAGES)?.into());
         };
@@ -214,7 +214,7 @@ impl Confirming<'_, '_> {
         &mut self,
         reference: Storage,
         sides: &[(Vec<Tried>, Vec<Nets>)],
-    ) -> Result<Option<EqualAccuracy>, Lacking> {
+    ) -> Result<Option<EqualAccuracy>, Pending> {
         if self.request.terms.is_none() || self.request.goal != Goal::Bytes || sides[0].0.is_empty() {
             return Ok(None);
         }
@@ -241,13 +241,13 @@ impl Confirming<'_, '_> {
         let best = self
             .tried(reference)
             .and_then(|tried| tried.accuracy)
-            .ok_or(Lacking::Waits)?;
+            .ok_or(Pending::Waits)?;
         Ok(EqualAccuracy::of([formats?, files?], best - self.request.lose))
     }
 }
 
-fn no_format() -> Lacking {
-    Lacking::Missing("a trained format".into())
+fn no_format() -> Pending {
+    Pending::Missing("a trained format".into())
 }
 
 /// The sequences of tests, as places in `tested`. There is one, which begins with `first`; without that, each side has its own.

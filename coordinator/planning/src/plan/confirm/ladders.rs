@@ -1,13 +1,13 @@
 //! The searches among formats and among ordinary files, on ladders without gaps.
 
 use super::fields::HOPELESS;
-use super::{Confirming, Lacking, design};
+use super::{Confirming, Pending, design};
 use crate::confirm::curve::line;
 use crate::confirm::field::{Candidate, rival_files};
 use crate::confirm::ladder::{bisect, rungs};
 use crate::confirm::result::Avif;
 use crate::confirm::search::{Searched, search};
-use crate::confirm::{CLOSING_TRAININGS, Goal, Terms};
+use crate::confirm::{CLOSING_TRAININGS, Goal, Reference};
 use crate::design::{Design, Estimate};
 use imgcalc_shared::task::{Codec, Encoding, Input};
 
@@ -18,7 +18,7 @@ const ORDERING_IMAGES: u32 = 16;
 const DECODING_SHARE: f64 = 0.05;
 
 impl Confirming<'_, '_> {
-    pub(super) fn bisect_formats(&mut self) -> Result<Searched, Lacking> {
+    pub(super) fn bisect_formats(&mut self) -> Result<Searched, Pending> {
         let estimated = self.estimated_formats()?.into_iter();
         Ok(self.bisect(
             estimated
@@ -27,11 +27,11 @@ impl Confirming<'_, '_> {
         ))
     }
 
-    pub(super) fn bisect_files(&mut self, terms: Terms) -> Result<Searched, Lacking> {
+    pub(super) fn bisect_files(&mut self, terms: Reference) -> Result<Searched, Pending> {
         let build = self.draft.build;
         // A design profiles more formats while it runs.
         if build.design.is_some() {
-            self.draft.confirmed_before.ok_or(Lacking::Waits)?;
+            self.draft.confirmed_before.ok_or(Pending::Waits)?;
         }
         let only_jpeg = self.request.goal == Goal::Time && self.access_share() >= DECODING_SHARE;
         let competes =
@@ -54,7 +54,7 @@ impl Confirming<'_, '_> {
         };
         let scored = match &self.draft.findings.design {
             Some(facts) if wanted == *built => facts.scored.clone(),
-            _ => design::scores_of_files(self.draft, &wanted).ok_or(Lacking::Waits)?,
+            _ => design::scores_of_files(self.draft, &wanted).ok_or(Pending::Waits)?,
         };
         self.avif = avif(
             scored
@@ -77,7 +77,7 @@ impl Confirming<'_, '_> {
     }
 
     /// Without scores, a coarse search chooses the codec and the size. Bisection then finds the quality.
-    fn search_unscored(&mut self, sizes: Vec<Vec<Encoding>>) -> Result<Searched, Lacking> {
+    fn search_unscored(&mut self, sizes: Vec<Vec<Encoding>>) -> Result<Searched, Pending> {
         let field = self.measured_files(sizes, ORDERING_IMAGES)?;
         let coarse = search(&field, self.request.trainings, &[], |name| self.tried(name));
         let Some([safer @ .., cheapest]) = coarse.finalists.as_deref() else {

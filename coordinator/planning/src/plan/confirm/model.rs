@@ -3,7 +3,7 @@
 mod choice;
 mod runs;
 
-use super::{Confirming, Lacking, Nets};
+use super::{Confirming, Nets, Pending};
 use crate::confirm::Goal;
 use crate::confirm::curve::EqualAccuracy;
 use crate::confirm::model::{Effect, ModelFindings, ModelSetup};
@@ -29,7 +29,7 @@ impl Confirming<'_, '_> {
     }
 }
 
-pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetup) -> Result<(), Lacking> {
+pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetup) -> Result<(), Pending> {
     let request = confirming.request;
     confirming.unknown = 0;
     confirming.ahead = [Work::of_model(confirming.draft.build, request), Work::default()];
@@ -61,7 +61,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         0..TIMED_IMAGES.min(request.search_images.total()),
     )?
     else {
-        return Err(Lacking::Waits);
+        return Err(Pending::Waits);
     };
 
     let originals = tested[0].on_originals();
@@ -72,7 +72,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         task: run.task,
         evaluated: vec![evaluated],
     });
-    let reference = nets.next().ok_or(Lacking::Waits)?;
+    let reference = nets.next().ok_or(Pending::Waits)?;
     let sides = [0, 1].map(|side| {
         (
             choice.tried[side].clone(),

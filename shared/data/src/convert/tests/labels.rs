@@ -253,7 +253,7 @@ fn damaged_labels_and_masks_cause_no_panic() {
     let bench = Bench::new("png", "crop", &["1.png"]);
     files.iter().for_each(|(name, bytes)| bench.put(name, bytes));
     let conversion = Conversion::open(bench.out.clone(), bench.request.clone(), &()).unwrap();
-    let dice = &mut Dice::new(&[crate::model_test::seeds(1).start]);
+    let dice = &mut Dice::new(&[crate::sequences::seeds(1).start]);
     let mut refused = 0;
     for (name, bytes) in files.iter().cycle().take(1000) {
         let mut bytes = bytes.clone();

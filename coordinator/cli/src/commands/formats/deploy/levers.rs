@@ -24,7 +24,7 @@ const LOSE: f64 = 0.01;
 const VALIDATION_IMAGES: u32 = 2000;
 
 /// What a deployment is held to.
-pub(super) struct Standard {
+pub(super) struct LossLimit {
     /// The answers of the confirmation's reference. Without them, the deployed net in floats is the reference.
     jpeg: Option<Answers>,
     pub(super) images: Subset,
@@ -89,16 +89,16 @@ pub(super) struct Effect {
     bytes_alone: f64,
 }
 
-impl Standard {
+impl LossLimit {
     /// `confirmation` is the one that the deployed net comes from.
     pub(super) fn new(
         view: &BuildView,
         confirmation: Option<&Confirmation>,
         manifest: &Manifest,
         lose: Option<f64>,
-    ) -> anyhow::Result<Standard> {
-        let mut standard = match confirmation.zip(view.build.confirmation()) {
-            Some((found, request)) => Standard {
+    ) -> anyhow::Result<LossLimit> {
+        let mut limit = match confirmation.zip(view.build.confirmation()) {
+            Some((found, request)) => LossLimit {
                 jpeg: confirmed_answers(view, found.reference.task),
                 images: request.images,
                 validation: request.search_images,
@@ -106,7 +106,7 @@ impl Standard {
                 measure: request.measure,
                 lose: lose.unwrap_or(request.lose),
             },
-            None => Standard {
+            None => LossLimit {
                 jpeg: None,
                 images: Subset::first(0, 0, manifest.splits.test),
                 validation: Subset::first(0, manifest.splits.validation.min(VALIDATION_IMAGES), 0),
@@ -116,16 +116,16 @@ impl Standard {
             },
         };
         if let Some(groups) = &manifest.groups {
-            standard.groups = block_in_place(|| {
+            limit.groups = block_in_place(|| {
                 dataset::load_groups_by_class(
                     &Base::open_existing(&view.build.base)?,
                     manifest,
                     groups,
-                    standard.images,
+                    limit.images,
                 )
             })?;
         }
-        Ok(standard)
+        Ok(limit)
     }
 
     pub(super) fn check_provable(&self, dataset: &str) -> anyhow::Result<()> {
@@ -151,7 +151,7 @@ impl Standard {
 pub(super) fn steps(
     order: &Order,
     delivery: &Delivery,
-    standard: &Standard,
+    limit: &LossLimit,
     latency: Option<Duration>,
 ) -> anyhow::Result<Vec<usize>> {
     let candidates = order.nets.iter().zip(&delivery.packages).map(|(net, each)| {
@@ -181,7 +181,7 @@ pub(super) fn steps(
     let latency_us = latency.map_or(f64::INFINITY, |latency| 1e6 * latency.as_secs_f64());
     choose(
         &candidates,
-        standard.lose,
+        limit.lose,
         latency_us,
         order.nets[0].storage.format().is_some(),
     )
@@ -198,7 +198,7 @@ pub(super) fn steps(
 struct Comparison<'a> {
     order: &'a Order,
     delivery: &'a Delivery,
-    standard: &'a Standard,
+    limit: &'a LossLimit,
     /// `None` if nothing was tested.
     check: Option<Check<'a>>,
 }
@@ -208,28 +208,28 @@ impl Levers {
     pub(super) fn judge(
         order: &Order,
         delivery: &Delivery,
-        standard: &Standard,
+        limit: &LossLimit,
         steps: &[usize],
         are_named: bool,
     ) -> anyhow::Result<Levers> {
         let last = *steps.last().context("there is no step")?;
         let input = order.nets[last].storage;
         let files = Storage::Files(order.reference);
-        let check = standard
+        let check = limit
             .jpeg
             .as_ref()
             .or(delivery.packages[0][0].answers.as_ref())
             .map(|reference| Check {
                 reference,
-                measure: standard.measure,
-                images: standard.images.total(),
-                groups: &standard.groups,
-                lose: standard.lose,
+                measure: limit.measure,
+                images: limit.images.total(),
+                groups: &limit.groups,
+                lose: limit.lose,
             });
         let comparison = Comparison {
             order,
             delivery,
-            standard,
+            limit,
             check,
         };
         let of_files = delivery.reference.iter().enumerate().map(|(precision, cost)| {
@@ -237,7 +237,7 @@ impl Levers {
                 files,
                 precision,
                 cost,
-                standard.jpeg.as_ref().filter(|_| precision == 0),
+                limit.jpeg.as_ref().filter(|_| precision == 0),
             )
         });
         let alone = delivery.packages[last]
@@ -246,12 +246,12 @@ impl Levers {
             .map(|(precision, one)| comparison.row(input, precision, &one.cost, one.answers.as_ref()));
         let mut levers = Levers {
             rows: of_files.filter(|_| input != files).chain(alone).collect(),
-            reference: if standard.jpeg.is_some() {
+            reference: if limit.jpeg.is_some() {
                 files
             } else {
                 order.nets[0].storage
             },
-            lose: standard.lose,
+            lose: limit.lose,
             input,
             last,
             cascade: None,
@@ -260,7 +260,7 @@ impl Levers {
             .rows
             .last()
             .and_then(|row| row.difference_low)
-            .is_some_and(|low| low <= -standard.lose)
+            .is_some_and(|low| low <= -limit.lose)
             && (input != files || order.precisions.len() > 1)
         {
             levers.object(order.precisions.contains(&Precision::Int8))?;
@@ -310,7 +310,7 @@ impl Comparison<'_> {
             speedup: speedup(0),
             speedup_same_precision: speedup(precision),
             latency_us: median(cost.alone_us.clone()),
-            accuracy: answers.map(|answers| self.standard.accuracy(answers)),
+            accuracy: answers.map(|answers| self.limit.accuracy(answers)),
             difference: paired.as_ref().map(|paired| paired.difference),
             difference_low: paired.map(|paired| paired.bounds()[0]),
         }
@@ -365,8 +365,8 @@ impl Comparison<'_> {
             sure: 1.0 - reached[early.len()],
             reached,
             threshold,
-            accuracy: self.standard.accuracy(&cascades[deployed].answers(threshold)),
-            accuracy_alone: self.standard.accuracy(cascades[deployed].last),
+            accuracy: self.limit.accuracy(&cascades[deployed].answers(threshold)),
+            accuracy_alone: self.limit.accuracy(cascades[deployed].last),
             bytes: all.bytes,
             bytes_alone: alone.bytes,
         };

@@ -4,7 +4,7 @@ use super::Args;
 use super::publish::write;
 use crate::show::output;
 use anyhow::{Context, ensure};
-use imgcalc_client::lead::Lead;
+use imgcalc_client::lead::Summary;
 use imgcalc_client::units::percent;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::files::for_model::{Original, codebook, codebook_images};
@@ -33,7 +33,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     let (found, lead) = answer
         .confirmation
         .as_ref()
-        .zip(Lead::of(&answer))
+        .zip(Summary::of(&answer))
         .with_context(|| format!("build {id} has no answer yet; `imgcalc status {id}` shows its progress"))?;
     let format = arguments
         .format

@@ -3,7 +3,7 @@
 use super::Args;
 use crate::run::amendment::{HowArgs, amend};
 use anyhow::{Context, ensure};
-use imgcalc_client::lead::{Lead, accuracy_words};
+use imgcalc_client::lead::{Summary, accuracy_words};
 use imgcalc_client::limits::why_none_fits;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
@@ -78,9 +78,11 @@ impl Args {
             return Ok((Storage::Format(format), answer.confirmation));
         }
         let query = self.limits.query(&answer)?;
-        if let (true, Some(found), Some(lead)) =
-            (query == Query::default(), &answer.confirmation, Lead::of(&answer))
-        {
+        if let (true, Some(found), Some(lead)) = (
+            query == Query::default(),
+            &answer.confirmation,
+            Summary::of(&answer),
+        ) {
             let format = found
                 .format
                 .name

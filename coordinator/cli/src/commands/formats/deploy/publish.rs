@@ -1,6 +1,6 @@
 //! Writes the chosen packages and their codebooks to their places.
 
-use super::levers::{Levers, Standard};
+use super::levers::{Levers, LossLimit};
 use super::shown::{EarlyStep, File, Incremental};
 use imgcalc_data::local_files;
 use imgcalc_shared::package::order::{Delivery, Order};
@@ -13,7 +13,7 @@ pub(super) fn all(
     order: &Order,
     delivery: &Delivery,
     levers: &Levers,
-    standard: &Standard,
+    limit: &LossLimit,
     out: &Path,
 ) -> anyhow::Result<(File, Option<Incremental>)> {
     let publish = |net: usize, first: Option<First>, suffix: &str, out: &Path| {
@@ -25,8 +25,8 @@ pub(super) fn all(
         };
         package.name += suffix;
         if let Some(answers) = &measured.answers {
-            package.accuracy = standard.accuracy(answers);
-            package.images = standard.images.total();
+            package.accuracy = limit.accuracy(answers);
+            package.images = limit.images.total();
         }
         let bytes = package.describing(&draft).map_err(anyhow::Error::msg)?;
         write(package, &bytes, out)

@@ -10,7 +10,7 @@ use crate::confirm::ladder::{bisect, rungs};
 use crate::confirm::model::{Effect, Margin, SCREENED_IMAGES, table_of};
 use crate::confirm::result::Avif;
 use crate::confirm::search::Tried;
-use crate::plan::confirm::{Lacking, all};
+use crate::plan::confirm::{Pending, all};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 use std::cmp::Ordering;
@@ -45,7 +45,7 @@ fn files(encoding: Encoding) -> Storage {
 }
 
 impl Choice {
-    pub(super) fn make(runner: &mut Runner) -> Result<Choice, Lacking> {
+    pub(super) fn make(runner: &mut Runner) -> Result<Choice, Pending> {
         let mut choice = Choice::default();
         let sides = [choice.among_formats(runner), choice.among_files(runner)];
         let mut sides = all(sides.into_iter())?;
@@ -61,7 +61,7 @@ impl Choice {
 
     /// A few unlucky images can stop one search early. So the side that is behind gets another finalist, if it has a smaller one that
     /// moves the outputs no more than the other side's smallest does.
-    fn level(&mut self, runner: &mut Runner, sides: &mut [Vec<Storage>]) -> Result<(), Lacking> {
+    fn level(&mut self, runner: &mut Runner, sides: &mut [Vec<Storage>]) -> Result<(), Pending> {
         let qualifying = self
             .tried
             .iter()
@@ -105,7 +105,7 @@ impl Choice {
             .map(|whole| self.searched[&name].bytes / whole.bytes)
     }
 
-    fn among_formats(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Lacking> {
+    fn among_formats(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Pending> {
         let named = &runner.confirming.request.formats;
         if !named.is_empty() {
             return Ok(named.iter().copied().map(Storage::Format).collect());
@@ -128,7 +128,7 @@ impl Choice {
         self.bisect(runner, 0, &[flat?, tables?.concat()].concat())
     }
 
-    fn among_files(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Lacking> {
+    fn among_files(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Pending> {
         let request = runner.confirming.request;
         let model = &runner.setup.model;
         let best = nearly_lossless(model.channels);
@@ -181,7 +181,7 @@ impl Choice {
         Ok(finalists)
     }
 
-    fn screen(&mut self, runner: &mut Runner, storages: Vec<Storage>) -> Result<Vec<Effect>, Lacking> {
+    fn screen(&mut self, runner: &mut Runner, storages: Vec<Storage>) -> Result<Vec<Effect>, Pending> {
         let runs = runner.compare(
             &runner.setup.model.like_formats(),
             &storages,
@@ -199,13 +199,13 @@ impl Choice {
     }
 
     /// Runs a candidate on what a format stores.
-    fn run_alike(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Lacking> {
+    fn run_alike(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Pending> {
         let model = runner.setup.model.like_formats();
         run_into(&mut self.searched, runner, &model, name)
     }
 
     /// Also runs it as it will be stored, and returns that.
-    fn run(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Lacking> {
+    fn run(&mut self, runner: &mut Runner, name: Storage) -> Result<Tried, Pending> {
         let model = &runner.setup.model;
         let alike = self.run_alike(runner, name);
         if !model.whole_files || name.format().is_some() {
@@ -219,20 +219,20 @@ impl Choice {
         runner: &mut Runner,
         side: usize,
         screened: &[Effect],
-    ) -> Result<Vec<Storage>, Lacking> {
+    ) -> Result<Vec<Storage>, Pending> {
         let request = runner.confirming.request;
-        let mut lacking = Lacking::Waits;
+        let mut pending = Pending::Waits;
         let ladder = rungs(estimated(screened, runner), request.goal, f64::INFINITY);
         let searched = bisect(&ladder, request.trainings, &[], |name| {
-            self.run(runner, name).map_err(|why| lacking = why).ok()
+            self.run(runner, name).map_err(|why| pending = why).ok()
         });
         self.tried[side] = searched.tried;
         self.ladders[side] = ladder;
-        searched.finalists.ok_or(lacking)
+        searched.finalists.ok_or(pending)
     }
 
     /// For each margin, runs the candidate that the losses so far point to, and takes the smallest that is then within it.
-    pub(super) fn other_margins(&mut self, runner: &mut Runner) -> Result<Vec<Margin>, Lacking> {
+    pub(super) fn other_margins(&mut self, runner: &mut Runner) -> Result<Vec<Margin>, Pending> {
         let margins = Vec::from_iter(
             MARGINS
                 .into_iter()
@@ -286,7 +286,7 @@ fn run_into(
     runner: &mut Runner,
     model: &Model,
     name: Storage,
-) -> Result<Tried, Lacking> {
+) -> Result<Tried, Pending> {
     let request = runner.confirming.request;
     let run = runner.compare(model, &[name], runner.first(u32::MAX))?.remove(0);
     let effect = run.effect(runner.setup, request.measure);

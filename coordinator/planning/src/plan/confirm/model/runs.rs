@@ -2,7 +2,7 @@
 
 use crate::confirm::model::{Effect, ImageAnswers, ModelSetup, PROBED_IMAGES};
 use crate::confirm::paired::Score;
-use crate::plan::confirm::{Confirming, Lacking, all};
+use crate::plan::confirm::{Confirming, Pending, all};
 use crate::plan::{Stage, Work};
 use imgcalc_shared::dataset::class_sizes;
 use imgcalc_shared::format::{Positions, Table};
@@ -43,7 +43,7 @@ impl<'a> Runner<'_, '_, 'a> {
         model: &Model,
         step: ModelStep,
         images: Range<u32>,
-    ) -> Result<(TaskId, &'a Outcome), Lacking> {
+    ) -> Result<(TaskId, &'a Outcome), Pending> {
         let build = self.confirming.draft.build;
         let task = Task::Model(ModelTask {
             dataset: build.dataset,
@@ -65,9 +65,9 @@ impl<'a> Runner<'_, '_, 'a> {
             };
         }
         if wanted.is_abandoned() {
-            return Err(Lacking::Missing(format!("the task “{task}”")));
+            return Err(Pending::Missing(format!("the task “{task}”")));
         }
-        Ok((wanted.id, wanted.outcome.ok_or(Lacking::Waits)?))
+        Ok((wanted.id, wanted.outcome.ok_or(Pending::Waits)?))
     }
 
     /// `passes` is the number for each image.
@@ -77,7 +77,7 @@ impl<'a> Runner<'_, '_, 'a> {
         step: &ModelStep,
         passes: usize,
         images: Range<u32>,
-    ) -> Result<Vec<(TaskId, &'a Outcome)>, Lacking> {
+    ) -> Result<Vec<(TaskId, &'a Outcome)>, Pending> {
         let each = self.setup.images_per_task(passes);
         all(images.clone().step_by(each as usize).map(|first| {
             self.outcome(
@@ -88,7 +88,7 @@ impl<'a> Runner<'_, '_, 'a> {
         }))
     }
 
-    pub(super) fn probe(&mut self) -> Result<Vec<&'a Probed>, Lacking> {
+    pub(super) fn probe(&mut self) -> Result<Vec<&'a Probed>, Pending> {
         let parts = self.in_parts(
             &self.setup.model.like_formats(),
             &ModelStep::Probe(self.setup.family()),
@@ -99,7 +99,7 @@ impl<'a> Runner<'_, '_, 'a> {
             if let Outcome::Probed(probed) = outcome {
                 Ok(probed)
             } else {
-                Err(Lacking::Waits)
+                Err(Pending::Waits)
             }
         }))
     }
@@ -110,7 +110,7 @@ impl<'a> Runner<'_, '_, 'a> {
         model: &Model,
         storages: &[Storage],
         images: Range<u32>,
-    ) -> Result<Vec<Run<'a>>, Lacking> {
+    ) -> Result<Vec<Run<'a>>, Pending> {
         let groups = self
             .confirming
             .request
@@ -128,13 +128,13 @@ impl<'a> Runner<'_, '_, 'a> {
         )?;
         let task = outcomes
             .first()
-            .ok_or_else(|| Lacking::Missing("images".into()))?
+            .ok_or_else(|| Pending::Missing("images".into()))?
             .0;
         let parts = all(outcomes.into_iter().map(|(_, outcome)| {
             if let Outcome::Compared(part) = outcome {
                 Ok(part)
             } else {
-                Err(Lacking::Waits)
+                Err(Pending::Waits)
             }
         }))?;
         let run = |(at, &storage): (usize, &Storage)| Run {

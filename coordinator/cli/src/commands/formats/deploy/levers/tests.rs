@@ -54,7 +54,7 @@ fn judged(is_confirmed: bool, wrong_in_int8: u32) -> anyhow::Result<Levers> {
         ],
         reference: vec![cost(900.0, 400.0), cost(900.0, 200.0)],
     };
-    let standard = Standard {
+    let limit = LossLimit {
         jpeg: is_confirmed.then(|| answers(0)),
         groups: Vec::new(),
         validation: images,
@@ -62,7 +62,7 @@ fn judged(is_confirmed: bool, wrong_in_int8: u32) -> anyhow::Result<Levers> {
         measure: Measure::default(),
         lose: 0.01,
     };
-    Levers::judge(&order.unwrap(), &delivery, &standard, &[1, 0], false)
+    Levers::judge(&order.unwrap(), &delivery, &limit, &[1, 0], false)
 }
 
 #[test]
