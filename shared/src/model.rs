@@ -6,9 +6,11 @@
 //! ```
 
 mod classes;
+mod kind;
 mod settings;
 
 pub use classes::{outputs_of, short_name};
+pub use kind::{Answer, Kind, KindFacts};
 pub use settings::{Settings, Source};
 
 use crate::dataset::{CLASSES_MAX, SIDE_MAX};
@@ -16,6 +18,7 @@ use crate::digest::Digest;
 use crate::envelope::{self, BadEnvelope};
 use crate::fit::{Filter, Frame, Resize};
 use crate::format::Size;
+use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -27,28 +30,6 @@ pub const MODEL_NAMES: &str = "models/names";
 const FILE_SIDE_MAX: f64 = 16_383.0;
 const WHAT: &str = "imgcalc-model";
 const VERSION: u32 = 1;
-
-/// What a model's outputs mean.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Kind {
-    /// A logit or a probability for each class.
-    Classifier,
-    /// A vector. Of several tokens, the first counts.
-    Embedder,
-    /// Logits, the last for "no object", and boxes as centre and sides from 0 to 1.
-    Detr,
-    /// The same with an independent logit for each class, as in RT-DETR and Deformable DETR.
-    DetrSigmoid,
-    /// Corners in pixels, labels and scores.
-    Torchvision,
-    /// (4 + classes) × anchors, before non-maximum suppression.
-    Yolo,
-    /// Anchors × (5 + classes), before non-maximum suppression.
-    Yolov5,
-    /// Objects × 6: corners in pixels, score and class.
-    YoloNms,
-}
 
 /// Everything that determines a model's answer to an image.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -102,31 +83,20 @@ pub struct ModelFacts {
     pub seconds: f64,
 }
 
-impl Kind {
-    /// All kinds with their names.
-    pub const ALL: [(Kind, &str); 8] = [
-        (Kind::Classifier, "classifier"),
-        (Kind::Embedder, "embedder"),
-        (Kind::Detr, "detr"),
-        (Kind::DetrSigmoid, "detr-sigmoid"),
-        (Kind::Torchvision, "torchvision"),
-        (Kind::Yolo, "yolo"),
-        (Kind::Yolov5, "yolov5"),
-        (Kind::YoloNms, "yolo-nms"),
-    ];
-
-    /// As `--kind` takes it.
-    pub fn name(self) -> &'static str {
-        Kind::ALL[self as usize].1
-    }
-
-    /// Whether it is a detector.
-    pub fn detects(self) -> bool {
-        !matches!(self, Kind::Classifier | Kind::Embedder)
-    }
-}
-
 impl Model {
+    /// What it says about an image.
+    pub fn answer(&self) -> Answer {
+        self.kind.facts().answer
+    }
+
+    /// The first release that can read it.
+    pub fn release(&self) -> Release {
+        self.kind
+            .facts()
+            .release
+            .max(Release::V0_3.when(self.whole_files))
+    }
+
     /// The size of the pictures in a format.
     pub fn stored_size(&self) -> Size {
         self.whole.unwrap_or(self.size)

@@ -32,7 +32,7 @@ use crate::dataset::{SIDE_MAX, Truth};
 use crate::digest::Digest;
 use crate::fit::Fit;
 use crate::format::{BlockShape, Format, Size};
-use crate::model::{Kind, Model};
+use crate::model::{Answer, Model};
 use crate::net::Layer;
 use crate::space::feasibility;
 use crate::task::TaskId;
@@ -213,7 +213,7 @@ impl Package {
     pub fn embeds(&self) -> bool {
         self.model
             .as_ref()
-            .is_some_and(|model| model.kind == Kind::Embedder)
+            .is_some_and(|model| model.answer() == Answer::Neighbour)
     }
 
     /// Returns an error with the reason if no net can match this description.

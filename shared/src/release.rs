@@ -41,9 +41,13 @@ impl Release {
         }
     }
 
-    /// The first release that reads a value. `uses` says whether the value uses anything that a release has added.
-    pub fn first_to_read(uses: impl Fn(Release) -> bool) -> Release {
-        let latest = Release::ALL.into_iter().rfind(|release| uses(*release));
-        latest.unwrap_or(Release::Af1066c7)
+    /// This release for a value that uses something that it has added, and otherwise the first.
+    pub fn when(self, is_used: bool) -> Release {
+        if is_used { self } else { Release::Af1066c7 }
+    }
+
+    /// The first release that reads a value, given the first for each of its parts.
+    pub fn of_all(parts: impl IntoIterator<Item = Release>) -> Release {
+        parts.into_iter().fold(Release::Af1066c7, Release::max)
     }
 }

@@ -8,6 +8,7 @@
 //! to [`Outcome`], and its name to `task/versions.rs`; the compiler then reports the other places to change.
 
 mod alternating;
+mod codec;
 mod columns;
 mod convert;
 mod design;
@@ -29,13 +30,14 @@ mod train;
 mod versions;
 
 pub use alternating::AlternatingTask;
+pub use codec::{Codec, CodecFacts, FileType};
 pub use columns::{ColumnsMade, ColumnsTask};
 pub use convert::{ConvertStep, ConvertTask, Portion};
 pub use design::{ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
 pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
 pub use failure::{Failure, FailureClass};
-pub use files::{BadFiles, Codec, Encoding, Files};
+pub use files::{BadFiles, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};
 pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed};
@@ -50,6 +52,7 @@ use crate::digest::Digest;
 use crate::format::{Family, Format, Size, Table};
 use crate::profile::{AccessProfile, ExecuteProfile, FormatAccess, InferenceTime};
 use crate::release::Release;
+use crate::training::Net;
 use kind::Kind;
 use serde::{Deserialize, Serialize};
 
@@ -198,79 +201,44 @@ impl Task {
         }
     }
 
-    /// The first release that can read it.
+    /// The first release whose workers read its inputs, if they run its kind.
     pub fn release(&self) -> Release {
-        Release::first_to_read(|release| match release {
-            Release::Af1066c7 => true,
-            Release::E82cca72 => self.has_later_inputs(),
-            Release::A55b8344 => self.has_revised_inputs(),
-            Release::V0_3 => {
-                matches!(self, Task::Convert(task) if task.run.is_some())
-                    || matches!(self, Task::Model(task) if task.model.whole_files)
-            }
-        })
-    }
-
-    /// Whether it has inputs that a worker of release af1066c7 cannot read, although that worker runs its kind.
-    pub fn has_later_inputs(&self) -> bool {
-        let is_moved = |images: Subset| images != images.at_start();
-        let has_table = |formats: &[Format]| formats.iter().any(|format| format.has_table());
+        use Release::{A55b8344, E82cca72, V0_3};
+        let images = |images: Subset| E82cca72.when(images != images.at_start());
+        let net = |net: &Net| A55b8344.when(net.has_anchors());
+        let formats = |all: &[Format]| Release::of_all(all.iter().map(|&one| Input::Format(one).release()));
+        let storages = |all: &[Storage]| Release::of_all(all.iter().map(|one| one.input().release()));
         match self {
-            Task::Columns(task) => {
-                task.row_groups.is_some() || is_moved(task.images) || has_table(&task.formats)
-            }
-            Task::ProfileAccess(task) => has_table(&task.formats),
-            Task::Proxies(task) => is_moved(task.images),
-            Task::Embed(task) => is_moved(task.images),
-            Task::Supernet(task) => is_moved(task.images) || !task.hyper.measure.is_plain(),
-            Task::Train(task) => {
-                is_moved(task.images)
-                    || !task.hyper.measure.is_plain()
-                    || task.input.is_multiplied()
-                    || !task.mix.is_empty()
-                    || matches!(task.input, Input::Format(format) if format.has_table())
-            }
-            Task::ProfileFiles(task) => task.files.input().is_multiplied(),
-            Task::ProfileExecute(_)
-            | Task::ProfileTraining(_)
-            | Task::Evaluate(_)
-            | Task::Sizes(_)
-            | Task::Score(_)
-            | Task::Table(_)
-            | Task::Model(_)
-            | Task::Convert(_)
-            | Task::ProfileAlternating(_) => false,
-        }
-    }
-
-    /// Whether it has inputs that a worker of release e82cca72 cannot read, or would misread.
-    pub fn has_revised_inputs(&self) -> bool {
-        let is_revised = |input: Input| {
-            input.codec().is_some_and(Codec::is_revised)
-                || matches!(input, Input::Format(format) if format.has_positions())
-        };
-        match self {
-            Task::Train(task) => {
-                is_revised(task.input)
-                    || task.net.has_anchors()
-                    || task.net.detector().is_some() && !task.mix.is_empty()
-            }
-            Task::ProfileFiles(task) => is_revised(task.files.input()),
-            Task::Evaluate(task) => is_revised(task.input) || task.groups.is_some() || task.net.has_anchors(),
-            Task::Score(task) => is_revised(task.input) || task.counts_scored_images,
-            Task::Table(task) => task.steps == 0,
-            Task::Convert(_) | Task::Model(_) => true,
-            Task::ProfileAlternating(task) if task.net.has_anchors() => true,
-            Task::Sizes(SizesTask { storages, .. })
-            | Task::ProfileAlternating(AlternatingTask { storages, .. }) => {
-                storages.iter().any(|storage| is_revised(storage.input()))
-            }
-            Task::Columns(ColumnsTask { formats, .. }) | Task::ProfileAccess(AccessTask { formats, .. }) => {
-                formats.iter().any(|format| format.has_positions())
-            }
-            Task::ProfileExecute(task) => task.net.has_anchors(),
-            Task::ProfileTraining(task) => task.net.has_anchors(),
-            Task::Proxies(_) | Task::Supernet(_) | Task::Embed(_) => false,
+            Task::Columns(task) => Release::of_all([
+                images(task.images),
+                formats(&task.formats),
+                E82cca72.when(task.row_groups.is_some()),
+            ]),
+            Task::Train(task) => Release::of_all([
+                images(task.images),
+                net(&task.net),
+                task.input.release(),
+                E82cca72.when(!task.hyper.measure.is_plain() || !task.mix.is_empty()),
+                A55b8344.when(task.net.detector().is_some() && !task.mix.is_empty()),
+            ]),
+            Task::Evaluate(task) => Release::of_all([
+                net(&task.net),
+                task.input.release(),
+                A55b8344.when(task.groups.is_some()),
+            ]),
+            Task::ProfileAccess(task) => formats(&task.formats),
+            Task::ProfileFiles(task) => task.files.input().release(),
+            Task::ProfileExecute(task) => net(&task.net),
+            Task::ProfileTraining(task) => net(&task.net),
+            Task::ProfileAlternating(task) => net(&task.net).max(storages(&task.storages)),
+            Task::Sizes(task) => storages(&task.storages),
+            Task::Proxies(task) => images(task.images),
+            Task::Embed(task) => images(task.images),
+            Task::Supernet(task) => images(task.images).max(E82cca72.when(!task.hyper.measure.is_plain())),
+            Task::Score(task) => task.input.release().max(A55b8344.when(task.counts_scored_images)),
+            Task::Table(task) => A55b8344.when(task.steps == 0),
+            Task::Model(task) => task.release(),
+            Task::Convert(task) => A55b8344.max(V0_3.when(task.run.is_some())),
         }
     }
 

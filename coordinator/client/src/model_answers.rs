@@ -4,7 +4,7 @@ use imgcalc_data::{Base, dataset};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::model::ImageAnswers;
 use imgcalc_planning::explore::Findings;
-use imgcalc_shared::model::Kind;
+use imgcalc_shared::model::Answer;
 use imgcalc_shared::task::{ModelAnswer, Storage};
 use serde::Serialize;
 
@@ -38,7 +38,7 @@ impl ModelAnswers {
         let names = dataset::load_image_names(&base, &dataset::load_manifest(&base, &build.dataset)?)?
             .unwrap_or_default();
         let name = |image: u32| names.get(image as usize).cloned().unwrap_or_default();
-        let embeds = setup.model.kind == Kind::Embedder;
+        let embeds = setup.model.answer() == Answer::Neighbour;
         let words = |answer: &ModelAnswer| {
             answer
                 .iter()

@@ -124,7 +124,7 @@ impl Build {
                 ..confirm
             }),
             design: self.design.clone().map(|design| Design {
-                is_revised: false,
+                has_strong_rivals: false,
                 has_avif: false,
                 ..design
             }),
@@ -142,38 +142,22 @@ impl Build {
 
     /// The first release that can read it.
     pub fn release(&self) -> Release {
-        Release::first_to_read(|release| match release {
-            Release::Af1066c7 => true,
-            Release::E82cca72 => self.has_later_inputs(),
-            Release::A55b8344 => self.has_revised_inputs(),
-            Release::V0_3 => self
-                .model
-                .as_ref()
-                .is_some_and(|setup| setup.model.whole_files || setup.store.is_some()),
-        })
-    }
-
-    /// Whether release af1066c7 cannot read it.
-    pub fn has_later_inputs(&self) -> bool {
-        self.confirm.is_some()
-            || self.design.is_some()
-            || !self.space.sides.is_empty()
-            || self.images != self.images.at_start()
-            || !self.scratch.measure.is_plain()
-            || self.baselines.iter().any(|files| files.input().is_multiplied())
-    }
-
-    /// Whether release e82cca72 cannot read it.
-    pub fn has_revised_inputs(&self) -> bool {
-        self.confirm
-            .as_ref()
-            .is_some_and(|request| request.terms.is_some())
-            || self.design.as_ref().is_some_and(|design| design.is_revised)
-            || self.net.has_anchors()
-            || self
-                .baselines
-                .iter()
-                .any(|files| files.input().codec().is_some_and(Codec::is_revised))
+        use Release::{A55b8344, E82cca72, V0_3};
+        let own = [
+            E82cca72.when(self.design.is_some() || !self.space.sides.is_empty()),
+            E82cca72.when(self.images != self.images.at_start() || !self.scratch.measure.is_plain()),
+            A55b8344.when(
+                self.design
+                    .as_ref()
+                    .is_some_and(|design| design.has_strong_rivals),
+            ),
+            A55b8344.when(self.net.has_anchors()),
+            V0_3.when(self.model.as_ref().is_some_and(|setup| setup.store.is_some())),
+        ];
+        let baselines = self.baselines.iter().map(|files| files.input().release());
+        let confirm = self.confirm.as_ref().map(Confirm::release);
+        let model = self.model.as_ref().map(|setup| setup.model.release());
+        Release::of_all(baselines.chain(own).chain(confirm).chain(model))
     }
 
     /// The training images of each training in a confirmation.

@@ -35,6 +35,7 @@ pub use groups::GROUPS_MIN;
 use imgcalc_shared::dataset::{ObjectRef, Subset};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{EvaluateTask, Files};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
@@ -125,6 +126,11 @@ impl Goal {
 }
 
 impl Confirm {
+    /// The first release that can read it. A confirmation keeps the rules of that release.
+    pub fn release(&self) -> Release {
+        Release::E82cca72.max(Release::A55b8344.when(self.terms.is_some()))
+    }
+
     /// Returns an error for a setting that is out of range.
     pub fn check(&self) -> Result<(), FieldError> {
         let allowed = "must be above 0 and at most 50 %; one percentage point is written 1% or 0.01";
@@ -216,7 +222,7 @@ impl Confirm {
         };
         let again = self.compared_seeds().filter(|seed| *seed > 0).count();
         // Closing the gap among files, and the nearly lossless files for each seed.
-        let more = if self.terms.is_some() && searched > 0 {
+        let more = if self.release() >= Release::A55b8344 && searched > 0 {
             usize::from(CLOSING_TRAININGS) + self.compared_seeds().count()
         } else {
             0

@@ -7,7 +7,7 @@
 //! ```
 
 use imgcalc_shared::format::{BlockShape, Family, Format, QUANT_MAX, Quantisation, Sampling, Size, Table};
-use imgcalc_shared::task::{Codec, Encoding, Input, Scores, Storage, TaskId};
+use imgcalc_shared::task::{Codec, Encoding, FileType, Input, Scores, Storage, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -42,7 +42,8 @@ pub struct Design {
     pub tuning_images: Option<u32>,
     /// False in a design of release e82cca72, which has no net on pixels and scores other files. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_revised: bool,
+    #[serde(rename = "is_revised")]
+    pub has_strong_rivals: bool,
     /// Whether AVIF files are scored. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_avif: bool,
@@ -89,7 +90,7 @@ impl Design {
 
     /// Whether candidates of full size have the net on pixels. Only a confirmation needs it, and that needs rivals.
     pub fn has_net_on_pixels(&self) -> bool {
-        self.is_revised && self.rivals
+        self.has_strong_rivals && self.rivals
     }
 
     /// The formats that a table is learned for, the largest pictures first.
@@ -188,12 +189,11 @@ impl Series {
         match storage.input() {
             Input::Format(format) if format.has_table() => Series::Tables,
             Input::Format(_) => Series::Flat,
-            Input::Encoded(encoding) if encoding.codec.is_avif() => Series::Avif,
-            Input::Encoded(Encoding {
-                codec: Codec::Webp(_) | Codec::WebpSharp(_),
-                ..
-            }) => Series::Webp,
-            Input::Encoded(_) | Input::Pixels => Series::Jpeg,
+            input => match input.codec().and_then(|codec| codec.facts().file_type) {
+                Some(FileType::Avif) => Series::Avif,
+                Some(FileType::Webp) => Series::Webp,
+                Some(FileType::Jpeg | FileType::Png) | None => Series::Jpeg,
+            },
         }
     }
 }

@@ -47,7 +47,7 @@ mod tests;
 use detections::{Examples, Scene};
 pub use facts::report;
 use imgcalc_planning::explore::{Answer, BytesRead, Recommendation};
-use imgcalc_shared::task::{Codec, Encoding, Files};
+use imgcalc_shared::task::{Encoding, Files};
 use scatter::CostAxis;
 pub(crate) use style::page_css;
 use text::{bytes, count, escape, number, percent};
@@ -237,23 +237,7 @@ fn files_name(files: Files) -> String {
         Files::SourceScaled => return "JPEG source scaled by the decoder".into(),
         Files::Encoded(encoding) => encoding,
     };
-    let codec = match codec {
-        Codec::Jpeg444(quality) => format!("JPEG {quality} in 4:4:4"),
-        Codec::WebpSharp(quality) => format!("WebP {quality} with sharp YUV"),
-        Codec::Avif(quality) => format!("AVIF {quality}"),
-        Codec::Avif444(quality) => format!("AVIF {quality} in 4:4:4"),
-        Codec::Jpeg(quality) => format!("JPEG q{quality}"),
-        Codec::JpegScaled(quality) => format!("JPEG q{quality} scaled by the decoder"),
-        Codec::JpegDct(quality) => format!("JPEG q{quality}, coefficients"),
-        Codec::JpegDctTop { quality, channels } => format!("JPEG q{quality}, {channels} channels"),
-        Codec::Webp(quality) => format!("WebP q{quality}"),
-        Codec::Tfrecord(quality) => format!("TFRecord, JPEG q{quality}"),
-        Codec::Png => "PNG".into(),
-        Codec::Jxl => "JPEG XL".into(),
-        Codec::Npz => "NumPy npz".into(),
-        Codec::Raw => "uncompressed".into(),
-        Codec::Gzip => "gzip".into(),
-    };
+    let codec = codec.fill(codec.facts().label);
     match divisor {
         1 => codec,
         divisor => format!("{codec}, {multiplier}/{divisor}"),

@@ -1,6 +1,6 @@
 //! Conventional image files, mostly one per image: the baselines that formats are compared with.
 
-use super::Input;
+use super::{Codec, Input};
 use crate::format::{Format, Sampling, Size};
 use std::fmt;
 use std::str::FromStr;
@@ -28,49 +28,6 @@ pub struct Encoding {
     pub codec: Codec,
 }
 
-/// How the pixel values of an image are compressed. Lossy codecs have a quality of 0 to 100, each on its own scale.
-/// As in libjpeg, JPEG at quality 0 is the same as at quality 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Codec {
-    /// JPEG with chroma at half resolution (4:2:0) and Huffman tables that are optimised for each image.
-    Jpeg(u8),
-    /// Full-size JPEG files. The image is scaled down only by the decoder, which then computes fewer pixels.
-    JpegScaled(u8),
-    /// The same files, decoded only as far as the block coefficients, which the net reads directly (Gueguen et al., "Faster
-    /// Neural Networks Straight from JPEG", 2018).
-    JpegDct(u8),
-    /// The same coefficients, of which the net reads only the channels that a gate has learned to select (Xu et al.,
-    /// "Learning in the Frequency Domain", 2020). Written `jpeg-dct-75-top24`.
-    JpegDctTop {
-        /// Quality of the JPEG files.
-        quality: u8,
-        /// Number of selected channels, at least 4. Each colour has 64.
-        channels: u8,
-    },
-    /// Lossy WebP.
-    Webp(u8),
-    /// The files of [`Codec::Jpeg`] as records in a TFRecord file, which holds all the images in a batch.
-    Tfrecord(u8),
-    /// PNG with default settings.
-    Png,
-    /// Lossless JPEG XL.
-    Jxl,
-    /// The pixel values of all the images in a batch as one array, as stored by NumPy's `savez_compressed`.
-    Npz,
-    /// Uncompressed pixel values, as in NumPy's `.npy` files.
-    Raw,
-    /// The pixel values compressed with DEFLATE.
-    Gzip,
-    /// Like [`Codec::Jpeg`], with chroma at full resolution (4:4:4).
-    Jpeg444(u8),
-    /// Lossy WebP with libwebp's sharp YUV conversion, which keeps more of the colours. WebP has no 4:4:4.
-    WebpSharp(u8),
-    /// AVIF with chroma at half resolution (4:2:0).
-    Avif(u8),
-    /// AVIF with chroma at full resolution (4:4:4).
-    Avif444(u8),
-}
-
 /// The text does not name a kind of file that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -87,20 +44,7 @@ impl Files {
         let Files::Encoded(encoding) = self else {
             return Input::Pixels;
         };
-        let codec = match encoding.codec {
-            Codec::Tfrecord(quality) => Codec::Jpeg(quality),
-            Codec::Png | Codec::Jxl | Codec::Npz | Codec::Gzip => Codec::Raw,
-            Codec::Jpeg(_)
-            | Codec::JpegScaled(_)
-            | Codec::JpegDct(_)
-            | Codec::JpegDctTop { .. }
-            | Codec::Webp(_)
-            | Codec::Jpeg444(_)
-            | Codec::WebpSharp(_)
-            | Codec::Avif(_)
-            | Codec::Avif444(_)
-            | Codec::Raw => encoding.codec,
-        };
+        let codec = encoding.codec.facts().same_input;
         match (codec, encoding.divisor) {
             (Codec::Raw, 1) => Input::Pixels,
             _ => Input::Encoded(Encoding { codec, ..encoding }),
@@ -114,43 +58,6 @@ impl Files {
             Files::Encoded(Encoding { divisor, codec, .. }) => {
                 divisor == 1 && matches!(codec, Codec::Jpeg(_))
             }
-        }
-    }
-}
-
-impl Codec {
-    /// The quality of JPEG, WebP and AVIF files that are read as pictures; `None` for all others.
-    pub fn quality(mut self) -> Option<u8> {
-        self.quality_mut().copied()
-    }
-
-    /// The same codec with another [`Codec::quality`], if it has one.
-    pub fn with_quality(mut self, quality: u8) -> Codec {
-        if let Some(own) = self.quality_mut() {
-            *own = quality;
-        }
-        self
-    }
-
-    /// Whether it needs libavif.
-    pub fn is_avif(self) -> bool {
-        matches!(self, Codec::Avif(_) | Codec::Avif444(_))
-    }
-
-    /// Whether release e82cca72 does not know it.
-    pub fn is_revised(self) -> bool {
-        self.is_avif() || matches!(self, Codec::Jpeg444(_) | Codec::WebpSharp(_))
-    }
-
-    fn quality_mut(&mut self) -> Option<&mut u8> {
-        match self {
-            Codec::Jpeg(quality)
-            | Codec::Jpeg444(quality)
-            | Codec::Webp(quality)
-            | Codec::WebpSharp(quality)
-            | Codec::Avif(quality)
-            | Codec::Avif444(quality) => Some(quality),
-            _ => None,
         }
     }
 }
@@ -202,28 +109,6 @@ impl Encoding {
     }
 }
 
-impl fmt::Display for Codec {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Codec::Jpeg(quality) => write!(f, "jpeg-{quality}"),
-            Codec::JpegScaled(quality) => write!(f, "jpeg-scaled-{quality}"),
-            Codec::JpegDct(quality) => write!(f, "jpeg-dct-{quality}"),
-            Codec::JpegDctTop { quality, channels } => write!(f, "jpeg-dct-{quality}-top{channels}"),
-            Codec::Webp(quality) => write!(f, "webp-{quality}"),
-            Codec::Tfrecord(quality) => write!(f, "tfrecord-{quality}"),
-            Codec::Jpeg444(quality) => write!(f, "jpeg444-{quality}"),
-            Codec::WebpSharp(quality) => write!(f, "webp-sharp-{quality}"),
-            Codec::Avif(quality) => write!(f, "avif-{quality}"),
-            Codec::Avif444(quality) => write!(f, "avif444-{quality}"),
-            Codec::Png => f.write_str("png"),
-            Codec::Jxl => f.write_str("jxl"),
-            Codec::Npz => f.write_str("npz"),
-            Codec::Raw => f.write_str("raw"),
-            Codec::Gzip => f.write_str("gzip"),
-        }
-    }
-}
-
 impl fmt::Display for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let whole = self.codec.to_string();
@@ -259,52 +144,23 @@ impl FromStr for Encoding {
             let multiplied = multiplied.and_then(|(rest, multiplier)| Some((rest, multiplier.parse().ok()?)));
             let (rest, multiplier) = multiplied.unwrap_or((rest, 1_u8));
             // A net takes up to three channels for colours.
-            let (rest, top) = match rest.split_once("-top") {
-                Some((rest, top)) => (rest, Some(top.parse::<u8>().ok().filter(|top| *top > 3)?)),
-                None => (rest, None),
-            };
-            let codec = match rest.rsplit_once('-') {
-                Some((name, quality)) => {
-                    let quality = quality.parse::<u8>().ok().filter(|quality| *quality <= 100)?;
-                    match name {
-                        "jpeg" => Codec::Jpeg(quality),
-                        "jpeg-scaled" => Codec::JpegScaled(quality),
-                        "jpeg-dct" => match top {
-                            Some(channels) => Codec::JpegDctTop { quality, channels },
-                            None => Codec::JpegDct(quality),
-                        },
-                        "webp" => Codec::Webp(quality),
-                        "jpeg444" => Codec::Jpeg444(quality),
-                        "webp-sharp" => Codec::WebpSharp(quality),
-                        "avif" => Codec::Avif(quality),
-                        "avif444" => Codec::Avif444(quality),
-                        "tfrecord" => Codec::Tfrecord(quality),
-                        _ => return None,
-                    }
-                }
-                None => [Codec::Png, Codec::Jxl, Codec::Npz, Codec::Raw, Codec::Gzip]
-                    .into_iter()
-                    .find(|codec| codec.to_string() == rest)?,
-            };
+            let (name, top) = rest.split_once("-top").unwrap_or((rest, "4"));
+            let top = top.parse::<u8>().ok().filter(|top| *top > 3)?;
+            let quality = name.rsplit_once('-').map_or("0", |(_, quality)| quality);
+            let quality = quality.parse::<u8>().ok().filter(|quality| *quality <= 100)?;
+            let codec = Codec::all(quality, top).find(|codec| codec.to_string() == rest)?;
             let encoding = Encoding {
                 divisor,
                 multiplier,
                 codec,
             };
-            let divisors: &[u8] = match codec {
-                _ if codec.quality().is_some()
-                    && multiplier % 2 == 1
-                    && (3..divisor).contains(&multiplier) =>
-                {
-                    &[4, 8, 16]
-                }
-                _ if multiplier != 1 => &[],
-                Codec::JpegScaled(_) => &[2, 4, 8],
-                Codec::JpegDct(_) | Codec::JpegDctTop { .. } => &[1],
-                _ => &[1, 2, 4, 8],
+            let is_valid = if multiplier == 1 {
+                codec.facts().divisors.contains(&divisor)
+            } else {
+                let is_proper = multiplier % 2 == 1 && multiplier < divisor;
+                is_proper && codec.quality().is_some() && [4, 8, 16].contains(&divisor)
             };
             // Each encoding has exactly one spelling.
-            let is_valid = divisors.contains(&divisor);
             (is_valid && encoding.to_string() == text).then_some(encoding)
         };
         parts().ok_or_else(|| BadFiles(text.chars().take(80).collect()))

@@ -3,6 +3,7 @@
 use super::{Codec, Encoding, TaskId};
 use crate::digest::Digest;
 use crate::format::{Family, Format, Size};
+use crate::release::Release;
 use serde::{Deserialize, Serialize};
 
 /// The input of a net.
@@ -48,9 +49,16 @@ impl Input {
         }
     }
 
-    /// Whether it comes from files whose [`Encoding::multiplier`] is not 1.
-    pub fn is_multiplied(self) -> bool {
-        matches!(self, Input::Encoded(encoding) if encoding.multiplier != 1)
+    /// The first release that can read it.
+    pub fn release(self) -> Release {
+        match self {
+            Input::Format(format) if format.has_positions() => Release::A55b8344,
+            Input::Format(format) => Release::E82cca72.when(format.has_table()),
+            Input::Encoded(own) => Release::E82cca72
+                .when(own.multiplier != 1)
+                .max(own.codec.facts().release),
+            Input::Pixels => Release::Af1066c7,
+        }
     }
 
     /// Area of the net's input divided by the area of the image, for images of this size.

@@ -9,6 +9,7 @@ use crate::dataset::ObjectRef;
 use crate::digest::Digest;
 use crate::format::{Family, Positions, Size, Table};
 use crate::model::Model;
+use crate::release::Release;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::ops::Range;
@@ -109,6 +110,15 @@ impl Compared {
 }
 
 impl ModelTask {
+    pub(super) fn release(&self) -> Release {
+        let storages = match &self.step {
+            ModelStep::Probe(_) => &[][..],
+            ModelStep::Compare { storages, .. } | ModelStep::Time { storages, .. } => storages,
+        };
+        let inputs = storages.iter().map(|one| one.input().release());
+        inputs.fold(self.model.release(), Release::max)
+    }
+
     /// How often the model runs on an image, for all images together.
     pub fn passes(&self) -> usize {
         self.images.len()

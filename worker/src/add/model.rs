@@ -14,7 +14,7 @@ use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::{Filter, Frame, Resize};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, Model, ModelFacts, Settings, Source};
+use imgcalc_shared::model::{Answer, Kind, Model, ModelFacts, Settings, Source};
 use imgcalc_shared::training::Normalisation;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -77,7 +77,7 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     }
     let names = settings
         .names
-        .filter(|_| model.kind != Kind::Embedder)
+        .filter(|_| model.answer() != Answer::Neighbour)
         .unwrap_or_default();
     let (width, seconds) = tried(&mut session, &model)?;
     ensure!(
@@ -116,15 +116,13 @@ fn completed(
     digest: Digest,
     kind: Kind,
 ) -> anyhow::Result<(Model, Vec<String>)> {
-    let is_yolo = matches!(kind, Kind::Yolo | Kind::Yolov5 | Kind::YoloNms);
+    let facts = kind.facts();
+    let is_yolo = facts.frame == Frame::Letterbox;
     let size = input.size.or(settings.size);
     let side = if kind.detects() { 640 } else { 224 };
-    let frame = settings.resize.unwrap_or(match kind {
-        _ if is_yolo => Frame::Letterbox,
-        Kind::Torchvision if size.is_none() => Frame::Unchanged,
-        Kind::Detr | Kind::DetrSigmoid if size.is_none() => Frame::Shorter(800, 1333),
-        _ => Frame::Stretch,
-    });
+    let suits = facts.frame.is_fixed() || size.is_none();
+    let usual = if suits { facts.frame } else { Frame::Stretch };
+    let frame = settings.resize.unwrap_or(usual);
     ensure!(
         frame.is_fixed() || input.size.is_none(),
         "it takes pictures of only one size, which --resize {frame} does not give; use stretch, crop-N or letterbox"
@@ -135,7 +133,7 @@ fn completed(
     let range = settings
         .range
         .unwrap_or(if input.takes_bytes { 255.0 } else { 1.0 });
-    let is_plain = is_yolo || kind == Kind::Torchvision || range > 1.0 || input.channels == 1;
+    let is_plain = !facts.is_normalised || range > 1.0 || input.channels == 1;
     let usual = if is_plain {
         Normalisation {
             mean: [0.0; 3],
@@ -182,7 +180,7 @@ fn completed(
         bgr: settings.bgr.unwrap_or(false),
         mean: mean.map(|mean| mean * 255.0 / range),
         std: std.map(|std| std * 255.0 / range),
-        threshold: settings.threshold.unwrap_or(if is_yolo { 0.25 } else { 0.5 }),
+        threshold: settings.threshold.unwrap_or(facts.threshold),
         white: None,
         whole: None,
         whole_files: false,

@@ -37,7 +37,7 @@ pub(crate) struct ModelArgs {
     pub(crate) std: Option<[f64; 3]>,
     /// What the outputs mean.
     #[arg(long, help_heading = HEADING)]
-    #[arg(value_parser = PossibleValuesParser::new(Kind::ALL.map(|(_, name)| name)).try_map(|name| serde_json::from_value::<Kind>(name.into())))]
+    #[arg(value_parser = PossibleValuesParser::new(Kind::ALL.map(Kind::name)).try_map(|name| serde_json::from_value::<Kind>(name.into())))]
     kind: Option<Kind>,
     /// The output to read, if there are several.
     #[arg(long, value_name = "NAME", help_heading = HEADING)]

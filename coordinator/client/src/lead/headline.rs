@@ -4,7 +4,7 @@ use super::points;
 use crate::units::grouped;
 use imgcalc_planning::confirm::result::{Comparison, Confirmation, Contender, Decision, Winner};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use imgcalc_shared::task::{Encoding, FileType, Files, Storage};
 
 pub(super) fn headline(found: &Confirmation) -> String {
     let (advice, reasons) = advice(found);
@@ -161,15 +161,14 @@ fn loss(comparison: &Comparison, found: &Confirmation) -> String {
 
 /// A format, or ordinary files with the settings that make them.
 pub(super) fn described(one: &Contender) -> String {
-    let files = match one.name.input().codec() {
-        Some(Codec::Jpeg(quality)) => format!("JPEG of quality {quality}"),
-        Some(Codec::Jpeg444(quality)) => format!("JPEG of quality {quality} in 4:4:4"),
-        Some(Codec::Webp(quality)) => format!("WebP of quality {quality}"),
-        Some(Codec::WebpSharp(quality)) => format!("WebP of quality {quality} with sharp YUV"),
-        Some(Codec::Avif(quality)) => format!("AVIF of quality {quality}"),
-        Some(Codec::Avif444(quality)) => format!("AVIF of quality {quality} in 4:4:4"),
-        None if one.name == Storage::Files(Files::Encoded(Encoding::divided(Codec::Png, 1))) => "PNG".into(),
-        _ => return one.name.to_string(),
+    let Storage::Files(Files::Encoded(Encoding { codec, .. })) = one.name else {
+        return one.name.to_string();
     };
+    let facts = codec.facts();
+    let Some((title, _)) = facts.file_type.map(FileType::names) else {
+        return one.name.to_string();
+    };
+    let quality = codec.quality().map(|quality| format!(" of quality {quality}"));
+    let files = format!("{title}{}{}", quality.unwrap_or_default(), facts.variant);
     format!("{files} at {}×{} pixels", one.size.height, one.size.width)
 }

@@ -6,7 +6,7 @@ use super::{SIZE, Summary, compared, points, python};
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
-use imgcalc_shared::model::Kind;
+use imgcalc_shared::model::Answer;
 
 /// If one answer has this share, few answers could change, and the test says little.
 const COMMONEST_MAX: f64 = 0.9;
@@ -114,16 +114,16 @@ fn notes(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
             Vec::from_iter(model.other_margins.iter().map(margin)).join("; ")
         )
     });
-    let claim = match model.model.kind {
-        Kind::Classifier if model.labelled => worst_class(found.featured()),
-        Kind::Classifier => {
+    let claim = match model.model.answer() {
+        Answer::Class if model.labelled => worst_class(found.featured()),
+        Answer::Class => {
             "An answer is the most probable class. Accuracy cannot fall by more than the share that changes."
                 .into()
         }
-        Kind::Embedder => {
+        Answer::Neighbour => {
             format!("An answer is the nearest of up to {GALLERY_MAX} other originals, by cosine.")
         }
-        _ => format!(
+        Answer::Objects => format!(
             "An image's answer changes if any object is lost or gained at `--threshold {}`. The originals have {} objects.",
             model.model.threshold,
             grouped(model.objects)

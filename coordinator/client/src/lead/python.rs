@@ -3,7 +3,7 @@
 use imgcalc_shared::fit::{Filter, Frame, Resize};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
-use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use imgcalc_shared::task::{Encoding, Files, Storage};
 
 /// The functions `write` and `read`. `package` is the name of the build, and so needs no quoting.
 pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
@@ -98,23 +98,18 @@ fn to_file(model: &Model, encoding: Encoding) -> Vec<String> {
         ));
         lines.push(scaled(Filter::Lanczos));
     }
-    let chroma = if matches!(codec, Codec::Jpeg444(_) | Codec::Avif444(_)) {
-        "4:4:4"
-    } else {
-        "4:2:0"
+    let Some(mut settings) = codec.facts().pillow.map(|settings| codec.fill(settings)) else {
+        return vec![format!(
+            "raise NotImplementedError(\"Pillow cannot write {codec}\")"
+        )];
     };
-    let settings = match codec {
-        Codec::Jpeg(quality) => format!("\"JPEG\", quality={quality}, optimize=True"),
-        Codec::Jpeg444(quality) => {
-            format!("\"JPEG\", quality={quality}, subsampling=\"{chroma}\", optimize=True")
+    if codec.is_avif() {
+        settings +=
+            ", speed=6,\n               max_threads=1, autotiling=False, advanced={\"tune\": \"ssim\"}";
+        if model.channels == 1 {
+            settings = settings.replace("4:2:0", "4:0:0").replace("4:4:4", "4:0:0");
         }
-        Codec::Avif(quality) | Codec::Avif444(quality) => format!(
-            "\"AVIF\", quality={quality}, subsampling=\"{}\", speed=6,\n               max_threads=1, autotiling=False, advanced={{\"tune\": \"ssim\"}}",
-            if model.channels == 1 { "4:0:0" } else { chroma }
-        ),
-        Codec::Webp(quality) => format!("\"WEBP\", quality={quality}"),
-        _ => "\"PNG\"".into(),
-    };
+    }
     lines.extend([
         "image.info.clear()  # no metadata".into(),
         format!("image.save(target, {settings})"),

@@ -6,7 +6,7 @@ use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_program::printable;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use imgcalc_shared::task::{Codec, Encoding, FileType, Files, Storage};
 
 const ENLARGED: &str =
     "The loader interpolates this format's small pictures. The test used `Codebook.decode_image`.";
@@ -102,34 +102,16 @@ fn resizing(build: &Build, encoding: Encoding) -> Option<String> {
     ))
 }
 
-/// `None` for what a conversion does not write.
-fn extension(codec: Codec) -> Option<&'static str> {
-    match codec {
-        Codec::Jpeg(_) | Codec::Jpeg444(_) => Some("jpg"),
-        Codec::Webp(_) | Codec::WebpSharp(_) => Some("webp"),
-        Codec::Avif(_) | Codec::Avif444(_) => Some("avif"),
-        Codec::Png => Some("png"),
-        Codec::JpegScaled(_)
-        | Codec::JpegDct(_)
-        | Codec::JpegDctTop { .. }
-        | Codec::Tfrecord(_)
-        | Codec::Jxl
-        | Codec::Npz
-        | Codec::Raw
-        | Codec::Gzip => None,
+fn in_folders(codec: Codec) -> Option<String> {
+    match codec.facts().file_type? {
+        FileType::Webp => Some(WEBP_IN_FOLDERS.into()),
+        FileType::Avif => Some(AVIF_IN_FOLDERS.into()),
+        FileType::Jpeg | FileType::Png => None,
     }
 }
 
-fn in_folders(codec: Codec) -> Option<String> {
-    let own = extension(codec)?;
-    let known = [("webp", WEBP_IN_FOLDERS), ("avif", AVIF_IN_FOLDERS)];
-    known
-        .into_iter()
-        .find_map(|(extension, lines)| (extension == own).then(|| lines.into()))
-}
-
 fn in_shards(codec: Codec) -> Option<String> {
-    let field = extension(codec)?;
+    let field = codec.extension()?;
     if field == "jpg" {
         return Some(
             "In shards, a field such as `png` becomes `jpg`, unless a table names the images.".into(),
@@ -184,14 +166,13 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &str, target: 
         "imgcalc convert {source}{labels} --like {id}{} --out {out} {flag}",
         chosen("as")
     );
+    let file_type = storage.input().codec().and_then(|codec| codec.facts().file_type);
     match storage.format() {
         Some(_) => format!(
             "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
             chosen("format")
         ),
-        None if view.build.net.detector().is_some()
-            && !storage.input().codec().is_some_and(|codec| codec.is_avif()) =>
-        {
+        None if view.build.net.detector().is_some() && file_type.is_none_or(FileType::is_served) => {
             format!(
                 "{heading}, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
             )

@@ -285,31 +285,16 @@ impl Build {
 impl Amendment {
     /// The first release that can read it.
     pub fn release(&self) -> Release {
-        Release::first_to_read(|release| match release {
-            Release::Af1066c7 => true,
-            Release::E82cca72 => self.has_later_inputs(),
-            Release::A55b8344 => self.has_revised_inputs(),
-            Release::V0_3 => matches!(
-                self,
-                Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. }
-            ),
-        })
-    }
-
-    /// Whether release af1066c7 cannot read it.
-    pub fn has_later_inputs(&self) -> bool {
-        matches!(
-            self,
-            Amendment::Confirm(_) | Amendment::Columns { .. } | Amendment::Deploy { train: Some(_), .. }
-        )
-    }
-
-    /// Whether release e82cca72 cannot read it.
-    pub fn has_revised_inputs(&self) -> bool {
+        use Release::{A55b8344, Af1066c7, E82cca72, V0_3};
         match self {
-            Amendment::Confirm(request) => request.terms.is_some(),
-            Amendment::Columns { format, .. } | Amendment::Deploy { format, .. } => format.has_positions(),
-            other => matches!(other, Amendment::Convert { .. } | Amendment::Repeat { .. }),
+            Amendment::Refine { .. } | Amendment::Budget(_) | Amendment::Slots { .. } => Af1066c7,
+            Amendment::Confirm(request) => request.release(),
+            Amendment::Columns { format, .. } => E82cca72.max(Input::Format(*format).release()),
+            Amendment::Deploy { format, train, .. } => E82cca72
+                .when(train.is_some())
+                .max(Input::Format(*format).release()),
+            Amendment::Repeat { .. } | Amendment::Convert { run: None, .. } => A55b8344,
+            Amendment::Convert { run: Some(_), .. } | Amendment::Withdraw { .. } => V0_3,
         }
     }
 

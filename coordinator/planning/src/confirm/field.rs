@@ -2,7 +2,7 @@
 
 use super::Goal;
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use imgcalc_shared::task::{Codec, CodecFacts, Encoding, FileType, Files, Storage};
 
 /// The sizes of ordinary files, as a fraction of each side.
 const SCALES: [(u8, u8); 9] = [
@@ -18,19 +18,6 @@ const SCALES: [(u8, u8); 9] = [
 ];
 const WEBP_QUALITIES: [u8; 8] = [0, 10, 20, 35, 50, 75, 85, 95];
 const JPEG_QUALITIES: [u8; 6] = [10, 25, 50, 75, 85, 95];
-/// The files that are measured for colour images, and for grey ones. A search also tries the qualities in between.
-const COLOUR_RIVALS: &[(Codec, &[u8])] = &[
-    (Codec::Avif(0), &[20, 50, 80]),
-    (Codec::Avif444(0), &[10, 35, 60, 85]),
-    (Codec::WebpSharp(0), &[5, 50, 80, 95]),
-    (Codec::Jpeg(0), &[10, 50, 85]),
-    (Codec::Jpeg444(0), &[50, 95]),
-];
-const GREY_RIVALS: &[(Codec, &[u8])] = &[
-    (Codec::Avif(0), &[10, 35, 60, 85]),
-    (Codec::Webp(0), &[0, 20, 50, 80, 95]),
-    (Codec::Jpeg(0), &[10, 25, 50, 80, 95]),
-];
 /// About the bytes of an AVIF file that say nothing about its picture.
 const AVIF_HEADER_BYTES: f64 = 270.0;
 /// Maximum number of formats from the front.
@@ -98,28 +85,22 @@ pub fn ordinary_files() -> Vec<Vec<Encoding>> {
 
 /// The strongest ordinary files, in one list for each size.
 pub fn rival_files(channels: u16, has_avif: bool) -> Vec<Vec<Encoding>> {
-    let mut codecs = if channels == 1 { GREY_RIVALS } else { COLOUR_RIVALS }.to_vec();
-    codecs.retain(|(codec, _)| has_avif || !codec.is_avif());
-    at_every_size(&codecs)
+    competing(has_avif, |facts| facts.for_nets[usize::from(channels == 1)])
 }
 
-/// The files for a model, in one list for each size. It needs higher qualities than a net that is trained on them, and Pillow must be
-/// able to write them, which rules out sharp YUV.
+/// The same for a model.
 pub fn model_files(channels: u16, has_avif: bool) -> Vec<Vec<Encoding>> {
-    let colour: &[(Codec, &[u8])] = &[
-        (Codec::Avif(0), &[20, 50, 80]),
-        (Codec::Avif444(0), &[10, 35, 60, 80, 95]),
-        (Codec::Webp(0), &[5, 50, 80, 95]),
-        (Codec::Jpeg(0), &[25, 75, 95]),
-        (Codec::Jpeg444(0), &[50, 90]),
-    ];
-    let grey: &[(Codec, &[u8])] = &[
-        (Codec::Avif(0), &[10, 35, 60, 80, 95]),
-        (Codec::Webp(0), &[5, 50, 80, 95]),
-        (Codec::Jpeg(0), &[25, 60, 90]),
-    ];
-    let mut codecs = if channels == 1 { grey } else { colour }.to_vec();
-    codecs.retain(|(codec, _)| has_avif || !codec.is_avif());
+    competing(has_avif, |facts| facts.for_models[usize::from(channels == 1)])
+}
+
+fn competing(has_avif: bool, qualities: impl Fn(CodecFacts) -> &'static [u8]) -> Vec<Vec<Encoding>> {
+    // Stored builds must plan the same tasks, so a new codec needs a switch in the build, as AVIF has.
+    let codecs = Codec::all(0, 0).filter(|codec| match codec.facts().file_type {
+        Some(FileType::Avif) => has_avif,
+        Some(FileType::Webp | FileType::Jpeg) => true,
+        Some(FileType::Png) | None => false,
+    });
+    let codecs: Vec<_> = codecs.map(|codec| (codec, qualities(codec.facts()))).collect();
     at_every_size(&codecs)
 }
 

@@ -9,6 +9,7 @@ use super::{Confirm, Goal};
 use crate::performance::measured;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Answers, ImageBytes, Storage, TaskId};
 use imgcalc_shared::training::Measure;
 use serde::{Deserialize, Serialize};
@@ -357,7 +358,7 @@ impl Contender {
         let holding = finalists.iter().filter(|one| one.is_usable());
         // Later finalists cost less by the profile, and only clearly different times overrule that.
         let cheapest = holding.reduce(|best, one| {
-            if best.is_cheaper_than(one, request.goal, request.terms.is_some()) {
+            if best.is_cheaper_than(one, request.goal, request.release() >= Release::A55b8344) {
                 best
             } else {
                 one
@@ -425,10 +426,9 @@ impl Winner {
     ) -> Winner {
         let mut best = (Winner::Reference, reference);
         for (winner, one) in [(Winner::Rival, rival), (Winner::Format, Some(format))] {
-            if let Some(one) = one
-                .filter(|one| one.is_usable())
-                .filter(|one| one.is_cheaper_than(best.1, request.goal, request.terms.is_some()))
-            {
+            if let Some(one) = one.filter(|one| one.is_usable()).filter(|one| {
+                one.is_cheaper_than(best.1, request.goal, request.release() >= Release::A55b8344)
+            }) {
                 best = (winner, one);
             }
         }

@@ -116,9 +116,12 @@ impl Findings {
         let any = self.chain.iter().map(|link| &link.trained).chain(&self.pixels);
         let any = any.chain(self.files_trained.values()).next();
         let own_scores = BTreeMap::from_iter(self.design.iter().flat_map(DesignFacts::scores));
-        let is_revised = build.design.as_ref().is_some_and(|design| design.is_revised);
+        let has_strong_rivals = build
+            .design
+            .as_ref()
+            .is_some_and(|design| design.has_strong_rivals);
         let ranks = BTreeMap::from_iter(self.design.iter().flat_map(DesignFacts::accuracies));
-        let scores = if is_revised { &own_scores } else { &ranks };
+        let scores = if has_strong_rivals { &own_scores } else { &ranks };
         let guessing = any.map(|trained| trained.guessing);
         let guessing = guessing.or_else(|| Some(self.design.as_ref()?.scored.first()?.scores.guessing));
         let images = any.and_then(|trained| trained.effective_images);

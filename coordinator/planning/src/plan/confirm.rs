@@ -16,6 +16,7 @@ use crate::confirm::result::{Avif, beats_guessing};
 use crate::confirm::search::{Searched, Tried, search};
 use crate::confirm::{Confirm, FINALISTS_MAX, Goal};
 use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     Answers, Codec, ColumnsTask, Encoding, EvaluateTask, Evaluated, Input, Outcome, Storage, Task, TaskId,
 };
@@ -127,7 +128,7 @@ impl<'a> Confirming<'_, 'a> {
         for (side, searched) in searches.iter().enumerate() {
             self.ahead[side] = self.expected(side, searched.as_ref().ok());
         }
-        if self.request.terms.is_some() && self.request.trainings > 0 {
+        if self.request.release() >= Release::A55b8344 && self.request.trainings > 0 {
             let first = nearly_lossless(self.draft.build.channels);
             // Planned now, because it does not wait for the search.
             let _ = self.nets(first, false);
@@ -195,7 +196,7 @@ impl<'a> Confirming<'_, 'a> {
             }
             let named = self.named();
             // Their scores say where they belong among the tests of the files.
-            let is_ranked = self.request.terms.is_some() && self.request.trainings > 0;
+            let is_ranked = self.request.release() >= Release::A55b8344 && self.request.trainings > 0;
             let tried = all(named
                 .iter()
                 .filter(|_| is_ranked)
@@ -206,7 +207,7 @@ impl<'a> Confirming<'_, 'a> {
                 ..Searched::default()
             });
         }
-        if self.request.terms.is_some() {
+        if self.request.release() >= Release::A55b8344 {
             return self.bisect_formats();
         }
         let field = self.field_of_formats()?;
@@ -288,15 +289,15 @@ impl<'a> Confirming<'_, 'a> {
         if columns.is_some_and(|columns| columns.is_abandoned()) {
             return Err(missing());
         }
-        let is_revised = self.request.terms.is_some();
-        let parent = design::parent(draft, storage.input(), is_revised);
+        let has_strong_rivals = self.request.release() >= Release::A55b8344;
+        let parent = design::parent(draft, storage.input(), has_strong_rivals);
         if draft.build.design.is_some() && parent.is_none() {
             return Err(Pending::Missing("the shared net".into()));
         }
         let mut task = training(draft.build, storage.input(), parent, draft.findings.batch);
         if let Task::Train(task) = &mut task {
             task.hyper.seed = task.hyper.seed.wrapping_add(seed);
-            if is_revised && parent.is_some() && task.input.codec().is_some() {
+            if has_strong_rivals && parent.is_some() && task.input.codec().is_some() {
                 task.images.validation = task.images.validation.min(CURVE_IMAGES);
             }
         }

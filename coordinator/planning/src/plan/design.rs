@@ -111,7 +111,7 @@ impl<'d, 'a> Designing<'d, 'a> {
         let task = ScoreTask {
             shared: self.net_for(name.input()),
             input: name.input(),
-            counts_scored_images: self.design.is_revised,
+            counts_scored_images: self.design.has_strong_rivals,
         };
         if let Some(&Outcome::Score(scores)) = self.outcome(Task::Score(task)) {
             self.facts.scored.push(Estimate { name, scores });
@@ -120,7 +120,7 @@ impl<'d, 'a> Designing<'d, 'a> {
 
     fn score_files(&mut self) {
         let design = self.design;
-        let mut sizes = if design.is_revised {
+        let mut sizes = if design.has_strong_rivals {
             rival_files(self.draft.build.channels, design.has_avif)
         } else {
             ordinary_files()

@@ -152,9 +152,13 @@ impl<'a> Draft<'a> {
     /// The task that makes the columns that a training on this format reads.
     pub(super) fn columns_of(&mut self, format: Format) -> WantedTask<'a> {
         // A design trains on few of its formats.
-        let is_revised = self.build.design.as_ref().is_some_and(|design| design.is_revised);
+        let has_strong_rivals = self
+            .build
+            .design
+            .as_ref()
+            .is_some_and(|design| design.has_strong_rivals);
         let is_in_space = || self.findings.access.contains_key(&format) || self.feasible.contains(&format);
-        if !format.has_table() && !is_revised && is_in_space() {
+        if !format.has_table() && !has_strong_rivals && is_in_space() {
             return self.columns(format.family());
         }
         let task = ColumnsTask {

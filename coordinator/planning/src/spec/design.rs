@@ -142,7 +142,7 @@ impl Spec {
             calibration: spec.calibration.unwrap_or(256),
             rivals: spec.rivals.unwrap_or(true),
             tuning_images: spec.tuning_images,
-            is_revised: true,
+            has_strong_rivals: true,
             has_avif: self
                 .confirm
                 .as_ref()

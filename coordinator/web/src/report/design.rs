@@ -17,8 +17,8 @@ const AREA: Area = Area {
 };
 /// Candidates that are this much less accurate than the best one are left out, so that the others can be told apart.
 const SHOWN_BELOW: f64 = 0.15;
-const LINES: [&str; 5] = ["l0", "l1", "l2", "l3", "l4"];
-const DOTS: [&str; 5] = ["p0", "p1", "p2", "p3", "p4"];
+const LINES: [&str; Series::ALL.len()] = ["l0", "l1", "l2", "l3", "l4"];
+const DOTS: [&str; Series::ALL.len()] = ["p0", "p1", "p2", "p3", "p4"];
 
 /// A candidate on a curve.
 pub(super) struct Point {

@@ -12,7 +12,7 @@ use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
-use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
+use imgcalc_shared::task::{Encoding, Files, Storage};
 use serde::{Deserialize, Serialize};
 
 /// The codebook of the pieces is fitted to images with about this many pixels together, and to at most this many images.
@@ -108,7 +108,11 @@ impl Converter {
         let coder = match recipe.storage {
             Storage::Format(_) => Coder::Format(Codebook::from_bytes(&recipe.codebook)?.into()),
             Storage::Files(Files::Encoded(encoding)) => {
-                extension(encoding)?;
+                let codec = encoding.codec;
+                ensure!(
+                    codec.extension().is_some(),
+                    "{codec} is only measured; JPEG, WebP, AVIF and PNG files can be written"
+                );
                 ensure!(
                     !encoding.codec.is_avif() || avif::is_available(),
                     "AVIF cannot be written, because libavif is missing; `pip install pillow` brings it"
@@ -147,7 +151,7 @@ impl Converter {
         let Coder::Files(encoding) = self.coder else {
             return None;
         };
-        extension(encoding).ok()
+        encoding.codec.extension()
     }
 
     /// The ordinary file for a file of the source.
@@ -220,14 +224,4 @@ fn whole(file: &[u8]) -> anyhow::Result<&[u8]> {
         "it is truncated: it has no end marker"
     );
     Ok(file)
-}
-
-fn extension(encoding: Encoding) -> anyhow::Result<&'static str> {
-    Ok(match encoding.codec {
-        Codec::Jpeg(_) | Codec::Jpeg444(_) => "jpg",
-        Codec::Webp(_) | Codec::WebpSharp(_) => "webp",
-        Codec::Avif(_) | Codec::Avif444(_) => "avif",
-        Codec::Png => "png",
-        other => bail!("{other} is only measured; JPEG, WebP, AVIF and PNG files can be written"),
-    })
 }

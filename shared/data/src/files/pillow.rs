@@ -82,7 +82,15 @@ pub(crate) fn encode(picture: &Picture, codec: Codec) -> anyhow::Result<Vec<u8>>
         Codec::Avif(quality) => avif::encode(picture, quality, Chroma::Half),
         Codec::Avif444(quality) => avif::encode(picture, quality, Chroma::Full),
         Codec::Png => Ok(png(picture)?),
-        _ => bail!("{codec} is not tried with a model"),
+        Codec::WebpSharp(_)
+        | Codec::JpegScaled(_)
+        | Codec::JpegDct(_)
+        | Codec::JpegDctTop { .. }
+        | Codec::Tfrecord(_)
+        | Codec::Jxl
+        | Codec::Npz
+        | Codec::Raw
+        | Codec::Gzip => bail!("{codec} is not tried with a model"),
     }
 }
 

@@ -69,7 +69,8 @@ pub(super) fn read(model: &Model, shape: &[usize], outputs: &[&[f32]], size: Siz
                 add((class as u16, score), in_pixels(edges));
             }
         }
-        _ => return None,
+        (Kind::Classifier | Kind::Embedder | Kind::Detr | Kind::DetrSigmoid, ..)
+        | (Kind::Torchvision | Kind::Yolo | Kind::Yolov5 | Kind::YoloNms, ..) => return None,
     }
     Some(suppressed(found, model.kind))
 }
@@ -89,11 +90,7 @@ fn corners([x, y, width, height]: [f32; 4]) -> [f32; 4] {
 
 /// Non-maximum suppression within each class, with the default of the kind's library.
 fn suppressed(mut all: Vec<Detection>, kind: Kind) -> Vec<Detection> {
-    let overlap_max = match kind {
-        Kind::Yolo => 0.7,
-        Kind::Yolov5 => 0.45,
-        _ => f32::INFINITY,
-    };
+    let overlap_max = kind.facts().overlap_max;
     all.sort_by(|a, b| b.score.total_cmp(&a.score));
     let mut kept: Vec<Detection> = Vec::new();
     for one in all {

@@ -5,7 +5,7 @@ use crate::net::Prediction;
 use anyhow::Context;
 use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, Model};
+use imgcalc_shared::model::{Answer, Model};
 use ort::value::{DynValue, PrimitiveTensorElementType};
 use std::fmt;
 
@@ -73,13 +73,13 @@ pub(super) fn read(
             .first()
             .filter(|first| images == 1 || first.shape.len() > 1 && first.shape[0] == images)?;
         let vector = Some(own[0]).filter(|own| Some(own.len()) == first.vector_length());
-        match (model.kind, &first.shape[..]) {
-            (Kind::Classifier, _) => Some(Prediction::Probabilities(probabilities(vector?))),
-            (Kind::Embedder, &[_, _, length @ 2..=CLASSES_MAX]) => {
+        match (model.answer(), &first.shape[..]) {
+            (Answer::Class, _) => Some(Prediction::Probabilities(probabilities(vector?))),
+            (Answer::Neighbour, &[_, _, length @ 2..=CLASSES_MAX]) => {
                 Some(Prediction::Vector(own[0].get(..length)?.into()))
             }
-            (Kind::Embedder, _) => Some(Prediction::Vector(vector?.into())),
-            (_, shape) => objects::read(model, shape, &own, size).map(Prediction::Objects),
+            (Answer::Neighbour, _) => Some(Prediction::Vector(vector?.into())),
+            (Answer::Objects, shape) => objects::read(model, shape, &own, size).map(Prediction::Objects),
         }
     };
     (0..images).map(one).collect::<Option<_>>().with_context(|| {

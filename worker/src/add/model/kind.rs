@@ -39,7 +39,7 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, size: Size) -> anyhow::R
     bail!(
         "its outputs are {}; say what they mean with --kind ({}), and choose among several with --model-output NAME",
         Vec::from_iter(arrays.iter().map(Array::to_string)).join(", "),
-        Kind::ALL.map(|(_, name)| name).join(", ")
+        Kind::ALL.map(Kind::name).join(", ")
     )
 }
 

@@ -2,14 +2,14 @@
 
 use imgcalc_host::net::Prediction;
 use imgcalc_shared::detection::Detection;
-use imgcalc_shared::model::Model;
+use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Compared, ModelAnswer};
 
 /// Boxes of one class show the same object from this intersection over union.
 const OVERLAP_MIN: f32 = 0.5;
 
 pub(super) struct Reader {
-    detects: bool,
+    answer: Answer,
     threshold: f64,
     /// Vectors of length 1.
     gallery: Vec<Vec<f64>>,
@@ -18,7 +18,7 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(model: &Model, gallery: &[Prediction]) -> Reader {
         Reader {
-            detects: model.kind.detects(),
+            answer: model.answer(),
             threshold: model.threshold,
             gallery: gallery.iter().map(direction).collect(),
         }
@@ -49,10 +49,9 @@ impl Reader {
 
     /// A detector's objects may come in any order.
     pub(super) fn is_changed(&self, [before, after]: [&ModelAnswer; 2], lost_and_gained: [u32; 2]) -> bool {
-        if self.detects {
-            lost_and_gained != [0, 0]
-        } else {
-            before != after
+        match self.answer {
+            Answer::Objects => lost_and_gained != [0, 0],
+            Answer::Class | Answer::Neighbour => before != after,
         }
     }
 

@@ -8,7 +8,7 @@ use imgcalc_host::model::ModelSession;
 use imgcalc_host::net::Prediction;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::model::{Kind, Model};
+use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Failure, FailureClass, ModelTask, Storage};
 use rayon::prelude::*;
 use std::collections::BTreeMap;
@@ -103,7 +103,7 @@ impl Loaded {
 
     /// Empty unless the model is an embedder.
     pub(super) fn gallery(&mut self) -> anyhow::Result<Vec<Prediction>> {
-        let images = 0..if self.model.kind == Kind::Embedder {
+        let images = 0..if self.model.answer() == Answer::Neighbour {
             self.gallery
         } else {
             0

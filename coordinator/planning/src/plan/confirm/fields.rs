@@ -7,6 +7,7 @@ use crate::design::Estimate;
 use crate::performance::PerformanceModel;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Encoding, Files, ImageBytes, Input, Outcome, SizesTask, Storage, Task};
 
 /// Number of images on which all ordinary files are measured, to put them in order.
@@ -158,7 +159,8 @@ impl<'a> Confirming<'_, 'a> {
         let is_finer = |other: &Format| {
             line(Storage::Format(*other)) == line(Storage::Format(format)) && factor(*other) < factor(format)
         };
-        let profiled = if findings.access.contains_key(&format) || self.request.terms.is_none() {
+        let profiled = if findings.access.contains_key(&format) || self.request.release() < Release::A55b8344
+        {
             format
         } else {
             findings

@@ -13,6 +13,7 @@ use crate::confirm::search::Tried;
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{AlternatingTask, Answers, Files, ImageBytes, Outcome, Storage, Task};
 use std::collections::BTreeSet;
 
@@ -215,7 +216,10 @@ impl Confirming<'_, '_> {
         reference: Storage,
         sides: &[(Vec<Tried>, Vec<Nets>)],
     ) -> Result<Option<EqualAccuracy>, Pending> {
-        if self.request.terms.is_none() || self.request.goal != Goal::Bytes || sides[0].0.is_empty() {
+        if self.request.release() < Release::A55b8344
+            || self.request.goal != Goal::Bytes
+            || sides[0].0.is_empty()
+        {
             return Ok(None);
         }
         let [formats, files] = [0, 1].map(|side| {

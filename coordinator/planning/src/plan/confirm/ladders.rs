@@ -34,8 +34,7 @@ impl Confirming<'_, '_> {
             self.draft.confirmed_before.ok_or(Pending::Waits)?;
         }
         let only_jpeg = self.request.goal == Goal::Time && self.access_share() >= DECODING_SHARE;
-        let competes =
-            |encoding: &Encoding| !only_jpeg || matches!(encoding.codec, Codec::Jpeg(_) | Codec::Jpeg444(_));
+        let competes = |encoding: &Encoding| !only_jpeg || encoding.codec.is_fast();
         let avif = |is_among_them: bool| match (only_jpeg, is_among_them) {
             (true, _) => Avif::TooSlow,
             (false, true) => Avif::Compared,
@@ -48,7 +47,7 @@ impl Confirming<'_, '_> {
             return self.search_unscored(sizes);
         };
         let wanted = Design {
-            is_revised: true,
+            has_strong_rivals: true,
             has_avif: terms.has_avif,
             ..built.clone()
         };

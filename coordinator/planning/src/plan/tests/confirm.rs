@@ -8,6 +8,7 @@ use crate::plan::{Plan, Planned, Stage, plan};
 use crate::spec::testing::surroundings;
 use crate::spec::{ConfirmSpec, Spec, Surroundings};
 use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Answers, Bits, Input, Outcome, Task, TrainTask, Versions};
 use proptest::prelude::*;
 
@@ -198,7 +199,11 @@ fn unseen_images_come_from_the_test_split_or_are_held_back() {
     let [moved, first] =
         [&sorted, &surroundings(32)].map(|one| resolve(&few.replace("[confirm]", ""), one).unwrap());
     assert!(moved.images.validation_from >= 25 && first.images == Subset::first(800, 40, 0));
-    assert!(moved.id() == first.id() && moved.has_later_inputs() && !first.has_later_inputs());
+    assert!(
+        moved.id() == first.id()
+            && moved.release() >= Release::E82cca72
+            && first.release() < Release::E82cca72
+    );
 
     let is_taken_by_old_workers = |build: &Build| {
         let (plan, old) = (run(build, |_| 0, |_| false).0, Versions::unstated());

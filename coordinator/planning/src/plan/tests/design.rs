@@ -7,6 +7,7 @@ use crate::plan::testing::{outcome, run, run_with};
 use crate::plan::{Plan, Stage};
 use crate::spec::Spec;
 use crate::spec::testing::surroundings;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{Input, Outcome, Start, Storage, Task, TrainTask};
 
 fn resolved(rest: &str, side: u32) -> Result<Build, String> {
@@ -180,17 +181,19 @@ fn blocks_and_sizes_suit_the_images_and_errors_name_their_field() {
 fn a_stored_design_keeps_its_id_and_gets_avif_only_from_another_confirmation() {
     let mut stored = confirmed();
     let design = stored.design.as_mut().unwrap();
-    design.is_revised = false;
+    design.has_strong_rivals = false;
     design.has_avif = false;
     stored.confirm.as_mut().unwrap().terms = None;
-    assert!(stored.id() == confirmed().id() && !stored.has_revised_inputs());
+    assert!(stored.id() == confirmed().id() && stored.release() < Release::A55b8344);
     for (fields, is_new) in [("", false), ("lose = '2%'", true)] {
         let asked: crate::spec::ConfirmSpec = toml::from_str(fields).unwrap();
         let request = asked.resolve(&stored, &surroundings(32).dataset).unwrap();
         assert_eq!(stored.amend(&Amendment::Confirm(request)), is_new);
         let (plan, _) = run(&stored, |_| 0, |_| false);
         assert_eq!(
-            plan.tasks.iter().any(|planned| planned.task.has_revised_inputs()),
+            plan.tasks
+                .iter()
+                .any(|planned| planned.task.release() >= Release::A55b8344),
             is_new
         );
         let found = plan.findings.confirmation.unwrap();

@@ -7,7 +7,7 @@ use crate::spec::{SpaceSpec, Spec, default_net};
 use imgcalc_shared::dataset::{SIDE_MAX, Subset, Truth, UNLABELLED};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, Model, ModelFacts, outputs_of, short_name};
+use imgcalc_shared::model::{Answer, Model, ModelFacts, outputs_of, short_name};
 use imgcalc_shared::space::Keeps;
 
 /// With fewer images to choose on, an embedder has no neighbours to choose from.
@@ -115,7 +115,9 @@ fn space(setup: &ModelSetup) -> SpaceSpec {
 /// The output for each class, or why these labels say nothing about the model.
 pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, String> {
     match facts.names.first() {
-        _ if facts.model.kind != Kind::Classifier => Err("only a classifier is scored against labels".into()),
+        _ if facts.model.answer() != Answer::Class => {
+            Err("only a classifier is scored against labels".into())
+        }
         None => Err("the model does not name its classes; --model-classes does".into()),
         Some(first) => outputs_of(&facts.names, classes).map_err(|class| {
             format!(

@@ -14,7 +14,7 @@ use imgcalc_planning::explore::Query;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::fit::Fit;
-use imgcalc_shared::model::Kind;
+use imgcalc_shared::model::Answer;
 use imgcalc_shared::package::{Hex, Package, Variant};
 
 pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> anyhow::Result<()> {
@@ -75,7 +75,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         size: model.stored_size(),
         fit: Fit::Model(model.storing()).with_white(model.white),
         channels: model.channels,
-        classes: if model.kind == Kind::Classifier {
+        classes: if model.answer() == Answer::Class {
             (0..setup.width as u16).map(|class| setup.class(class)).collect()
         } else {
             setup.names.clone()

@@ -9,7 +9,7 @@ use imgcalc_data::import::{Options, preview};
 use imgcalc_planning::spec::match_labels;
 use imgcalc_program::{note, printable};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, ModelFacts};
+use imgcalc_shared::model::{Answer, ModelFacts};
 use std::path::{Path, PathBuf};
 
 /// The default number of images. Four fifths of them prove one point, unless the answers are very unsteady.
@@ -143,7 +143,7 @@ fn has_labels(base: &Base, options: &Options, facts: &ModelFacts) -> anyhow::Res
         || labels.class_level.is_some()
         || !options.classes.is_empty()
         || !labels.files.is_empty() && labels.group_column.is_none();
-    if !is_wanted && facts.model.kind != Kind::Classifier {
+    if !is_wanted && facts.model.answer() != Answer::Class {
         note!("labels are not used: only a classifier is scored against them");
         return Ok(false);
     }

@@ -137,9 +137,7 @@ impl Choice {
         };
         let mut sizes = model_files(model.channels, runner.confirming.avif == Avif::Compared);
         for encodings in &mut sizes {
-            encodings.retain(|one| {
-                request.goal == Goal::Bytes || matches!(one.codec, Codec::Jpeg(_) | Codec::Jpeg444(_))
-            });
+            encodings.retain(|one| request.goal == Goal::Bytes || one.codec.is_fast());
         }
         let lossless = files(Encoding::divided(Codec::Png, 1));
         let mut shrunk = self.screen(

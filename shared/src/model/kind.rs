@@ -1,0 +1,113 @@
+//! The kinds of model, and the one table of what is known about each.
+
+use crate::fit::Frame;
+use crate::release::Release;
+use serde::{Deserialize, Serialize};
+
+/// What a model's outputs mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// A logit or a probability for each class.
+    Classifier,
+    /// A vector. Of several tokens, the first counts.
+    Embedder,
+    /// Logits, the last for "no object", and boxes as centre and sides from 0 to 1.
+    Detr,
+    /// The same with an independent logit for each class, as in RT-DETR and Deformable DETR.
+    DetrSigmoid,
+    /// Corners in pixels, labels and scores.
+    Torchvision,
+    /// (4 + classes) × anchors, before non-maximum suppression.
+    Yolo,
+    /// Anchors × (5 + classes), before non-maximum suppression.
+    Yolov5,
+    /// Objects × 6: corners in pixels, score and class.
+    YoloNms,
+}
+
+/// What a model says about an image. It determines how two answers are compared, named and served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The most probable class.
+    Class,
+    /// The nearest image of a gallery.
+    Neighbour,
+    /// The objects that reach the threshold.
+    Objects,
+}
+
+/// A row of [`Kind::facts`].
+#[derive(Debug)]
+pub struct KindFacts {
+    /// As `--kind` takes it.
+    pub name: &'static str,
+    /// What its outputs are read as.
+    pub answer: Answer,
+    /// How its library resizes images, if the model takes any size.
+    pub frame: Frame,
+    /// Whether its library applies ImageNet's mean and deviation before the model.
+    pub is_normalised: bool,
+    /// The default of `--threshold`.
+    pub threshold: f64,
+    /// Non-maximum suppression removes boxes that overlap a better one by more than this.
+    pub overlap_max: f32,
+    /// The first release that knows it.
+    pub release: Release,
+}
+
+impl Kind {
+    /// Every kind.
+    pub const ALL: [Kind; 8] = [
+        Kind::Classifier,
+        Kind::Embedder,
+        Kind::Detr,
+        Kind::DetrSigmoid,
+        Kind::Torchvision,
+        Kind::Yolo,
+        Kind::Yolov5,
+        Kind::YoloNms,
+    ];
+
+    /// Its row of the table.
+    pub fn facts(self) -> KindFacts {
+        let row = |name, answer, frame| KindFacts {
+            name,
+            answer,
+            frame,
+            is_normalised: true,
+            threshold: 0.5,
+            overlap_max: f32::INFINITY,
+            release: Release::A55b8344,
+        };
+        let yolo = |name, overlap_max| KindFacts {
+            is_normalised: false,
+            threshold: 0.25,
+            overlap_max,
+            ..row(name, Answer::Objects, Frame::Letterbox)
+        };
+        match self {
+            Kind::Classifier => row("classifier", Answer::Class, Frame::Stretch),
+            Kind::Embedder => row("embedder", Answer::Neighbour, Frame::Stretch),
+            Kind::Detr => row("detr", Answer::Objects, Frame::Shorter(800, 1333)),
+            Kind::DetrSigmoid => row("detr-sigmoid", Answer::Objects, Frame::Shorter(800, 1333)),
+            Kind::Torchvision => KindFacts {
+                is_normalised: false,
+                ..row("torchvision", Answer::Objects, Frame::Unchanged)
+            },
+            Kind::Yolo => yolo("yolo", 0.7),
+            Kind::Yolov5 => yolo("yolov5", 0.45),
+            Kind::YoloNms => yolo("yolo-nms", f32::INFINITY),
+        }
+    }
+
+    /// As `--kind` takes it.
+    pub fn name(self) -> &'static str {
+        self.facts().name
+    }
+
+    /// Whether it is a detector.
+    pub fn detects(self) -> bool {
+        self.facts().answer == Answer::Objects
+    }
+}
