@@ -377,3 +377,20 @@ fn source_files_are_short() {
     }
     assert!(long.is_empty(), "over {LINES_MAX} lines: {long:#?}");
 }
+
+#[test]
+fn no_command_is_imported_by_another_or_by_what_they_share() {
+    for room in ["commands", "run", "show"] {
+        let folder = root().join("coordinator/cli/src").join(room);
+        let files = sources(&folder, &["rs"]);
+        assert!(files.len() > 5, "{room} has moved");
+        for file in files {
+            let text = code(&file);
+            let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            // From GROUP/COMMAND.rs, one `super` leads to the group.
+            let depth = file.iter().count() - folder.iter().count();
+            let leaves = room == "commands" && text.contains(&"super::".repeat(depth - 1));
+            assert!(!leaves && !text.contains("commands::"), "{}", shown(&file));
+        }
+    }
+}

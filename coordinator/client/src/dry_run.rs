@@ -93,7 +93,7 @@ pub fn dry_run(
     if build.design.is_some() {
         (critical.trainings, critical.cost) = (1, shared_cost);
     }
-    let spec = file.spec.for_script(surroundings.script.as_ref());
+    let spec = file.spec.completed(&surroundings)?;
     let training = &spec.training;
     let budgets = budgets(&build, earlier);
     let of_model = surroundings

@@ -22,12 +22,12 @@ use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::net::check_shape;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::space::Space;
-use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start};
+use imgcalc_shared::task::{Codec, Encoding, Files, Input, Start, Storage};
 use imgcalc_shared::training::{Hyper, InputShape, Measure, Net, Representation};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a build: the name from its spec, then the first 8 digits of its content hash.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BuildId(pub String);
 
@@ -281,16 +281,17 @@ impl Build {
     fn raised(&self, budget: Budget) -> Budget {
         let raise = |budget: Budget, amendment: &Amendment| match amendment {
             Amendment::Budget(more) => budget.raised(*more),
-            Amendment::Refine { .. }
-            | Amendment::Slots { .. }
-            | Amendment::Deploy { .. }
-            | Amendment::Repeat { .. }
-            | Amendment::Columns { .. }
-            | Amendment::Convert { .. }
-            | Amendment::Withdraw { .. }
-            | Amendment::Confirm(_) => budget,
+            _ => budget,
         };
         self.amendments.iter().fold(budget, raise)
+    }
+
+    /// The shape of the net's input for images that are stored in this way.
+    pub fn stored_shape(&self, storage: Storage) -> InputShape {
+        match storage {
+            Storage::Format(format) => self.shape(format),
+            Storage::Files(files) => self.files_shape(files),
+        }
     }
 
     /// All budgets for inference time, each with its field in the spec.

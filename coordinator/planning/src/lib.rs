@@ -27,4 +27,5 @@ pub mod explore;
 
 pub mod plan;
 
+pub mod deploy;
 pub mod placement;

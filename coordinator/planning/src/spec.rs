@@ -5,6 +5,7 @@ mod check;
 mod confirm;
 mod design;
 mod embedding;
+pub mod preset;
 mod resolve;
 mod search;
 mod sensitivity;
@@ -49,6 +50,12 @@ pub struct Spec {
     /// What ordinary files for that model store: `whole` or `input`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<Store>,
+    /// Supplies the fields that are left out: `find`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preset: Option<String>,
+    /// The fields as written, if a preset applies.
+    #[serde(skip)]
+    overrides: Option<toml::Table>,
     /// How the formats to train are found: `chain`, `design`, `embedding` or `sensitivity`.
     #[serde(default)]
     pub method: Method,

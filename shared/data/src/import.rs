@@ -28,6 +28,7 @@ use crate::dataset::commit::{Change, Wrote, until_committed};
 use crate::dataset::sizes::ColumnsSizes;
 use crate::dataset::{Replaced, Snapshot, columns};
 use crate::labels::open_source;
+pub use crate::sources::loaded::is_about_fit;
 pub use crate::sources::options::{Labels, Options};
 use crate::sources::source::{self, Shape, Source};
 pub use crate::sources::split::Split;

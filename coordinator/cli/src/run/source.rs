@@ -66,7 +66,7 @@ pub(crate) struct SourceArgs {
 
 impl SourceArgs {
     /// The source and the options that say how to read it, for a shell.
-    pub(crate) fn as_typed(&self) -> String {
+    pub(crate) fn as_typed(&self) -> Vec<String> {
         let list = |values: &[String]| (!values.is_empty()).then(|| values.join(","));
         let options = [
             ("file-column", self.file_column.clone()),
@@ -88,7 +88,7 @@ impl SourceArgs {
             .into_iter()
             .chain(options)
             .chain(self.no_labels.then(|| "--no-labels".into()));
-        Vec::from_iter(words.map(|word| imgcalc_cluster::quoted(&word).to_string())).join(" ")
+        Vec::from_iter(words.map(|word| imgcalc_cluster::quoted(&word).to_string()))
     }
 
     /// The options of an import under this name, with defaults for all that is not about the source.

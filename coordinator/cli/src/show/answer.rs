@@ -71,7 +71,7 @@ impl AnswerArgs {
         let next = answer
             .confirmation
             .as_ref()
-            .map(|found| reading::next_steps(view, found, "SOURCE", target));
+            .map(|found| reading::next_steps(view, found, &["SOURCE".into()], target));
         let out = reading::suggested_out(&view.build, target);
         let changes = answer
             .confirmation
@@ -255,7 +255,7 @@ pub(crate) fn print_confirmation(
     after: &BuildView,
     output: Output,
     report: Option<PathBuf>,
-    source: &str,
+    source: &[String],
     target: &Target,
 ) -> anyhow::Result<()> {
     let id = &after.id;

@@ -139,8 +139,9 @@ fn literal(text: &str) -> String {
     format!("\"{}\"", String::from_iter(escaped))
 }
 
-/// The commands that act on a confirmation; empty if it says to keep the files. `source` is as a shell takes it.
-pub fn next_steps(view: &BuildView, found: &Confirmation, source: &str, target: &Target) -> String {
+/// The commands that act on a confirmation; empty if it says to keep the files. `source` is the source and then its options,
+/// each quoted for a shell.
+pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
     let guess = found
         .best_guess
         .map(|guess| guess.name)
@@ -159,7 +160,8 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &str, target: 
     let flag = target.flag();
     let is_unlabelled = found.model.as_ref().is_some_and(|model| !model.labelled)
         && storage.format().is_some()
-        && !source.contains(" --");
+        && source.len() == 1;
+    let source = source.join(" ");
     let labels = if is_unlabelled { " --no-labels" } else { "" };
     let out = suggested_out(&view.build, target);
     let store = format!(

@@ -7,6 +7,7 @@ mod fields;
 mod judge;
 mod ladders;
 mod model;
+mod sides;
 
 use super::draft::Draft;
 use super::{Stage, Work, design, training};
@@ -20,6 +21,7 @@ use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     Answers, Codec, ColumnsTask, Encoding, EvaluateTask, Evaluated, Input, Outcome, Storage, Task, TaskId,
 };
+use sides::{Side, Sides};
 
 /// Maximum number of validation images for the curve of a short training on files. Its net is scored on all of them afterwards.
 const CURVE_IMAGES: u32 = 128;
@@ -51,12 +53,17 @@ struct Nets<'a> {
     evaluated: Vec<&'a Evaluated>,
 }
 
+/// What a search has tried, and the nets of its finalists.
+struct Finalists<'a> {
+    tried: Vec<Tried>,
+    nets: Vec<Nets<'a>>,
+}
+
 struct Confirming<'d, 'a> {
     draft: &'d mut Draft<'a>,
     request: &'a Confirm,
     unknown: usize,
-    /// For formats and for files.
-    ahead: [Work; 2],
+    ahead: Sides<Work>,
     avif: Avif,
 }
 
@@ -75,7 +82,7 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
         ahead: Default::default(),
         avif: Avif::NotCompared,
     };
-    confirming.ahead = [0, 1].map(|side| confirming.expected(side, None));
+    confirming.ahead = Sides::from_fn(|side| confirming.expected(side, None));
     let found = if let Some(setup) = &confirming.draft.build.model {
         model::plan(&mut confirming, setup)
     } else if is_profiled {
@@ -87,8 +94,8 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
     let mut ahead = Work::default();
     confirming
         .ahead
-        .into_iter()
-        .for_each(|side| ahead.add(f64::from(!is_over), side));
+        .iter()
+        .for_each(|&side| ahead.add(f64::from(!is_over), side));
     match found {
         Err(Pending::Missing(what)) => draft
             .findings
@@ -110,6 +117,14 @@ fn all<T>(steps: impl Iterator<Item = Result<T, Pending>>) -> Result<Vec<T>, Pen
     steps.into_iter().collect()
 }
 
+/// The same for two steps.
+fn both<A, B>(first: Result<A, Pending>, second: Result<B, Pending>) -> Result<(A, B), Pending> {
+    match (first, second) {
+        (Err(Pending::Waits), Err(why)) => Err(why),
+        (first, second) => Ok((first?, second?)),
+    }
+}
+
 impl<'a> Confirming<'_, 'a> {
     fn run(&mut self) -> Result<(), Pending> {
         let reference = Storage::Files(self.draft.build.reference());
@@ -124,10 +139,10 @@ impl<'a> Confirming<'_, 'a> {
             (_, nets) => nets,
         };
         self.unknown = 0;
-        let mut searches = [self.formats(), self.rivals()];
-        for (side, searched) in searches.iter().enumerate() {
-            self.ahead[side] = self.expected(side, searched.as_ref().ok());
-        }
+        let formats = self.formats();
+        let mut files = self.rivals();
+        self.ahead.formats = self.expected(Side::Formats, formats.as_ref().ok());
+        self.ahead.files = self.expected(Side::Files, files.as_ref().ok());
         if self.request.release() >= Release::A55b8344 && self.request.trainings > 0 {
             let first = nearly_lossless(self.draft.build.channels);
             // Planned now, because it does not wait for the search.
@@ -135,19 +150,18 @@ impl<'a> Confirming<'_, 'a> {
             if let Ok(Searched {
                 finalists: Some(finalists),
                 ..
-            }) = &mut searches[1]
+            }) = &mut files
             {
                 finalists.insert(0, first);
             }
         }
-        let sides = all(searches.into_iter().map(|searched| self.finalists(searched)));
-        let (sides, reference) = (sides?, reference?);
-        self.draft.findings.confirmation = Some(self.judge(&reference, &sides)?);
+        let (formats, files) = both(self.finalists(formats), self.finalists(files))?;
+        self.draft.findings.confirmation = Some(self.judge(&reference?, &Sides { formats, files })?);
         Ok(())
     }
 
-    /// The work that the search among formats (side 0) or files, and the tests of its finalists, will probably still add.
-    fn expected(&self, side: usize, searched: Option<&Searched>) -> Work {
+    /// The work that the search among formats or files, and the tests of its finalists, will probably still add.
+    fn expected(&self, side: Side, searched: Option<&Searched>) -> Work {
         let build = self.draft.build;
         let request = self.request;
         let mut work = Work::default();
@@ -155,7 +169,7 @@ impl<'a> Confirming<'_, 'a> {
             return work;
         }
         let usual = match request.goal {
-            Goal::Bytes if side == 1 && request.terms.is_some_and(|terms| terms.has_avif) => {
+            Goal::Bytes if side == Side::Files && request.terms.is_some_and(|terms| terms.has_avif) => {
                 Encoding::divided(Codec::Avif(50), 1)
             }
             Goal::Bytes => Encoding::divided(Codec::Raw, 1),
@@ -236,10 +250,7 @@ impl<'a> Confirming<'_, 'a> {
     }
 
     /// The trainings of a search, and the nets of its finalists.
-    fn finalists(
-        &mut self,
-        searched: Result<Searched, Pending>,
-    ) -> Result<(Vec<Tried>, Vec<Nets<'a>>), Pending> {
+    fn finalists(&mut self, searched: Result<Searched, Pending>) -> Result<Finalists<'a>, Pending> {
         let left = searched
             .as_ref()
             .map_or(self.request.trainings.into(), |searched| searched.left);
@@ -253,7 +264,8 @@ impl<'a> Confirming<'_, 'a> {
             return Err(searched.err().unwrap_or(Pending::Waits));
         };
         let nets = all(finalists.into_iter().map(|storage| self.nets(storage, false)))?;
-        Ok((searched?.tried, nets))
+        let tried = searched?.tried;
+        Ok(Finalists { tried, nets })
     }
 
     /// Trains and scores a candidate of a search. `None` until both its result and the reference's are known.

@@ -158,7 +158,7 @@ impl Spec {
                 "it applies only with `model`; leave it out",
             ));
         }
-        let mut spec = self.for_script(surroundings.script.as_ref());
+        let mut spec = self.completed(surroundings)?;
         spec.leave_out_trainings(&surroundings.dataset)?;
         let design = spec.resolve_design(surroundings)?;
         // Other presets have other epochs and blocks, which some fields must fit.

@@ -1,6 +1,6 @@
 //! Reads the TOML of a spec, and words the parser's errors.
 
-use super::{Spec, SpecError, aliases, check};
+use super::{Spec, SpecError, aliases, check, preset};
 use imgcalc_shared::envelope::{shortened, unknown_name};
 use imgcalc_shared::field::FieldError;
 use toml::Value;
@@ -31,7 +31,9 @@ pub(super) fn read(text: &str) -> Result<Spec, SpecError> {
     if value == written {
         toml::from_str::<Spec>(text).map_err(refused)?;
     }
+    let overrides = value.as_table_mut().map(preset::overrides).transpose()?;
     let mut spec: Spec = value.try_into().map_err(refused)?;
+    spec.overrides = overrides.flatten();
     spec.profile.earlier_qualities = qualities;
     Ok(spec)
 }

@@ -52,6 +52,12 @@ impl Remark {
     }
 }
 
+/// Whether a note of a manifest is about how images were fitted to its size.
+pub fn is_about_fit(note: &imgcalc_shared::dataset::Note) -> bool {
+    let remarks = [Remark::Stretched, Remark::Cropped, Remark::Padded];
+    remarks.iter().any(|remark| remark.what() == note.what)
+}
+
 impl Loaded {
     /// Decodes an image file, which also shows whether it can be used.
     pub(crate) fn of_file(file: Vec<u8>, shape: Shape) -> Result<Loaded, String> {

@@ -1,7 +1,5 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
-mod early;
-mod levers;
 mod model;
 mod net;
 mod publish;
@@ -15,6 +13,9 @@ use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, dataset, local_files};
+use imgcalc_planning::confirm::levers::Check;
+use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
+use imgcalc_planning::deploy::{Request, TrainedNet, early};
 use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::fit::Fit;
@@ -23,8 +24,6 @@ use imgcalc_shared::package::order::{Delivery, Order, OrderedNet};
 use imgcalc_shared::package::{InputType, Package, Precision, Variant};
 use imgcalc_shared::task::{Files, Storage};
 use imgcalc_shared::training::Net;
-use levers::{Levers, LossLimit};
-use net::TrainedNet;
 use shown::Shown;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -99,8 +98,8 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     let (storage, confirmation) = arguments.choose(&before)?;
     let build = &before.build;
+    let base = block_in_place(|| Base::open_existing(&build.base))?;
     let manifest = block_in_place(|| {
-        let base = Base::open_existing(&build.base)?;
         let manifest = dataset::load_manifest(&base, &build.dataset)?;
         // Packaging needs pixels, which should not be found missing after a training.
         ensure!(
@@ -111,26 +110,42 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
         Ok(manifest)
     })?;
-    let confirmed = confirmation.as_ref().and_then(|found| {
-        // Files that were no finalist are trained like the reference.
-        let reference = || {
-            arguments
-                .files
-                .and(arguments.confirmed(&before, found, found.reference.name, &manifest))
-        };
-        arguments
-            .confirmed(&before, found, storage, &manifest)
-            .or_else(reference)
-    });
+    let request = Request {
+        build,
+        splits: manifest.splits,
+        all_images: arguments.all_images,
+        incremental: arguments.incremental,
+        latency: arguments.latency,
+        steps: &arguments.steps,
+        first_keep: arguments.first_keep,
+    };
+    let confirmed = confirmation
+        .as_ref()
+        .and_then(|found| request.confirmed(&before.results, found, storage));
     let confirmation = confirmation.filter(|_| confirmed.is_some());
-    let limit = LossLimit::new(&before, confirmation.as_ref(), &manifest, arguments.lose)?;
-    arguments.check(&before, storage, &manifest, &limit)?;
-    let mut steps = arguments.early_steps(build, storage)?;
+    let mut limit = LossLimit::new(
+        build,
+        &before.results,
+        confirmation.as_ref(),
+        &manifest,
+        arguments.lose,
+    );
+    if let Some(groups) = &manifest.groups {
+        limit.groups =
+            block_in_place(|| dataset::load_groups_by_class(&base, &manifest, groups, limit.images))?;
+    }
+    arguments.check(&request, storage, &manifest.name, &limit)?;
+    let script = block_in_place(|| net::script_of(build));
+    let steps = request.early_steps(storage, script.as_ref());
+    let mut steps = steps.map_err(anyhow::Error::msg)?;
+    if arguments.incremental && steps.is_empty() {
+        note!("--incremental has no effect: the net takes no smaller pictures than those of {storage}");
+    }
     // A confirmed net has had another training than the stored step.
     let stored = storage
         .format()
         .filter(|_| confirmed.is_none())
-        .and_then(|format| arguments.stored_step(&before, format, &manifest));
+        .and_then(|format| request.stored_step(format));
     if let Some(prefix) = stored {
         note!(
             "the net that was deployed on {prefix} is the only early step; --steps or --latency train others"
@@ -146,17 +161,11 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let (after, original) = match confirmed {
         Some(net) => (before.clone(), net),
         None => {
-            arguments
-                .train(
-                    &before,
-                    storage.format().context("the reference has no net")?,
-                    &manifest,
-                    target,
-                )
-                .await?
+            let format = storage.format().context("the reference has no net")?;
+            arguments.train(&before, format, &request, target).await?
         }
     };
-    original.check_weights(&after)?;
+    net::check_weights(&original, &after)?;
     let is_choice = arguments.steps.is_empty() && steps.len() > 1 || arguments.latency.is_some();
     let is_tested = original.storage == storage;
     if !is_tested {
@@ -167,7 +176,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         trained.insert(0, original);
     }
     if let Some(prefix) = stored {
-        trained.push(arguments.train(&after, prefix, &manifest, target).await?.1);
+        trained.push(arguments.train(&after, prefix, &request, target).await?.1);
     }
     let nets = trained
         .iter()
@@ -197,8 +206,19 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let file = scratch.path().join("order.json");
     local_files::write(&file, &serde_json::to_vec(&order)?)?;
     let delivery: Delivery = block_in_place(|| worker_program::ask("package", [], &file))?;
-    let steps = levers::steps(&order, &delivery, &limit, arguments.latency)?;
-    let levers = Levers::judge(&order, &delivery, &limit, &steps, !arguments.steps.is_empty())?;
+    let steps = levers::steps(&order, &delivery, &limit, arguments.latency).or_else(|fastest| {
+        ensure!(
+            fastest.is_finite(),
+            "--latency needs ONNX Runtime, to time the nets"
+        );
+        let allowed = units::time(1e6 * arguments.latency.unwrap_or_default().as_secs_f64());
+        let fastest = units::time(fastest);
+        bail!("--latency {allowed}: even the fastest net takes {fastest}, so nothing was written")
+    })?;
+    let levers = Levers::judge(&order, &delivery, &limit, &steps, !arguments.steps.is_empty());
+    if levers.verdict != Verdict::Holds {
+        object(&levers)?;
+    }
     if arguments.incremental && levers.cascade.is_none() {
         note!(
             "writing only one package: an earlier step would save too little, or not fit into --lose or --latency"
@@ -260,29 +280,29 @@ impl Args {
     /// Refuses what would otherwise fail only after the training.
     fn check(
         &self,
-        view: &BuildView,
+        request: &Request,
         storage: Storage,
-        manifest: &Manifest,
+        dataset: &str,
         limit: &LossLimit,
     ) -> anyhow::Result<()> {
         if let Some(format) = storage.format()
-            && let Some(why) = view.build.unfit(&self.amendment(view, format, manifest))
+            && let Some(why) = request.build.unfit(&request.amendment(format))
         {
             bail!("{why}");
         }
         ensure!(
-            !self.incremental || view.build.net.detector().is_none(),
+            !self.incremental || request.build.net.detector().is_none(),
             "--incremental needs a classifier: a detector cannot be sure that it has missed nothing"
         );
         if self.has_levers() {
-            limit.check_provable(&manifest.name)?;
+            check_provable(limit, dataset)?;
         } else {
             ensure!(
                 self.lose.is_none() || self.files.is_some(),
                 "--lose needs --incremental or --precision int8; `imgcalc confirm --lose` limits the loss of the format alone"
             );
         }
-        let is_script = matches!(view.build.net, Net::Torchscript { .. });
+        let is_script = matches!(request.build.net, Net::Torchscript { .. });
         for (is_needed, work) in [
             (is_script, "export"),
             (self.precision == PrecisionArg::Int8, "quantise"),
@@ -300,10 +320,10 @@ impl Args {
         manifest: &Manifest,
         trained: &TrainedNet,
     ) -> anyhow::Result<OrderedNet> {
-        trained.check_weights(view)?;
+        net::check_weights(trained, view)?;
         let build = &view.build;
         let format = trained.storage.format();
-        let shape = early::shape(build, trained.storage);
+        let shape = build.stored_shape(trained.storage);
         let size = if format.is_some() {
             build.size
         } else {
@@ -351,4 +371,36 @@ impl Args {
             answers: trained.answers.clone(),
         })
     }
+}
+
+fn check_provable(limit: &LossLimit, dataset: &str) -> anyhow::Result<()> {
+    ensure!(
+        limit.lose > 0.0,
+        "--lose 0%: no test can prove that nothing is lost; allow a small loss, such as 1%"
+    );
+    let (least, images) = (Check::images_min(limit.lose), limit.images.total());
+    ensure!(
+        f64::from(images) >= least,
+        "--lose {}: at least {least} test images are needed to prove this, but dataset {dataset} has {images}; add some, or allow a larger loss",
+        percent(Some(limit.lose))
+    );
+    Ok(())
+}
+
+/// Says that the last row does not hold.
+fn object(levers: &Levers) -> anyhow::Result<()> {
+    let loses = format!("may lose more than the {} allowed", percent(Some(levers.lose)));
+    if levers.verdict == Verdict::Doubtful {
+        note!("warning: the net on {} {loses}", levers.input);
+        return Ok(());
+    }
+    shown::table(levers).lines().for_each(|line| note!("{line}"));
+    ensure!(
+        levers.last == 0,
+        "the best net within --latency reads {}, and {loses}, so nothing was written; raise --latency or --lose",
+        levers.input
+    );
+    anyhow::bail!(
+        "in int8, the net {loses}, so nothing was written; raise --lose, choose a denser format, or leave --precision out"
+    )
 }

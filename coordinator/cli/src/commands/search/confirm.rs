@@ -82,7 +82,13 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         after.build.covers(&amendment),
         "build {id} was refined or confirmed in another way in the meantime; run this command again"
     );
-    print_confirmation(&after, arguments.output, arguments.report, "SOURCE", target)
+    print_confirmation(
+        &after,
+        arguments.output,
+        arguments.report,
+        &["SOURCE".into()],
+        target,
+    )
 }
 
 impl Args {

@@ -1,6 +1,6 @@
 //! The last step of a confirmation: measures the costs of the finalists, and puts the result together.
 
-use super::{Confirming, Nets, Pending, all};
+use super::{Confirming, Finalists, Nets, Pending, Sides, all};
 use crate::confirm::Goal;
 use crate::confirm::curve::{EqualAccuracy, line};
 use crate::confirm::field::nearly_lossless;
@@ -9,7 +9,6 @@ use crate::confirm::paired::Score;
 use crate::confirm::result::{
     BestGuess, Comparison, Confirmation, Contender, Speed, Winner, beats_guessing, compare,
 };
-use crate::confirm::search::Tried;
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::InferenceTime;
@@ -32,19 +31,15 @@ impl Nets<'_> {
 }
 
 impl Confirming<'_, '_> {
-    /// `sides` are the searches among formats and among ordinary files, with the nets of their finalists.
     pub(super) fn judge(
         &mut self,
         reference: &Nets,
-        sides: &[(Vec<Tried>, Vec<Nets>)],
+        sides: &Sides<Finalists>,
     ) -> Result<Confirmation, Pending> {
         let (build, request) = (self.draft.build, self.request);
-        let [(_, formats), (_, rivals)] = sides else {
-            unreachable!("there are two searches");
-        };
-
+        let formats = &sides.formats.nets;
         formats.first().ok_or_else(no_format)?;
-        let everyone = || std::iter::once(reference).chain(formats).chain(rivals);
+        let everyone = || std::iter::once(reference).chain(formats).chain(&sides.files.nets);
         let storages: Vec<Storage> = everyone().map(|nets| nets.storage).collect();
         let equal_accuracy = self.equal_accuracy(reference.storage, sides);
         let bytes = self.counted(&storages)?;
@@ -77,7 +72,7 @@ impl Confirming<'_, '_> {
     pub(super) fn decide(
         &self,
         reference: &Nets,
-        sides: &[(Vec<Tried>, Vec<Nets>)],
+        sides: &Sides<Finalists>,
         sequences: &[Vec<usize>],
         bytes: &[ImageBytes],
         times: &[Vec<InferenceTime>],
@@ -85,7 +80,7 @@ impl Confirming<'_, '_> {
     ) -> Result<Confirmation, Pending> {
         let build = self.draft.build;
         let request = self.request;
-        let tested = Vec::from_iter(sides.iter().flat_map(|(_, nets)| nets));
+        let tested = Vec::from_iter(sides.iter().flat_map(|side| &side.nets));
         let everyone = || std::iter::once(reference).chain(tested.iter().copied());
         let theirs = reference.answers();
         let told = reference.evaluated[0];
@@ -102,10 +97,7 @@ impl Confirming<'_, '_> {
         }
         let contender = |(at, (nets, comparison)): (usize, (&Nets, Option<Comparison>))| {
             let answers = nets.answers();
-            let shape = match nets.storage {
-                Storage::Format(format) => build.shape(format),
-                Storage::Files(files) => build.files_shape(files),
-            };
+            let shape = build.stored_shape(nets.storage);
             Contender {
                 name: nets.storage,
                 size: match nets.storage {
@@ -132,7 +124,7 @@ impl Confirming<'_, '_> {
         };
         let mut finalists = Vec::from_iter(everyone().zip(comparisons).enumerate().map(contender));
         let reference = finalists.remove(0);
-        let (formats, rivals) = finalists.split_at(sides[0].1.len());
+        let (formats, rivals) = finalists.split_at(sides.formats.nets.len());
         let format = Contender::chosen(formats, request).ok_or_else(no_format)?.clone();
         let rival = Contender::chosen(rivals, request).cloned();
         let is_unequal = matches!(theirs[0], Answers::Classes { sizes, .. } if are_unequal(sizes));
@@ -145,7 +137,7 @@ impl Confirming<'_, '_> {
             reference,
             rival,
             finalists,
-            searched: sides.iter().flat_map(|(tried, _)| tried).copied().collect(),
+            searched: sides.iter().flat_map(|side| &side.tried).copied().collect(),
             lose: request.lose,
             goal: request.goal,
             measure: build.measure_words(request.measure).into(),
@@ -214,20 +206,19 @@ impl Confirming<'_, '_> {
     fn equal_accuracy(
         &mut self,
         reference: Storage,
-        sides: &[(Vec<Tried>, Vec<Nets>)],
+        sides: &Sides<Finalists>,
     ) -> Result<Option<EqualAccuracy>, Pending> {
         if self.request.release() < Release::A55b8344
             || self.request.goal != Goal::Bytes
-            || sides[0].0.is_empty()
+            || sides.formats.tried.is_empty()
         {
             return Ok(None);
         }
-        let [formats, files] = [0, 1].map(|side| {
-            let (tried, finalists) = &sides[side];
+        let [formats, files] = [&sides.formats, &sides.files].map(|Finalists { tried, nets }| {
             // A coarse search also tries kinds of files that turn out worse, and they would make the best kind look bad.
-            let kind = finalists
+            let kind = nets
                 .last()
-                .filter(|_| side == 1 && self.draft.build.design.is_none())
+                .filter(|nets| nets.storage.format().is_none() && self.draft.build.design.is_none())
                 .map(|nets| line(nets.storage));
             let on_curve = tried
                 .iter()
@@ -255,15 +246,15 @@ fn no_format() -> Pending {
 }
 
 /// The sequences of tests, as places in `tested`. There is one, which begins with `first`; without that, each side has its own.
-fn sequences(tested: &[&Nets], sides: &[(Vec<Tried>, Vec<Nets>)], first: Option<Storage>) -> Vec<Vec<usize>> {
-    let formats = sides[0].1.len();
+fn sequences(tested: &[&Nets], sides: &Sides<Finalists>, first: Option<Storage>) -> Vec<Vec<usize>> {
+    let formats = sides.formats.nets.len();
     let Some(first) = first else {
         return vec![(0..formats).collect(), (formats..tested.len()).collect()];
     };
     let estimate = |nets: &&Nets| {
         let tried = sides
             .iter()
-            .flat_map(|(tried, _)| tried)
+            .flat_map(|side| &side.tried)
             .find(|tried| tried.name == nets.storage);
         if nets.storage == first {
             f64::INFINITY

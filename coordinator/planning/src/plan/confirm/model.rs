@@ -3,7 +3,7 @@
 mod choice;
 mod runs;
 
-use super::{Confirming, Nets, Pending};
+use super::{Confirming, Finalists, Nets, Pending, Sides};
 use crate::confirm::Goal;
 use crate::confirm::curve::EqualAccuracy;
 use crate::confirm::model::{Effect, ModelFindings, ModelSetup};
@@ -32,7 +32,8 @@ impl Confirming<'_, '_> {
 pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetup) -> Result<(), Pending> {
     let request = confirming.request;
     confirming.unknown = 0;
-    confirming.ahead = [Work::of_model(confirming.draft.build, request), Work::default()];
+    confirming.ahead.formats = Work::of_model(confirming.draft.build, request);
+    confirming.ahead.files = Work::default();
     confirming.avif = match request.goal {
         Goal::Time => Avif::TooSlow,
         Goal::Bytes if request.terms.is_some_and(|terms| terms.has_avif) => Avif::Compared,
@@ -42,7 +43,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     let mut choice = Choice::make(&mut runner)?;
     runner.confirming.ahead = Default::default();
 
-    let finalists = choice.finalists.concat();
+    let finalists = [&choice.finalists.formats[..], &choice.finalists.files].concat();
     let tested = runner.compare(
         &setup.model,
         &finalists,
@@ -73,11 +74,9 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         evaluated: vec![evaluated],
     });
     let reference = nets.next().ok_or(Pending::Waits)?;
-    let sides = [0, 1].map(|side| {
-        (
-            choice.tried[side].clone(),
-            nets.by_ref().take(choice.finalists[side].len()).collect(),
-        )
+    let sides = Sides::from_fn(|side| Finalists {
+        tried: choice.tried.of(side).clone(),
+        nets: nets.by_ref().take(choice.finalists.of(side).len()).collect(),
     });
     let mut order = Vec::from_iter(0..finalists.len());
     order.sort_by(|&a, &b| choice.safer(finalists[a], finalists[b]));

@@ -7,40 +7,20 @@ use imgcalc_client::lead::{Summary, accuracy_words};
 use imgcalc_client::limits::why_none_fits;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
-use imgcalc_data::Base;
-use imgcalc_planning::build::Amendment;
+use imgcalc_data::{Base, nets};
+use imgcalc_planning::build::{Amendment, Build};
 use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_planning::deploy::{Request, TrainedNet, best_within, can_serve};
 use imgcalc_planning::explore::Query;
 use imgcalc_planning::performance::is_better_than_guessing;
 use imgcalc_planning::plan::Results;
 use imgcalc_program::note;
-use imgcalc_shared::dataset::{Manifest, ObjectRef};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Answers, Codec, Files, Outcome, Storage, Task, TaskId};
-use imgcalc_shared::training::Net;
+use imgcalc_shared::net::ScriptFacts;
+use imgcalc_shared::task::Storage;
 use std::collections::BTreeSet;
 use tokio::task::block_in_place;
-
-/// A net that is ready for a package.
-#[derive(Clone)]
-pub(super) struct TrainedNet {
-    pub(super) storage: Storage,
-    pub(super) net: Net,
-    pub(super) task: TaskId,
-    /// One for each net of an ensemble.
-    pub(super) weights: Vec<ObjectRef>,
-    pub(super) train_images: u32,
-    /// Its accuracy, what that measures, and on how many images.
-    pub(super) accuracy: f64,
-    pub(super) measure: String,
-    pub(super) images: u32,
-    /// What guessing would score.
-    pub(super) guessing: f64,
-    pub(super) beats_guessing: bool,
-    /// What it got right in the confirmation, if it comes from one.
-    pub(super) answers: Option<Answers>,
-}
 
 impl Args {
     /// The format to deploy, and the confirmation unless limits have chosen it.
@@ -48,15 +28,8 @@ impl Args {
         let (id, plan) = (&view.id, view.plan());
         let answer = plan.answer(&view.build);
         if let Some(files) = self.files {
-            let is_readable = match files {
-                Files::Encoded(encoding) => {
-                    encoding.codec == Codec::Png
-                        || encoding.codec.quality().is_some() && !encoding.codec.is_avif()
-                }
-                Files::Source | Files::SourceScaled => files == view.build.reference(),
-            };
             ensure!(
-                is_readable,
+                can_serve(&view.build, files),
                 "--files {files}: hosts take the build's reference, which is {}, and JPEG, WebP and PNG files",
                 view.build.reference()
             );
@@ -100,15 +73,7 @@ impl Args {
                 .for_each(|warning| note!("warning: {warning}"));
             return Ok((Storage::Format(format), answer.confirmation));
         }
-        let chosen = match query.min_accuracy {
-            Some(_) => answer.cheapest(query, |one| one.time_us),
-            // Without accuracies, the first candidate would simply be the fastest.
-            None => answer
-                .within(query)
-                .into_iter()
-                .find(|one| one.accuracy.is_some()),
-        };
-        let chosen = chosen.with_context(|| why_none_fits(&answer, query))?;
+        let chosen = best_within(&answer, query).with_context(|| why_none_fits(&answer, query))?;
         note!(
             "{} has an estimated accuracy of {}; `imgcalc confirm {id} --formats {0}` checks it",
             chosen.format,
@@ -117,62 +82,21 @@ impl Args {
         Ok((Storage::Format(chosen.format), None))
     }
 
-    /// The request for the final training on a format.
-    pub(super) fn amendment(&self, view: &BuildView, format: Format, manifest: &Manifest) -> Amendment {
-        let (splits, used) = (manifest.splits, view.build.images.train);
-        Amendment::Deploy {
-            format,
-            test: splits.test,
-            train: (self.all_images && splits.train > used).then_some(splits.train),
-        }
-    }
-
-    /// The net that a confirmation has tested on this format, unless the user wants more training images than it had.
-    pub(super) fn confirmed(
-        &self,
-        view: &BuildView,
-        found: &Confirmation,
-        storage: Storage,
-        manifest: &Manifest,
-    ) -> Option<TrainedNet> {
-        if self.all_images && found.train_images < manifest.splits.train {
-            return None;
-        }
-        let own = found
-            .finalists
-            .iter()
-            .chain([&found.reference])
-            .find(|one| one.name == storage)?;
-        Some(TrainedNet {
-            storage,
-            answers: confirmed_answers(view, own.task),
-            net: view.build.net.clone(),
-            task: own.task,
-            weights: vec![view.results.trained(&own.task)?.weights.clone()],
-            train_images: found.train_images,
-            accuracy: own.task_accuracy,
-            measure: found.measure.clone(),
-            images: found.images,
-            guessing: found.guessing,
-            beats_guessing: own.beats_guessing,
-        })
-    }
-
     /// Requests the final training on a format, and waits for it.
     pub(super) async fn train(
         &self,
         before: &BuildView,
         format: Format,
-        manifest: &Manifest,
+        request: &Request<'_>,
         target: &Target,
     ) -> anyhow::Result<(BuildView, TrainedNet)> {
         let (id, used) = (&before.id, before.build.images);
-        let amendment = self.amendment(before, format, manifest);
+        let amendment = request.amendment(format);
         let how = HowArgs::waiting(self.workers);
         let after = amend(target.source().await?, before, &amendment, "deploy", &how, target).await?;
         let after = *after.context("stopped waiting before the build ended")?;
         let train_images = if self.all_images {
-            manifest.splits.train
+            request.splits.train
         } else {
             used.train
         };
@@ -184,7 +108,7 @@ impl Args {
         let trained = deployed.trained;
         let tested = trained
             .test_accuracy
-            .map(|accuracy| (accuracy, manifest.splits.test));
+            .map(|accuracy| (accuracy, request.splits.test));
         let (accuracy, images) = tested.unwrap_or((trained.accuracy, used.validation));
         let net = TrainedNet {
             storage: Storage::Format(format),
@@ -200,29 +124,6 @@ impl Args {
             weights: vec![trained.weights],
         };
         Ok((after, net))
-    }
-
-    /// The prefix whose final training was requested right after that of `format`, as releases with a single early step did.
-    pub(super) fn stored_step(
-        &self,
-        view: &BuildView,
-        format: Format,
-        manifest: &Manifest,
-    ) -> Option<Format> {
-        if !self.incremental || !self.steps.is_empty() || self.latency.is_some() {
-            return None;
-        }
-        let own = self.amendment(view, format, manifest);
-        let next = view
-            .build
-            .amendments
-            .iter()
-            .skip_while(|one| **one != own)
-            .nth(1)?;
-        let keeps = (1..format.keep()).filter(|&keep| self.first_keep.is_none_or(|named| named == keep));
-        keeps
-            .filter_map(|keep| format.prefix(keep))
-            .find(|&prefix| self.amendment(view, prefix, manifest) == *next)
     }
 
     /// Trains this many nets on each input, exactly as `original` was trained. They keep its accuracy until they have been tested.
@@ -275,35 +176,29 @@ impl Args {
     }
 }
 
-/// What the net of this training got right on the unseen images of the confirmation.
-pub(super) fn confirmed_answers(view: &BuildView, training: TaskId) -> Option<Answers> {
-    let images = view.build.confirmation()?.images;
-    view.plan().tasks.iter().find_map(
-        |planned| match (&planned.task, view.results.outcome(&planned.id)?) {
-            (Task::Evaluate(task), Outcome::Evaluate(evaluated))
-                if (task.weights, task.images) == (training, images) =>
-            {
-                Some(evaluated.answers.clone())
-            }
-            _ => None,
-        },
-    )
+pub(super) fn check_weights(net: &TrainedNet, view: &BuildView) -> anyhow::Result<()> {
+    let read = block_in_place(|| {
+        let base = Base::open_existing(&view.build.base)?;
+        net.weights
+            .iter()
+            .try_for_each(|weights| base.get_verified(weights).map(drop))
+    });
+    let advice = || {
+        format!(
+            "the weights cannot be read; if they are lost, run `imgcalc repair {}`",
+            view.id
+        )
+    };
+    read.with_context(advice)
 }
 
-impl TrainedNet {
-    pub(super) fn check_weights(&self, view: &BuildView) -> anyhow::Result<()> {
-        let read = block_in_place(|| {
-            let base = Base::open_existing(&view.build.base)?;
-            self.weights
-                .iter()
-                .try_for_each(|weights| base.get_verified(weights).map(drop))
-        });
-        let advice = || {
-            format!(
-                "the weights cannot be read; if they are lost, run `imgcalc repair {}`",
-                view.id
-            )
-        };
-        read.with_context(advice)
-    }
+/// The facts about the build's script, if it has one and that still has a name. A build records its sides only if they rule out
+/// a format of its space.
+pub(super) fn script_of(build: &Build) -> Option<ScriptFacts> {
+    let base = Base::open_existing(&build.base).ok()?;
+    let names = nets::script_names(&base).ok()?;
+    names
+        .iter()
+        .filter_map(|name| nets::script_by_name(&base, name).ok())
+        .find(|facts| facts.net() == build.net)
 }

@@ -1,8 +1,8 @@
 //! Writes the chosen packages and their codebooks to their places.
 
-use super::levers::{Levers, LossLimit};
 use super::shown::{EarlyStep, File, Incremental};
 use imgcalc_data::local_files;
+use imgcalc_planning::deploy::levers::{Levers, LossLimit};
 use imgcalc_shared::package::order::{Delivery, Order};
 use imgcalc_shared::package::{First, Package};
 use std::path::{Path, PathBuf};

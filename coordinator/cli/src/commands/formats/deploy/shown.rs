@@ -1,8 +1,8 @@
 //! What `imgcalc deploy` prints.
 
-use super::levers::{Effect, Levers, Row};
 use crate::show::output;
 use imgcalc_client::units::{self, percent};
+use imgcalc_planning::deploy::levers::{Effect, Levers, Row};
 use imgcalc_shared::package::{Package, Precision};
 use imgcalc_shared::task::{Input, Storage};
 use serde::Serialize;
@@ -110,70 +110,67 @@ impl Shown {
                 format!("{} for a single image, through all steps", units::time(us)),
             )
         }));
-        output::sections([output::facts(facts), self.levers.text()])
+        output::sections([output::facts(facts), table(&self.levers)])
     }
 }
 
-impl Levers {
-    /// A table without the columns that say nothing, and how to read it.
-    pub(super) fn text(&self) -> String {
-        let has_int8 = self.rows.iter().any(|row| row.precision == Precision::Int8);
-        let times = |factor: f64| format!("{factor:.1}×");
-        let points = |share: f64| format!("{:+.2}", 100.0 * share);
-        let column = |cell: &dyn Fn(&Row) -> Option<String>| Vec::from_iter(self.rows.iter().map(cell));
-        let mut columns = vec![
-            ("served on", column(&|row| Some(row.name()))),
-            (
-                ">bytes",
-                column(&|row| Some(units::grouped(row.bytes.round() as u64))),
-            ),
-            (">time", column(&|row| row.time_us.map(units::time))),
-            (">faster", column(&|row| row.speedup.map(times))),
-            (
-                ">at equal precision",
-                column(&|row| row.speedup_same_precision.filter(|_| has_int8).map(times)),
-            ),
-            (
-                ">accuracy",
-                column(&|row| row.accuracy.map(|share| percent(Some(share)))),
-            ),
-            (">difference", column(&|row| row.difference.map(points))),
-            (">at worst", column(&|row| row.difference_low.map(points))),
-        ];
-        columns.retain(|(_, cells)| cells.iter().any(Option::is_some));
-        let headings = Vec::from_iter(columns.iter().map(|(heading, _)| *heading));
-        let row = |at: usize| {
-            Vec::from_iter(
-                columns
-                    .iter()
-                    .map(|(_, cells)| cells[at].clone().unwrap_or_default()),
-            )
-        };
-        let mut text = output::table(&headings.join(" | "), (0..self.rows.len()).map(row)).trim_fmt();
-        if headings.contains(&">time") {
-            text += "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.";
-        }
-        if headings.contains(&">difference") {
-            let reference = name(self.reference);
-            text += &format!(
-                "\nDifferences are in points from {reference}; the limit for the last row is {}.",
-                points(-self.lose)
-            );
-        }
-        text
+/// A table without the columns that say nothing, and how to read it.
+pub(super) fn table(levers: &Levers) -> String {
+    let has_int8 = levers.rows.iter().any(|row| row.precision == Precision::Int8);
+    let times = |factor: f64| format!("{factor:.1}×");
+    let points = |share: f64| format!("{:+.2}", 100.0 * share);
+    let column = |cell: &dyn Fn(&Row) -> Option<String>| Vec::from_iter(levers.rows.iter().map(cell));
+    let mut columns = vec![
+        ("served on", column(&|row| Some(row_name(row)))),
+        (
+            ">bytes",
+            column(&|row| Some(units::grouped(row.bytes.round() as u64))),
+        ),
+        (">time", column(&|row| row.time_us.map(units::time))),
+        (">faster", column(&|row| row.speedup.map(times))),
+        (
+            ">at equal precision",
+            column(&|row| row.speedup_same_precision.filter(|_| has_int8).map(times)),
+        ),
+        (
+            ">accuracy",
+            column(&|row| row.accuracy.map(|share| percent(Some(share)))),
+        ),
+        (">difference", column(&|row| row.difference.map(points))),
+        (">at worst", column(&|row| row.difference_low.map(points))),
+    ];
+    columns.retain(|(_, cells)| cells.iter().any(Option::is_some));
+    let headings = Vec::from_iter(columns.iter().map(|(heading, _)| *heading));
+    let row = |at: usize| {
+        Vec::from_iter(
+            columns
+                .iter()
+                .map(|(_, cells)| cells[at].clone().unwrap_or_default()),
+        )
+    };
+    let mut text = output::table(&headings.join(" | "), (0..levers.rows.len()).map(row)).trim_fmt();
+    if headings.contains(&">time") {
+        text +=
+            "\nTimes are per image, for decoding and the net in ONNX Runtime, on one thread of this machine.";
     }
+    if headings.contains(&">difference") {
+        let reference = name(levers.reference);
+        text += &format!(
+            "\nDifferences are in points from {reference}; the limit for the last row is {}.",
+            points(-levers.lose)
+        );
+    }
+    text
 }
 
-impl Row {
-    fn name(&self) -> String {
-        let incremental = if self.incremental { ", incremental" } else { "" };
-        let int8 = if self.precision == Precision::Int8 {
-            ", int8"
-        } else {
-            ""
-        };
-        format!("{}{incremental}{int8}", name(self.input))
-    }
+fn row_name(row: &Row) -> String {
+    let incremental = if row.incremental { ", incremental" } else { "" };
+    let int8 = if row.precision == Precision::Int8 {
+        ", int8"
+    } else {
+        ""
+    };
+    format!("{}{incremental}{int8}", name(row.input))
 }
 
 fn name(input: Storage) -> String {

@@ -5,8 +5,9 @@ use imgcalc_client::confirm::model_seconds;
 use imgcalc_client::{spec_file, units};
 use imgcalc_data::Base;
 use imgcalc_data::files::avif;
-use imgcalc_data::import::{Options, preview};
+use imgcalc_data::import::{Options, is_about_fit, preview};
 use imgcalc_planning::spec::match_labels;
+use imgcalc_planning::spec::preset::NO_AVIF;
 use imgcalc_program::{note, printable};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, ModelFacts};
@@ -45,11 +46,7 @@ impl Args {
             toml::Value::from(base.url()),
             self.lose,
             self.goal.goal().name(),
-            if avif::is_available() {
-                ""
-            } else {
-                super::spec::NO_AVIF
-            },
+            if avif::is_available() { "" } else { NO_AVIF },
             cores.div_ceil(workers)
         );
         let file = spec_file::parse(text.as_bytes(), Path::new(""))?;
@@ -117,11 +114,7 @@ impl Args {
             );
         }
         // How the thumbnails were fitted does not matter.
-        for found in manifest
-            .notes
-            .iter()
-            .filter(|found| !found.what.contains("--fit"))
-        {
+        for found in manifest.notes.iter().filter(|found| !is_about_fit(found)) {
             note!(
                 "{}{}",
                 if imported.warnings.contains(found) {

@@ -4,6 +4,7 @@ use super::spec::Recipe;
 use crate::run::worker_program;
 use anyhow::ensure;
 use imgcalc_data::{Base, hub, nets};
+use imgcalc_planning::spec::preset;
 use imgcalc_program::{note, printable};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
@@ -13,9 +14,6 @@ use std::path::Path;
 
 /// An accurate net that is fast on a CPU.
 const CHEAP: &str = "timm/mobilenetv4_conv_small.e2400_r224_in1k";
-
-/// The learning rate for a pretrained script that asks for no other.
-const SCRIPT_RATE: f64 = 0.001;
 
 /// The value of `--net`.
 #[derive(Clone, Debug)]
@@ -85,9 +83,7 @@ impl Named {
                     printable(source)
                 );
                 let facts = add_script(base, source, size)?;
-                recipe.script_rate = facts
-                    .pretrained
-                    .map(|_| facts.learning_rate.unwrap_or(SCRIPT_RATE));
+                recipe.script_rate = preset::script_rate(&facts);
                 return Ok((!facts.adapts).then_some(facts.channels));
             }
         };

@@ -10,7 +10,7 @@ use crate::confirm::ladder::{bisect, rungs};
 use crate::confirm::model::{Effect, Margin, SCREENED_IMAGES, table_of};
 use crate::confirm::result::Avif;
 use crate::confirm::search::Tried;
-use crate::plan::confirm::{Pending, all};
+use crate::plan::confirm::{Pending, Side, Sides, all, both};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 use std::cmp::Ordering;
@@ -30,12 +30,11 @@ pub(super) struct Choice {
     pub(super) searched: BTreeMap<Storage, Effect>,
     /// The same for files that keep the whole image.
     whole: BTreeMap<Storage, Effect>,
-    /// For formats and for files.
-    pub(super) tried: [Vec<Tried>; 2],
-    /// The same, each with the safest first.
-    pub(super) finalists: [Vec<Storage>; 2],
+    pub(super) tried: Sides<Vec<Tried>>,
+    /// The safest first.
+    pub(super) finalists: Sides<Vec<Storage>>,
     pub(super) only_shrunk: Option<Storage>,
-    ladders: [Vec<Candidate>; 2],
+    ladders: Sides<Vec<Candidate>>,
     /// The mean size of the originals.
     source_bytes: f64,
 }
@@ -47,21 +46,21 @@ fn files(encoding: Encoding) -> Storage {
 impl Choice {
     pub(super) fn make(runner: &mut Runner) -> Result<Choice, Pending> {
         let mut choice = Choice::default();
-        let sides = [choice.among_formats(runner), choice.among_files(runner)];
-        let mut sides = all(sides.into_iter())?;
+        let (formats, files) = both(choice.among_formats(runner), choice.among_files(runner))?;
+        let mut sides = Sides { formats, files };
         all(sides.iter().flatten().map(|&name| choice.run(runner, name)))?;
         choice.level(runner, &mut sides)?;
-        for (side, mut finalists) in sides.into_iter().enumerate() {
+        for finalists in [&mut sides.formats, &mut sides.files] {
             finalists.sort_by(|&a, &b| choice.safer(a, b));
             finalists.dedup();
-            choice.finalists[side] = finalists;
         }
+        choice.finalists = sides;
         Ok(choice)
     }
 
     /// A few unlucky images can stop one search early. So the side that is behind gets another finalist, if it has a smaller one that
     /// moves the outputs no more than the other side's smallest does.
-    fn level(&mut self, runner: &mut Runner, sides: &mut [Vec<Storage>]) -> Result<(), Pending> {
+    fn level(&mut self, runner: &mut Runner, sides: &mut Sides<Vec<Storage>>) -> Result<(), Pending> {
         let qualifying = self
             .tried
             .iter()
@@ -72,9 +71,11 @@ impl Choice {
         let Some(smallest) = smallest.filter(|_| runner.confirming.request.goal == Goal::Bytes) else {
             return Ok(());
         };
-        let behind = usize::from(smallest.name.format().is_some());
+        let behind = smallest.name.format().map_or(Side::Formats, |_| Side::Files);
         let mut found = None;
-        for rung in self.ladders[behind]
+        for rung in self
+            .ladders
+            .of(behind)
             .clone()
             .iter()
             .rev()
@@ -88,7 +89,7 @@ impl Choice {
             found = Some(rung.storage);
         }
         found.map(|name| self.run(runner, name)).transpose()?;
-        sides[behind].extend(found);
+        sides.of(behind).extend(found);
         Ok(())
     }
 
@@ -125,7 +126,7 @@ impl Choice {
         let tables = all(tables
             .into_iter()
             .map(|line| self.screen(runner, line.into_iter().map(Storage::Format).collect())));
-        self.bisect(runner, 0, &[flat?, tables?.concat()].concat())
+        self.bisect(runner, Side::Formats, &[flat?, tables?.concat()].concat())
     }
 
     fn among_files(&mut self, runner: &mut Runner) -> Result<Vec<Storage>, Pending> {
@@ -169,7 +170,11 @@ impl Choice {
             like.sort();
             self.only_shrunk = like.get(like.len() / 2).copied().map(files);
         }
-        let mut finalists = self.bisect(runner, 1, &[&screened.concat(), &shrunk[..hopeful]].concat())?;
+        let mut finalists = self.bisect(
+            runner,
+            Side::Files,
+            &[&screened.concat(), &shrunk[..hopeful]].concat(),
+        )?;
         finalists.extend(
             [best]
                 .into_iter()
@@ -215,7 +220,7 @@ impl Choice {
     fn bisect(
         &mut self,
         runner: &mut Runner,
-        side: usize,
+        side: Side,
         screened: &[Effect],
     ) -> Result<Vec<Storage>, Pending> {
         let request = runner.confirming.request;
@@ -224,8 +229,8 @@ impl Choice {
         let searched = bisect(&ladder, request.trainings, &[], |name| {
             self.run(runner, name).map_err(|why| pending = why).ok()
         });
-        self.tried[side] = searched.tried;
-        self.ladders[side] = ladder;
+        *self.tried.of(side) = searched.tried;
+        *self.ladders.of(side) = ladder;
         searched.finalists.ok_or(pending)
     }
 

@@ -57,7 +57,7 @@ impl<'a> Runner<'_, '_, 'a> {
             .draft
             .want_after(None, task.clone(), Stage::Confirm);
         if wanted.is_new {
-            let ahead = &mut self.confirming.ahead[0];
+            let ahead = &mut self.confirming.ahead.formats;
             ahead.add(-1.0, Work::of(build, &task));
             *ahead = Work {
                 epochs: ahead.epochs.max(0.0),

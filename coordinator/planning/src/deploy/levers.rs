@@ -1,15 +1,12 @@
 //! What the format, incremental inference and int8 each save and lose, and whether they may be used.
 
-use super::net::confirmed_answers;
-use anyhow::{Context, ensure};
-use imgcalc_client::units::{percent, time};
-use imgcalc_coordinator::view::BuildView;
-use imgcalc_data::{Base, dataset};
-use imgcalc_planning::confirm::cascade::{Candidate, Cascade, Step, WORTHWHILE, choose, mean_cost};
-use imgcalc_planning::confirm::levers::Check;
-use imgcalc_planning::confirm::paired::Score;
-use imgcalc_planning::confirm::result::Confirmation;
-use imgcalc_program::note;
+use super::confirmed_answers;
+use crate::build::Build;
+use crate::confirm::cascade::{Candidate, Cascade, Step, WORTHWHILE, choose, mean_cost};
+use crate::confirm::levers::Check;
+use crate::confirm::paired::Score;
+use crate::confirm::result::Confirmation;
+use crate::plan::Results;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::package::Precision;
 use imgcalc_shared::package::order::{Cost, Delivery, Order};
@@ -17,71 +14,82 @@ use imgcalc_shared::task::{Answers, Storage};
 use imgcalc_shared::training::Measure;
 use serde::Serialize;
 use std::time::Duration;
-use tokio::task::block_in_place;
 
 const LOSE: f64 = 0.01;
 /// Maximum number of images on which steps are chosen.
 const VALIDATION_IMAGES: u32 = 2000;
 
 /// What a deployment is held to.
-pub(super) struct LossLimit {
+#[derive(Debug)]
+pub struct LossLimit {
     /// The answers of the confirmation's reference. Without them, the deployed net in floats is the reference.
     jpeg: Option<Answers>,
-    pub(super) images: Subset,
+    pub images: Subset,
     /// Other images, for choosing the steps.
-    pub(super) validation: Subset,
+    pub validation: Subset,
     /// The group of each answer; empty if the images have none.
-    groups: Vec<u32>,
+    pub groups: Vec<u32>,
     measure: Measure,
-    lose: f64,
+    pub lose: f64,
 }
 
-#[derive(Serialize)]
-pub(super) struct Levers {
+#[derive(Debug, Serialize)]
+pub struct Levers {
     /// JPEG files first, then the format with more and more levers. The last row is what was deployed.
     #[serde(rename = "levers")]
-    pub(super) rows: Vec<Row>,
+    pub rows: Vec<Row>,
     /// What the differences are from.
-    pub(super) reference: Storage,
-    pub(super) lose: f64,
+    pub reference: Storage,
+    pub lose: f64,
     /// What the last step reads, and its place in the order.
-    pub(super) input: Storage,
+    pub input: Storage,
     #[serde(skip)]
-    pub(super) last: usize,
+    pub last: usize,
     #[serde(skip)]
-    pub(super) cascade: Option<Effect>,
+    pub cascade: Option<Effect>,
+    #[serde(skip)]
+    pub verdict: Verdict,
+}
+
+/// Whether the last step stays within the limit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Verdict {
+    Holds,
+    /// It may not, but it is the net that was asked for, in floats.
+    Doubtful,
+    Refused,
 }
 
 /// One way to serve the net. What was not measured is `None`.
-#[derive(Serialize)]
-pub(super) struct Row {
-    pub(super) input: Storage,
-    pub(super) incremental: bool,
-    pub(super) precision: Precision,
-    pub(super) bytes: f64,
+#[derive(Debug, Serialize)]
+pub struct Row {
+    pub input: Storage,
+    pub incremental: bool,
+    pub precision: Precision,
+    pub bytes: f64,
     /// Medians over the rounds: the time, and that on JPEG files divided by it, in floats and in the same precision.
-    pub(super) time_us: Option<f64>,
-    pub(super) speedup: Option<f64>,
-    pub(super) speedup_same_precision: Option<f64>,
+    pub time_us: Option<f64>,
+    pub speedup: Option<f64>,
+    pub speedup_same_precision: Option<f64>,
     /// For one image that comes alone and needs all steps.
-    pub(super) latency_us: Option<f64>,
-    pub(super) accuracy: Option<f64>,
+    pub latency_us: Option<f64>,
+    pub accuracy: Option<f64>,
     /// The accuracy minus the reference's, and the one-sided 95 % bound of that.
-    pub(super) difference: Option<f64>,
-    pub(super) difference_low: Option<f64>,
+    pub difference: Option<f64>,
+    pub difference_low: Option<f64>,
 }
 
 /// Packages that answer one after the other, compared with the last one alone.
-#[derive(Clone, Serialize)]
-pub(super) struct Effect {
+#[derive(Clone, Debug, Serialize)]
+pub struct Effect {
     /// The places of the early steps in the order, and the share of the images that reach each step.
     #[serde(skip)]
-    pub(super) early: Vec<usize>,
+    pub early: Vec<usize>,
     #[serde(skip)]
-    pub(super) reached: Vec<f64>,
-    pub(super) threshold: f32,
+    pub reached: Vec<f64>,
+    pub threshold: f32,
     /// Share of images that the early ones answer, 0 to 1.
-    pub(super) sure: f64,
+    pub sure: f64,
     accuracy: f64,
     accuracy_alone: f64,
     /// Bytes sent per image.
@@ -91,15 +99,16 @@ pub(super) struct Effect {
 
 impl LossLimit {
     /// `confirmation` is the one that the deployed net comes from.
-    pub(super) fn new(
-        view: &BuildView,
+    pub fn new(
+        build: &Build,
+        results: &impl Results,
         confirmation: Option<&Confirmation>,
         manifest: &Manifest,
         lose: Option<f64>,
-    ) -> anyhow::Result<LossLimit> {
-        let mut limit = match confirmation.zip(view.build.confirmation()) {
+    ) -> LossLimit {
+        match confirmation.zip(build.confirmation()) {
             Some((found, request)) => LossLimit {
-                jpeg: confirmed_answers(view, found.reference.task),
+                jpeg: confirmed_answers(build, results, found.reference.task),
                 images: request.images,
                 validation: request.search_images,
                 groups: Vec::new(),
@@ -110,50 +119,26 @@ impl LossLimit {
                 jpeg: None,
                 images: Subset::first(0, 0, manifest.splits.test),
                 validation: Subset::first(0, manifest.splits.validation.min(VALIDATION_IMAGES), 0),
-                measure: view.build.scratch.measure,
+                measure: build.scratch.measure,
                 groups: Vec::new(),
                 lose: lose.unwrap_or(LOSE),
             },
-        };
-        if let Some(groups) = &manifest.groups {
-            limit.groups = block_in_place(|| {
-                dataset::load_groups_by_class(
-                    &Base::open_existing(&view.build.base)?,
-                    manifest,
-                    groups,
-                    limit.images,
-                )
-            })?;
         }
-        Ok(limit)
     }
 
-    pub(super) fn check_provable(&self, dataset: &str) -> anyhow::Result<()> {
-        ensure!(
-            self.lose > 0.0,
-            "--lose 0%: no test can prove that nothing is lost; allow a small loss, such as 1%"
-        );
-        let (least, images) = (Check::images_min(self.lose), self.images.total());
-        ensure!(
-            f64::from(images) >= least,
-            "--lose {}: at least {least} test images are needed to prove this, but dataset {dataset} has {images}; add some, or allow a larger loss",
-            percent(Some(self.lose))
-        );
-        Ok(())
-    }
-
-    pub(super) fn accuracy(&self, answers: &Answers) -> f64 {
+    pub fn accuracy(&self, answers: &Answers) -> f64 {
         Score::of(&[answers], self.measure).accuracy
     }
 }
 
 /// The places of the steps in the order, ending with the last. They are chosen if the order has validation images.
-pub(super) fn steps(
+/// If none is fast enough, the error is the lowest latency in µs; that is infinite if the nets were not timed.
+pub fn steps(
     order: &Order,
     delivery: &Delivery,
     limit: &LossLimit,
     latency: Option<Duration>,
-) -> anyhow::Result<Vec<usize>> {
+) -> Result<Vec<usize>, f64> {
     let candidates = order.nets.iter().zip(&delivery.packages).map(|(net, each)| {
         let measured = each.last()?;
         let (answers, confidences) = measured.validated.as_ref()?;
@@ -174,10 +159,9 @@ pub(super) fn steps(
         .iter()
         .map(|one| one.latency_us)
         .fold(f64::INFINITY, f64::min);
-    ensure!(
-        latency.is_none() || fastest.is_finite(),
-        "--latency needs ONNX Runtime, to time the nets"
-    );
+    if latency.is_some() && fastest.is_infinite() {
+        return Err(fastest);
+    }
     let latency_us = latency.map_or(f64::INFINITY, |latency| 1e6 * latency.as_secs_f64());
     choose(
         &candidates,
@@ -185,13 +169,7 @@ pub(super) fn steps(
         latency_us,
         order.nets[0].storage.format().is_some(),
     )
-    .with_context(|| {
-        format!(
-            "--latency {}: even the fastest net takes {}, so nothing was written",
-            time(latency_us),
-            time(fastest)
-        )
-    })
+    .ok_or(fastest)
 }
 
 /// The packages of an order, against the reference.
@@ -204,15 +182,15 @@ struct Comparison<'a> {
 }
 
 impl Levers {
-    /// Fails if the last step does not hold and is not the net that was asked for, in floats. Steps that the user has named need not pay.
-    pub(super) fn judge(
+    /// Steps that the user has named need not pay.
+    pub fn judge(
         order: &Order,
         delivery: &Delivery,
         limit: &LossLimit,
         steps: &[usize],
         are_named: bool,
-    ) -> anyhow::Result<Levers> {
-        let last = *steps.last().context("there is no step")?;
+    ) -> Levers {
+        let last = steps.last().copied().unwrap_or(0);
         let input = order.nets[last].storage;
         let files = Storage::Files(order.reference);
         let check = limit
@@ -255,6 +233,7 @@ impl Levers {
             input,
             last,
             cascade: None,
+            verdict: Verdict::Holds,
         };
         if levers
             .rows
@@ -263,31 +242,17 @@ impl Levers {
             .is_some_and(|low| low <= -limit.lose)
             && (input != files || order.precisions.len() > 1)
         {
-            levers.object(order.precisions.contains(&Precision::Int8))?;
+            if last > 0 || order.precisions.contains(&Precision::Int8) {
+                levers.verdict = Verdict::Refused;
+                return levers;
+            }
+            levers.verdict = Verdict::Doubtful;
         }
         if let Some((effect, rows)) = comparison.incremental(steps, are_named) {
             levers.rows.extend(rows);
             levers.cascade = Some(effect);
         }
-        Ok(levers)
-    }
-
-    /// Says that the last row does not hold.
-    fn object(&self, is_int8: bool) -> anyhow::Result<()> {
-        let loses = format!("may lose more than the {} allowed", percent(Some(self.lose)));
-        if self.last == 0 && !is_int8 {
-            note!("warning: the net on {} {loses}", self.input);
-            return Ok(());
-        }
-        self.text().lines().for_each(|line| note!("{line}"));
-        ensure!(
-            self.last == 0,
-            "the best net within --latency reads {}, and {loses}, so nothing was written; raise --latency or --lose",
-            self.input
-        );
-        anyhow::bail!(
-            "in int8, the net {loses}, so nothing was written; raise --lose, choose a denser format, or leave --precision out"
-        )
+        levers
     }
 }
 

@@ -1,15 +1,9 @@
 //! The candidates for the early steps of a deployment. They read prefixes of its format, or its kind of files at smaller sizes.
 
-use super::Args;
-use anyhow::{Context, ensure};
-use imgcalc_data::{Base, nets};
-use imgcalc_planning::build::Build;
-use imgcalc_program::note;
+use super::Request;
 use imgcalc_shared::net::ScriptFacts;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
-use imgcalc_shared::training::InputShape;
 use std::str::FromStr;
-use tokio::task::block_in_place;
 
 /// The sides of the candidates' pictures as shares of the last one's, and the most nets of each. Together they cost less than the last
 /// net's training.
@@ -20,7 +14,7 @@ const SMALL_FILES: Codec = Codec::Jpeg444(95);
 
 /// A value of `--steps`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct NamedStep {
+pub struct NamedStep {
     keep: u16,
     nets: u8,
 }
@@ -39,28 +33,29 @@ impl FromStr for NamedStep {
     }
 }
 
-impl Args {
+impl Request<'_> {
     /// Each with its number of nets, the smallest first.
-    pub(super) fn early_steps(&self, build: &Build, last: Storage) -> anyhow::Result<Vec<(Storage, u8)>> {
+    pub fn early_steps(
+        &self,
+        last: Storage,
+        script: Option<&ScriptFacts>,
+    ) -> Result<Vec<(Storage, u8)>, String> {
         if !self.incremental {
             return Ok(Vec::new());
         }
-        let script = block_in_place(|| script_of(build));
+        let build = self.build;
         let mut possible = smaller(last);
         possible.retain(|&storage| {
             build.can_train(storage)
-                && script
-                    .as_ref()
-                    .is_none_or(|script| script.takes(shape(build, storage)).is_ok())
+                && script.is_none_or(|script| script.takes(build.stored_shape(storage)).is_ok())
         });
 
         let named = self
             .first_keep
-            .map_or(self.steps.clone(), |keep| vec![NamedStep { keep, nets: 1 }]);
-        ensure!(
-            named.is_sorted_by(|a, b| a.keep < b.keep),
-            "--steps: each keep must be larger than the one before"
-        );
+            .map_or(self.steps.into(), |keep| vec![NamedStep { keep, nets: 1 }]);
+        if !named.is_sorted_by(|a, b| a.keep < b.keep) {
+            return Err("--steps: each keep must be larger than the one before".into());
+        }
         if !named.is_empty() {
             let flag = if self.steps.is_empty() {
                 "--first-keep"
@@ -73,7 +68,7 @@ impl Args {
                 .collect();
             let step = |NamedStep { keep, nets }| {
                 let at = keeps.iter().position(|&own| own == keep);
-                at.map(|at| (possible[at], nets)).with_context(|| {
+                at.map(|at| (possible[at], nets)).ok_or_else(|| {
                     format!(
                         "{flag} {keep}: the keeps that can come before {last} with this net are {keeps:?}"
                     )
@@ -82,7 +77,7 @@ impl Args {
             return named.into_iter().map(step).collect();
         }
 
-        let side = |storage: Storage| f64::from(shape(build, storage).height);
+        let side = |storage: Storage| f64::from(build.stored_shape(storage).height);
         let mut steps = Vec::new();
         for (share, most) in USUAL {
             let distance = |storage: Storage| (side(storage) / side(last) / share).ln().abs();
@@ -94,17 +89,7 @@ impl Args {
                 steps.extend((1..=most).map(|nets| (nearest, nets)));
             }
         }
-        if steps.is_empty() {
-            note!("--incremental has no effect: the net takes no smaller pictures than those of {last}");
-        }
         Ok(steps)
-    }
-}
-
-pub(super) fn shape(build: &Build, storage: Storage) -> InputShape {
-    match storage {
-        Storage::Format(format) => build.shape(format),
-        Storage::Files(files) => build.files_shape(files),
     }
 }
 
@@ -132,15 +117,4 @@ fn smaller(last: Storage) -> Vec<Storage> {
         }))
     };
     (2..16 / own.divisor * own.multiplier).map(files).collect()
-}
-
-/// The facts about the build's script, if it has one and that still has a name. A build records its sides only if they rule out
-/// a format of its space.
-fn script_of(build: &Build) -> Option<ScriptFacts> {
-    let base = Base::open_existing(&build.base).ok()?;
-    let names = nets::script_names(&base).ok()?;
-    names
-        .iter()
-        .filter_map(|name| nets::script_by_name(&base, name).ok())
-        .find(|facts| facts.net() == build.net)
 }

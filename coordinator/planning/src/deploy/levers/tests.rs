@@ -23,7 +23,7 @@ fn cost(bytes: f64, time_us: f64) -> Cost {
 }
 
 /// The format loses 0.6 points against a perfect net on JPEG files, and the first net 20.
-fn judged(is_confirmed: bool, wrong_in_int8: u32) -> anyhow::Result<Levers> {
+fn judged(is_confirmed: bool, wrong_in_int8: u32) -> Levers {
     let (digest, images) = (Digest::of(b""), Subset::first(0, 0, IMAGES));
     let package = json!({
         "name": "n", "format": "1x1-b8-k4-q20", "size": {"height": 8, "width": 8}, "channels": 1, "classes": [],
@@ -67,13 +67,13 @@ fn judged(is_confirmed: bool, wrong_in_int8: u32) -> anyhow::Result<Levers> {
 
 #[test]
 fn the_loss_of_a_confirmed_format_counts_towards_the_limit() {
-    assert!(judged(false, 120).is_ok());
-    assert!(judged(true, 120).is_err_and(|why| why.to_string().contains("nothing was written")));
+    assert_eq!(judged(false, 120).verdict, Verdict::Holds);
+    assert_eq!(judged(true, 120).verdict, Verdict::Refused);
 }
 
 #[test]
 fn the_format_is_not_credited_with_the_gain_of_int8() {
-    let levers = judged(true, 70).unwrap();
+    let levers = judged(true, 70);
     let speedups = levers
         .rows
         .iter()

@@ -1,0 +1,143 @@
+//! The decisions of a deployment: what its nets read, which of them are trained, and which become its steps.
+
+pub mod early;
+pub mod levers;
+
+use crate::build::{Amendment, Build};
+use crate::confirm::result::Confirmation;
+use crate::explore::{Answer, Candidate, Query};
+use crate::plan::{Results, plan};
+use imgcalc_shared::dataset::{ObjectRef, Splits};
+use imgcalc_shared::format::Format;
+use imgcalc_shared::task::{Answers, FileType, Files, Outcome, Storage, Task, TaskId};
+use imgcalc_shared::training::Net;
+use std::time::Duration;
+
+/// A build, the splits of its dataset, and the options of `imgcalc deploy` with these names.
+#[derive(Debug)]
+pub struct Request<'a> {
+    pub build: &'a Build,
+    pub splits: Splits,
+    pub all_images: bool,
+    pub incremental: bool,
+    pub latency: Option<Duration>,
+    pub steps: &'a [early::NamedStep],
+    pub first_keep: Option<u16>,
+}
+
+/// A net that is ready for a package.
+#[derive(Clone, Debug)]
+pub struct TrainedNet {
+    pub storage: Storage,
+    pub net: Net,
+    pub task: TaskId,
+    /// One for each net of an ensemble.
+    pub weights: Vec<ObjectRef>,
+    pub train_images: u32,
+    /// Its accuracy, what that measures, and on how many images.
+    pub accuracy: f64,
+    pub measure: String,
+    pub images: u32,
+    /// What guessing would score.
+    pub guessing: f64,
+    pub beats_guessing: bool,
+    /// What it got right in the confirmation, if it comes from one.
+    pub answers: Option<Answers>,
+}
+
+impl Request<'_> {
+    /// The request for the final training on a format.
+    pub fn amendment(&self, format: Format) -> Amendment {
+        let (splits, used) = (self.splits, self.build.images.train);
+        Amendment::Deploy {
+            format,
+            test: splits.test,
+            train: (self.all_images && splits.train > used).then_some(splits.train),
+        }
+    }
+
+    /// The net that a confirmation has tested on this format, unless the user wants more training images than it had.
+    pub fn confirmed(
+        &self,
+        results: &impl Results,
+        found: &Confirmation,
+        storage: Storage,
+    ) -> Option<TrainedNet> {
+        if self.all_images && found.train_images < self.splits.train {
+            return None;
+        }
+        let own = found
+            .finalists
+            .iter()
+            .chain([&found.reference])
+            .find(|one| one.name == storage);
+        // Files that were no finalist are trained like the reference.
+        let own = own.or(storage.format().is_none().then_some(&found.reference))?;
+        Some(TrainedNet {
+            storage: own.name,
+            answers: confirmed_answers(self.build, results, own.task),
+            net: self.build.net.clone(),
+            task: own.task,
+            weights: vec![results.trained(&own.task)?.weights.clone()],
+            train_images: found.train_images,
+            accuracy: own.task_accuracy,
+            measure: found.measure.clone(),
+            images: found.images,
+            guessing: found.guessing,
+            beats_guessing: own.beats_guessing,
+        })
+    }
+
+    /// The prefix whose final training was requested right after that of `format`, as releases with a single early step did.
+    pub fn stored_step(&self, format: Format) -> Option<Format> {
+        if !self.incremental || !self.steps.is_empty() || self.latency.is_some() {
+            return None;
+        }
+        let own = self.amendment(format);
+        let next = self
+            .build
+            .amendments
+            .iter()
+            .skip_while(|one| **one != own)
+            .nth(1)?;
+        let keeps = (1..format.keep()).filter(|&keep| self.first_keep.is_none_or(|named| named == keep));
+        keeps
+            .filter_map(|keep| format.prefix(keep))
+            .find(|&prefix| self.amendment(prefix) == *next)
+    }
+}
+
+/// The fastest format that is accurate enough; or without such a limit, the most accurate within the others.
+pub fn best_within(answer: &Answer, query: Query) -> Option<&Candidate> {
+    match query.min_accuracy {
+        Some(_) => answer.cheapest(query, |one| one.time_us),
+        // Without accuracies, the first candidate would simply be the fastest.
+        None => answer
+            .within(query)
+            .into_iter()
+            .find(|one| one.accuracy.is_some()),
+    }
+}
+
+/// Whether a host can serve a net of this build on these files.
+pub fn can_serve(build: &Build, files: Files) -> bool {
+    match files {
+        Files::Encoded(encoding) => encoding.codec.facts().file_type.is_some_and(FileType::is_served),
+        Files::Source | Files::SourceScaled => files == build.reference(),
+    }
+}
+
+/// What the net of this training got right on the unseen images of the confirmation.
+fn confirmed_answers(build: &Build, results: &impl Results, training: TaskId) -> Option<Answers> {
+    let images = build.confirmation()?.images;
+    plan(build, results).tasks.iter().find_map(|planned| {
+        match (&planned.task, results.outcome(&planned.id)?) {
+            (Task::Evaluate(task), Outcome::Evaluate(evaluated))
+                if (task.weights, task.images) == (training, images) =>
+            {
+                Some(evaluated.answers.clone())
+            }
+            _ => None,
+        }
+    })
+}
