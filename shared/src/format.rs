@@ -51,6 +51,16 @@ pub struct Size {
     pub width: u32,
 }
 
+impl Size {
+    /// Equal height and width.
+    pub const fn square(side: u32) -> Size {
+        Size {
+            height: side,
+            width: side,
+        }
+    }
+}
+
 /// Sampling × block size × shape. All formats of a family have the same coefficients, and those with the same
 /// quantisation factor share one set of columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

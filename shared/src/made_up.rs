@@ -1,7 +1,9 @@
-//! Made-up outcomes for tests and benchmarks that do no real work. Each outcome depends
+//! Made-up datasets and outcomes for tests and benchmarks that do no real work. Each outcome depends
 //! only on its task.
 
-use crate::dataset::ObjectRef;
+use crate::dataset::{Manifest, ObjectRef, Splits};
+use crate::digest::Digest;
+use crate::format::Size;
 use crate::task::{Guess, Outcome, Task};
 
 /// Returns an outcome that the task accepts.
@@ -22,4 +24,45 @@ pub fn outcome(task: &Task) -> Outcome {
             digest: id.0,
         },
     })
+}
+
+/// An object that is stored nowhere.
+pub fn object(text: &str, bytes: u64) -> ObjectRef {
+    ObjectRef {
+        key: text.into(),
+        bytes,
+        digest: Digest::of(text.as_bytes()),
+    }
+}
+
+/// A dataset of eleven small images.
+pub fn manifest() -> Manifest {
+    let mut manifest = Manifest {
+        name: "tiny".into(),
+        digest: Digest::of(b""),
+        classes: vec!["cat".into(), "dog".into()],
+        size: Size::square(32),
+        channels: 1,
+        splits: Splits {
+            train: 8,
+            validation: 2,
+            test: 1,
+        },
+        row_group: 4,
+        images: vec![object("a", 1), object("b", 1), object("c", 1)],
+        labels: object("labels", 22),
+        annotations: None,
+        originals: Vec::new(),
+        jpeg_files: None,
+        names: None,
+        groups: None,
+        source_size: None,
+        fit: Default::default(),
+        skipped: vec![],
+        skipped_count: 0,
+        notes: vec![],
+        source_bytes: 0,
+    };
+    manifest.digest = manifest.computed_digest();
+    manifest
 }

@@ -304,10 +304,7 @@ mod tests {
         Package {
             name: "test".into(),
             format: "1x1-b8-k2-q20".parse().unwrap(),
-            size: Size {
-                height: 32,
-                width: 32,
-            },
+            size: Size::square(32),
             channels: 1,
             classes: vec!["a".into(), "b".into()],
             accuracy: 0.9,

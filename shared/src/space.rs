@@ -335,10 +335,7 @@ mod tests {
     use super::*;
 
     fn counts(preset: &str, side: u32) -> (usize, usize) {
-        let (feasible, infeasible) = Space::preset(preset).unwrap().split(Size {
-            height: side,
-            width: side,
-        });
+        let (feasible, infeasible) = Space::preset(preset).unwrap().split(Size::square(side));
         (feasible.len(), infeasible.len())
     }
 

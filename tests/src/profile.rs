@@ -4,22 +4,18 @@
 use crate::programs::PATIENCE;
 use crate::sandbox::Sandbox;
 use crate::spec::Spec;
-use imgcalc_shared::envelope;
 use imgcalc_shared::format::{Format, Size};
-use imgcalc_shared::net;
 use imgcalc_shared::profile::{Access, AccessProfile, Timing};
 use imgcalc_shared::task::{ExecuteTask, Outcome, Task};
 use imgcalc_shared::training::Net;
+use imgcalc_shared::{envelope, net};
 use serde::{Deserialize, Serialize};
 
 /// Kind and version of the files that `imgcalc profile export` writes.
 const PROFILE: (&str, u32) = ("imgcalc-profile", 1);
 
 /// All datasets in these tests have images of this size.
-const IMAGE: Size = Size {
-    height: 32,
-    width: 32,
-};
+const IMAGE: Size = Size::square(32);
 
 /// Microseconds per value of an image in each step: reading, decoding, transferring and processing.
 const VALUE_US: f64 = 0.01;

@@ -61,21 +61,7 @@ fn encoded_images_are_decoded_with_little_loss() {
 fn photos_are_compared_with_their_own_jpeg_files() {
     let sandbox = Sandbox::new();
     images::class_folders(&sandbox.path("photos"), 60, ImageFormat::Jpeg);
-    let photos = sandbox.path("photos").display().to_string();
-    let import = [
-        "data",
-        "import",
-        &photos,
-        "--base",
-        &sandbox.url("base"),
-        "--name",
-        "photos",
-        "--size",
-        "32",
-    ];
-    let summary = sandbox
-        .imgcalc(&[&import[..], &["--split", "70/30", "--json"]].concat())
-        .json();
+    let summary = import(&sandbox, &["--split", "70/30"]);
     assert_eq!(
         (&summary["channels"], &summary["classes"]),
         (&json!(3), &json!(["checks", "stripes"]))
@@ -133,19 +119,7 @@ fn png_photos_are_compared_with_jpeg_files_made_from_them() {
         b"\x89PNG\r\n\x1a\nand no more",
     )
     .unwrap();
-    let photos = sandbox.path("photos").display().to_string();
-    let import = [
-        "data",
-        "import",
-        &photos,
-        "--base",
-        &sandbox.url("base"),
-        "--name",
-        "photos",
-        "--size",
-        "32",
-    ];
-    let summary = sandbox.imgcalc(&[&import[..], &["--json"]].concat()).json();
+    let summary = import(&sandbox, &[]);
     assert_eq!(
         (&summary["skipped_count"], &summary["channels"]),
         (&json!(1), &json!(3))
@@ -272,3 +246,9 @@ for shown, found, boxes, scores, labels, masks in zip(printed, host.detect(files
         assert numpy.allclose([[*one['box'], one['confidence']], [*other.box, other.confidence]], [*boxes[at], scores[at]], atol=1e-5)
         assert (other.mask != (masks[at] > 0)).sum() <= 2
 ";
+
+fn import(sandbox: &Sandbox, options: &[&str]) -> serde_json::Value {
+    let command = ["data", "import", "photos", "--name=photos", "--size=32", "--json"];
+    let base = ["--base", &sandbox.url("base")];
+    sandbox.imgcalc(&[&command[..], &base, options].concat()).json()
+}

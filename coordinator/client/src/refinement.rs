@@ -74,14 +74,7 @@ pub fn refinement(view: &BuildView, arguments: &ChoiceArgs) -> anyhow::Result<(u
         refinements
             .filter_map(|amendment| match amendment {
                 Amendment::Refine { bucket, formats } => Some((*bucket, *formats)),
-                Amendment::Budget(_)
-                | Amendment::Slots { .. }
-                | Amendment::Deploy { .. }
-                | Amendment::Repeat { .. }
-                | Amendment::Columns { .. }
-                | Amendment::Convert { .. }
-                | Amendment::Withdraw { .. }
-                | Amendment::Confirm(_) => None,
+                _ => None,
             })
             .find(|(bucket, _)| of.is_none_or(|of| of == *bucket))
     };

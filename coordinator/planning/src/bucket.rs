@@ -149,10 +149,7 @@ mod tests {
     use imgcalc_shared::space::Space;
 
     fn times() -> Vec<(Format, f64)> {
-        let (formats, _) = Space::preset("sigmod24").unwrap().split(Size {
-            height: 32,
-            width: 32,
-        });
+        let (formats, _) = Space::preset("sigmod24").unwrap().split(Size::square(32));
         formats
             .into_iter()
             .map(|format| (format, f64::from(format.keep() % 7)))

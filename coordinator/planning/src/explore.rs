@@ -32,7 +32,7 @@ pub use strategies::{CriticalPath, StrategyFacts, StrategyTraining, critical_pat
 pub use trials::{BestTrial, Scored, SearchFacts, SearchFound, TrialContext, TrialFacts, TrialStatus};
 
 /// All results of a build, whether it has finished or is still running.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Answer {
     pub build: BuildId,

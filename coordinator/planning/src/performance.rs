@@ -134,10 +134,7 @@ mod tests {
 
     /// The published formats that fit square images with this side length.
     fn formats_of(side: u32) -> Vec<Format> {
-        let size = Size {
-            height: side,
-            width: side,
-        };
+        let size = Size::square(side);
         Space::preset("sigmod24").unwrap().split(size).0
     }
 

@@ -182,20 +182,6 @@ fn outcome_words(outcome: &Outcome) -> String {
         Outcome::Columns(ColumnsMade { objects, bytes }) => {
             format!(", {objects} objects, {bytes} bytes in total")
         }
-        Outcome::ProfileAccess { .. }
-        | Outcome::ProfileExecute(_)
-        | Outcome::ProfileFiles { .. }
-        | Outcome::ProfileTraining { .. }
-        | Outcome::Proxies(_)
-        | Outcome::Supernet(_)
-        | Outcome::Embed(_)
-        | Outcome::Evaluate(_)
-        | Outcome::Sizes { .. }
-        | Outcome::Score(_)
-        | Outcome::Probed(_)
-        | Outcome::Compared(_)
-        | Outcome::Converted
-        | Outcome::Table { .. }
-        | Outcome::ProfileAlternating { .. } => String::new(),
+        _ => String::new(),
     }
 }

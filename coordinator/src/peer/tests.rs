@@ -156,6 +156,14 @@ async fn work(leader: &Peer, worker: &str, build: &BuildId) -> usize {
     }
 }
 
+async fn with_build_and_worker() -> (tempfile::TempDir, Peer, BuildId) {
+    let folder = tempfile::tempdir().unwrap();
+    let leader = leader(folder.path()).await;
+    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
+    register(&leader, "w", "h").await;
+    (folder, leader, build)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_build_ends_when_all_its_tasks_are_done_and_a_restart_repeats_none() {
     let folder = tempfile::tempdir().unwrap();
@@ -197,10 +205,7 @@ async fn a_build_ends_when_all_its_tasks_are_done_and_a_restart_repeats_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_are_shown_for_each_attempt_and_summed_for_each_worker() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = leader(folder.path()).await;
-    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
-    register(&leader, "w", "h").await;
+    let (_folder, leader, build) = with_build_and_worker().await;
     let reads = |bytes| Reads {
         bytes_needed: bytes,
         bytes_read: bytes + 1,
@@ -292,10 +297,7 @@ async fn a_task_is_taken_away_only_after_lease_and_grace_and_a_late_result_still
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_known_to_be_gone_loses_its_task_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = leader(folder.path()).await;
-    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
-    register(&leader, "w", "h").await;
+    let (_folder, leader, build) = with_build_and_worker().await;
     let held = lease(&leader, "w").await;
     let killed = Failure::new(FailureClass::WorkerLost, "killed");
     leader.gone(Some("w".into()), killed).await.unwrap();
@@ -317,10 +319,7 @@ async fn a_worker_known_to_be_gone_loses_its_task_at_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cancelling_stops_running_tasks_and_submitting_again_resumes_the_build() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = leader(folder.path()).await;
-    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
-    register(&leader, "w", "h").await;
+    let (_folder, leader, build) = with_build_and_worker().await;
     let held = lease(&leader, "w").await;
     cancel(&leader, &build).await.unwrap();
     assert!(
@@ -365,10 +364,7 @@ async fn a_lease_that_never_arrived_is_granted_again_at_the_next_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_build_gives_no_work_until_it_is_resumed() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = leader(folder.path()).await;
-    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
-    register(&leader, "w", "h").await;
+    let (_folder, leader, build) = with_build_and_worker().await;
     let held = lease(&leader, "w").await;
     leader
         .direct(build.clone(), Some(Wanted::Pause), Some(3))

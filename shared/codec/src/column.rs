@@ -265,11 +265,9 @@ mod tests {
             digest: Digest::of(b"object"),
         };
         Manifest {
-            name: "tiny".into(),
             digest: Digest::of(b"tiny"),
             classes: vec!["cat".into()],
             size: Size { height: 8, width: 8 },
-            channels: 1,
             splits: Splits {
                 train: images,
                 validation: 0,
@@ -278,17 +276,7 @@ mod tests {
             row_group,
             images: vec![object.clone(); images.div_ceil(row_group) as usize],
             labels: object,
-            annotations: None,
-            originals: Vec::new(),
-            jpeg_files: None,
-            names: None,
-            groups: None,
-            source_size: None,
-            fit: Default::default(),
-            skipped: Vec::new(),
-            skipped_count: 0,
-            notes: Vec::new(),
-            source_bytes: 0,
+            ..imgcalc_shared::made_up::manifest()
         }
     }
 }

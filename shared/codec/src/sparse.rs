@@ -106,10 +106,7 @@ mod tests {
 
     #[test]
     fn the_entries_of_any_value_add_up_to_it() {
-        let size = imgcalc_shared::format::Size {
-            height: 4092,
-            width: 4092,
-        };
+        let size = imgcalc_shared::format::Size::square(4092);
         let packing = Packing::new(Layout::new("1x1-b12".parse().unwrap(), size, 3).unwrap(), 12);
         let position = packing.values() - 1;
         for value in [i16::MIN, -64, -63, -1, 1, 63, 64, i16::MAX] {

@@ -379,40 +379,12 @@ fn check_header(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use imgcalc_shared::dataset::{ObjectRef, Splits};
-    use imgcalc_shared::format::Size;
 
     fn manifest(classes: &[&str]) -> Manifest {
-        let object = |key: &str, bytes: u64| ObjectRef {
-            key: key.into(),
-            bytes,
-            digest: Digest::of(b""),
-        };
         let mut manifest = Manifest {
             name: "same".into(),
-            digest: Digest::of(b""),
             classes: classes.iter().map(|class| class.to_string()).collect(),
-            size: Size { height: 8, width: 8 },
-            channels: 1,
-            splits: Splits {
-                train: 1,
-                validation: 1,
-                test: 0,
-            },
-            row_group: 2,
-            images: vec![object("pixels", 100)],
-            labels: object("labels", 4),
-            annotations: None,
-            originals: Vec::new(),
-            jpeg_files: None,
-            names: None,
-            groups: None,
-            source_size: None,
-            fit: Default::default(),
-            skipped: Vec::new(),
-            skipped_count: 0,
-            notes: Vec::new(),
-            source_bytes: 0,
+            ..imgcalc_shared::made_up::manifest()
         };
         manifest.digest = manifest.computed_digest();
         manifest

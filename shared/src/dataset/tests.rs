@@ -1,46 +1,5 @@
 use super::*;
-
-fn object(text: &str, bytes: u64) -> ObjectRef {
-    ObjectRef {
-        key: text.into(),
-        bytes,
-        digest: Digest::of(text.as_bytes()),
-    }
-}
-
-fn manifest() -> Manifest {
-    let mut manifest = Manifest {
-        name: "tiny".into(),
-        digest: Digest::of(b""),
-        classes: vec!["cat".into(), "dog".into()],
-        size: Size {
-            height: 32,
-            width: 32,
-        },
-        channels: 1,
-        splits: Splits {
-            train: 8,
-            validation: 2,
-            test: 1,
-        },
-        row_group: 4,
-        images: vec![object("a", 1), object("b", 1), object("c", 1)],
-        labels: object("labels", 22),
-        annotations: None,
-        originals: Vec::new(),
-        jpeg_files: None,
-        names: None,
-        groups: None,
-        source_size: None,
-        fit: Default::default(),
-        skipped: vec![],
-        skipped_count: 0,
-        notes: vec![],
-        source_bytes: 0,
-    };
-    manifest.digest = manifest.computed_digest();
-    manifest
-}
+use crate::made_up::manifest;
 
 #[test]
 fn a_manifest_survives_a_round_trip_and_inconsistent_parts_are_rejected() {

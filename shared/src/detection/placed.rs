@@ -69,10 +69,7 @@ mod tests {
             height: 64,
             width: 128,
         };
-        let square = Size {
-            height: 32,
-            width: 32,
-        };
+        let square = Size::square(32);
         let before = |fit: &str, edges| {
             let mask = Some(Mask::of(|row, _| row >= MASK_SIDE / 2));
             let found = Detection {

@@ -87,10 +87,7 @@ mod tests {
 
     #[test]
     fn a_spread_has_no_duplicates_and_reaches_the_corners() {
-        let (formats, _) = Space::preset("sigmod24").unwrap().split(Size {
-            height: 32,
-            width: 32,
-        });
+        let (formats, _) = Space::preset("sigmod24").unwrap().split(Size::square(32));
         let picked = spread(&formats, 24);
         let distinct: std::collections::HashSet<_> = picked.iter().collect();
         assert_eq!((picked.len(), distinct.len()), (24, 24));

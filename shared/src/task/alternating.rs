@@ -1,7 +1,7 @@
 //! Measuring several ways to store images in turn, so that a machine's changing speed affects them all alike.
 
 use super::kind::{Facts, Kind};
-use super::{Guess, Outcome, Start, Storage};
+use super::{Guess, Outcome, Storage};
 use crate::digest::Digest;
 use crate::format::Size;
 use crate::profile::InferenceTime;
@@ -35,10 +35,8 @@ impl Kind for AlternatingTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
             dataset: Some(self.dataset),
-            family: None,
             hardware: Some(&self.hardware),
-            start: Start::Scratch,
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 

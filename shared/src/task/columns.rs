@@ -1,7 +1,7 @@
 //! Making the columns of a family.
 
 use super::kind::{Facts, Kind};
-use super::{Guess, Outcome, Start};
+use super::{Guess, Outcome};
 use crate::dataset::Subset;
 use crate::digest::Digest;
 use crate::format::{Format, Size};
@@ -37,9 +37,7 @@ impl Kind for ColumnsTask {
         Facts {
             dataset: Some(self.dataset),
             family: self.formats.first().map(|format| format.family()),
-            hardware: None,
-            start: Start::Scratch,
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 

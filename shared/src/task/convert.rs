@@ -1,7 +1,7 @@
 //! A portion of a conversion. What it has done is noted with the result, so the ledger keeps nothing of it.
 
 use super::kind::{Facts, Kind};
-use super::{Guess, Outcome, Start};
+use super::{Guess, Outcome};
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -86,13 +86,7 @@ impl FromStr for Portion {
 
 impl Kind for ConvertTask {
     fn facts(&self) -> Facts<'_> {
-        Facts {
-            dataset: None,
-            family: None,
-            hardware: None,
-            start: Start::Scratch,
-            has_checkpoints: false,
-        }
+        Facts { ..Facts::default() }
     }
 
     fn cost(&self, _: Size) -> f64 {

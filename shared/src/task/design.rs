@@ -90,10 +90,8 @@ impl SharedNet {
     fn facts(&self) -> Facts<'_> {
         Facts {
             dataset: Some(self.dataset),
-            family: None,
-            hardware: None,
             start: Start::Weights(self.weights),
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Embedding formats: computing a vector for each.
 
 use super::kind::{Facts, Kind, is_share};
-use super::{Guess, Outcome, Start};
+use super::{Guess, Outcome};
 use crate::dataset::Subset;
 use crate::digest::Digest;
 use crate::format::{Format, Size};
@@ -73,10 +73,8 @@ impl Kind for EmbedTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
             dataset: Some(self.dataset),
-            family: None,
-            hardware: None,
-            start: Start::Scratch,
             has_checkpoints: true,
+            ..Facts::default()
         }
     }
 
@@ -236,10 +234,7 @@ mod tests {
 
     #[test]
     fn the_outcome_for_the_whole_published_space_is_small() {
-        let size = Size {
-            height: 256,
-            width: 256,
-        };
+        let size = Size::square(256);
         let (formats, _) = Space::preset("sigmod24").unwrap().split(size);
         let direction: Vec<f64> = (1..=Embedding::DIMENSIONS_MAX)
             .map(|n| -(f64::from(n) / 7.0).sin().abs())

@@ -112,9 +112,8 @@ impl Kind for EvaluateTask {
         Facts {
             dataset: Some(self.dataset),
             family: self.input.family(),
-            hardware: None,
             start: Start::Weights(self.weights),
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 

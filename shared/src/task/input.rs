@@ -19,10 +19,11 @@ pub enum Input {
 }
 
 /// The source of a training's initial weights.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Start {
     /// Random weights from the seed.
+    #[default]
     Scratch,
     /// The weights that another training committed.
     Weights(TaskId),

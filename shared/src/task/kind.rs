@@ -18,6 +18,7 @@ pub(super) trait Kind: Display {
 }
 
 /// What scheduling and the ledger need to know about a task. The methods of [`super::Task`] document the fields.
+#[derive(Default)]
 pub(super) struct Facts<'a> {
     pub(super) dataset: Option<Digest>,
     pub(super) family: Option<Family>,

@@ -4,7 +4,7 @@
 //! to be stored.
 
 use super::kind::{Facts, Kind};
-use super::{Codec, Encoding, Guess, Outcome, Start, Storage, alternating};
+use super::{Codec, Encoding, Guess, Outcome, Storage, alternating};
 use crate::dataset::ObjectRef;
 use crate::digest::Digest;
 use crate::format::{Family, Positions, Size, Table};
@@ -136,13 +136,11 @@ impl Kind for ModelTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
             dataset: Some(self.dataset),
-            family: None,
             hardware: match &self.step {
                 ModelStep::Time { hardware, .. } => Some(hardware),
                 ModelStep::Probe(_) | ModelStep::Compare { .. } => None,
             },
-            start: Start::Scratch,
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Scoring nets before any of them is trained on its own.
 
 use super::kind::{Facts, Kind, is_share};
-use super::{EpochPoint, Guess, Input, Outcome, Start};
+use super::{EpochPoint, Guess, Input, Outcome};
 use crate::dataset::Subset;
 use crate::digest::Digest;
 use crate::format::Size;
@@ -99,9 +99,7 @@ impl Kind for ProxiesTask {
         Facts {
             dataset: Some(self.dataset),
             family: self.input.family(),
-            hardware: None,
-            start: Start::Scratch,
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 
@@ -131,9 +129,8 @@ impl Kind for SupernetTask {
         Facts {
             dataset: Some(self.dataset),
             family: self.input.family(),
-            hardware: None,
-            start: Start::Scratch,
             has_checkpoints: true,
+            ..Facts::default()
         }
     }
 

@@ -1,7 +1,7 @@
 //! A way to store images, and the task that measures how many bytes it takes.
 
 use super::kind::{Facts, Kind};
-use super::{Files, Guess, Input, Outcome, Start};
+use super::{Files, Guess, Input, Outcome};
 use crate::digest::Digest;
 use crate::format::{Format, Size};
 use serde::{Deserialize, Serialize};
@@ -63,10 +63,7 @@ impl Kind for SizesTask {
     fn facts(&self) -> Facts<'_> {
         Facts {
             dataset: Some(self.dataset),
-            family: None,
-            hardware: None,
-            start: Start::Scratch,
-            has_checkpoints: false,
+            ..Facts::default()
         }
     }
 

@@ -139,10 +139,7 @@ mod tests {
 
     #[test]
     fn the_formats_used_in_training_include_both_ends_of_every_family() {
-        let size = Size {
-            height: 32,
-            width: 32,
-        };
+        let size = Size::square(32);
         let (formats, _) = Space::preset("sigmod24").unwrap().split(size);
         for seen in [0.001, 0.3, 1.0] {
             let embedding = Embedding {
@@ -168,10 +165,7 @@ mod tests {
 
     #[test]
     fn the_cost_includes_both_batches_of_a_step_and_the_probes() {
-        let size = Size {
-            height: 32,
-            width: 32,
-        };
+        let size = Size::square(32);
         let full: Vec<Format> = vec!["1x1-b8-k8-q20".parse().unwrap()];
         let embedding = Embedding {
             steps: 10,

@@ -176,10 +176,7 @@ fn micros_of_clock() -> u64 {
 pub fn surroundings(base: &Path, side: u32, classes: u32, splits: Splits) -> Surroundings {
     let dataset = DatasetFacts {
         digest: Digest::of(b"simulated"),
-        size: Size {
-            height: side,
-            width: side,
-        },
+        size: Size::square(side),
         channels: 3,
         classes,
         splits,

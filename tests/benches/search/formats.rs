@@ -14,10 +14,7 @@ use imgcalc_bench::{Bench, Table};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_tests::builds::Builds;
 
-const SIZE: Size = Size {
-    height: 32,
-    width: 32,
-};
+const SIZE: Size = Size::square(32);
 const BRUTE: &str = "epochs = 8\ntest_images = 3000\nstrategy = \"scratch\"\n[buckets]\ncount = 1\nsampled = 1\nformats_per_bucket = 1000";
 const CHAIN: &str = "epochs = 8\ntest_images = 3000\nepochs_transfer = 4\n[buckets]\ncount = 12\nsampled = 4\nformats_per_bucket = 2";
 const DESIGN: &str =

@@ -98,19 +98,13 @@ fn pictures() -> anyhow::Result<Vec<Picture>> {
     const HEAD: usize = 16;
     let file = root().join(".deps/fashion-mnist/t10k-images-idx3-ubyte.gz");
     let unpacked = Command::new("gzip").arg("-dc").arg(&file).output()?.stdout;
-    let small = Size {
-        height: 28,
-        width: 28,
-    };
+    let small = Size::square(28);
     let samples = unpacked
         .get(HEAD..)
         .context("Fashion-MNIST is missing; start this with `make`")?;
     let all = samples.chunks_exact(28 * 28).take(PICTURES).map(|samples| {
         let picture = Picture::new(small, 1, samples.to_vec())?;
-        Ok(picture.scaled(Size {
-            height: SIDE,
-            width: SIDE,
-        })?)
+        Ok(picture.scaled(Size::square(SIDE))?)
     });
     all.collect()
 }

@@ -4,10 +4,7 @@ use imgcalc_codec::column::{self, Decoding, Footer, Header};
 use imgcalc_codec::{Layout, Picture, Transform, place, quantise};
 use imgcalc_shared::format::{Family, Sampling, Size};
 
-pub const SIZE: Size = Size {
-    height: 256,
-    width: 256,
-};
+pub const SIZE: Size = Size::square(256);
 pub const CHANNELS: u16 = 3;
 
 /// Block size and keep of five formats without sampling.

@@ -46,10 +46,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
     };
     for (format, side, channels) in CASES {
         let format: Format = format.parse()?;
-        let plane = format.plane(Size {
-            height: side,
-            width: side,
-        });
+        let plane = format.plane(Size::square(side));
         let shape = InputShape {
             channels,
             height: plane.height as u16,

@@ -136,10 +136,7 @@ for name in sys.argv[1:]:
         let package = Package {
             name: net.name().into(),
             format,
-            size: Size {
-                height: 96,
-                width: 96,
-            },
+            size: Size::square(96),
             channels: 3,
             classes: (0..CLASSES).map(|class| class.to_string()).collect(),
             accuracy: 0.5,

@@ -171,10 +171,7 @@ fn completed(
         digest,
         kind,
         outputs: Vec::new(),
-        size: size.unwrap_or(Size {
-            height: side,
-            width: side,
-        }),
+        size: size.unwrap_or(Size::square(side)),
         channels: input.channels,
         resize: Resize { frame, filter },
         bgr: settings.bgr.unwrap_or(false),

@@ -35,6 +35,16 @@ fn is_reported_to_the_end(world: &World, coordinator: &Coordinator, token: u64) 
     })
 }
 
+/// An agent in a training that does not end.
+fn training() -> (World, Coordinator, Agent) {
+    let world = World::new();
+    let coordinator = Coordinator::start();
+    coordinator.assign("one", 1, &world.url(), &world.training(ENDLESS));
+    let agent = Agent::start(&coordinator, "");
+    wait_for_training(&coordinator);
+    (world, coordinator, agent)
+}
+
 #[test]
 fn a_training_is_reported_and_completed_and_the_runner_stays_for_the_build_only() {
     let world = World::new();
@@ -72,11 +82,7 @@ fn a_training_is_reported_and_completed_and_the_runner_stays_for_the_build_only(
 
 #[test]
 fn a_killed_runner_ends_the_attempt_and_not_the_worker() {
-    let world = World::new();
-    let coordinator = Coordinator::start();
-    coordinator.assign("one", 1, &world.url(), &world.training(ENDLESS));
-    let agent = Agent::start(&coordinator, "");
-    wait_for_training(&coordinator);
+    let (world, coordinator, agent) = training();
     signal(agent.runner(), Signal::KILL);
     wait_until("the failure is reported", || {
         !coordinator.book().failed.is_empty()
@@ -114,11 +120,7 @@ fn a_failed_task_is_reported_with_its_class() {
 
 #[test]
 fn sigterm_hands_back_the_attempt_and_ends_the_agent_cleanly() {
-    let world = World::new();
-    let coordinator = Coordinator::start();
-    coordinator.assign("one", 1, &world.url(), &world.training(ENDLESS));
-    let agent = Agent::start(&coordinator, "");
-    wait_for_training(&coordinator);
+    let (_world, coordinator, agent) = training();
     let runner = agent.runner();
     signal(agent.pid(), Signal::TERM);
     let (status, log) = agent.end();
@@ -133,11 +135,7 @@ fn sigterm_hands_back_the_attempt_and_ends_the_agent_cleanly() {
 
 #[test]
 fn the_end_of_stdin_ends_agent_and_runner() {
-    let world = World::new();
-    let coordinator = Coordinator::start();
-    coordinator.assign("one", 1, &world.url(), &world.training(ENDLESS));
-    let mut agent = Agent::start(&coordinator, "");
-    wait_for_training(&coordinator);
+    let (_world, _coordinator, mut agent) = training();
     let runner = agent.runner();
     agent.stdin = None;
     assert!(agent.end().0.success());
@@ -146,11 +144,7 @@ fn the_end_of_stdin_ends_agent_and_runner() {
 
 #[test]
 fn a_killed_agent_leaves_no_runner() {
-    let world = World::new();
-    let coordinator = Coordinator::start();
-    coordinator.assign("one", 1, &world.url(), &world.training(ENDLESS));
-    let mut agent = Agent::start(&coordinator, "");
-    wait_for_training(&coordinator);
+    let (_world, _coordinator, mut agent) = training();
     let runner = agent.runner();
     agent.process.child.kill().unwrap();
     wait_until("the runner is gone", || !is_alive(runner));
@@ -158,11 +152,7 @@ fn a_killed_agent_leaves_no_runner() {
 
 #[test]
 fn a_runner_that_hangs_is_killed() {
-    let world = World::new();
-    let coordinator = Coordinator::start();
-    coordinator.assign("one", 1, &world.url(), &world.training(ENDLESS));
-    let agent = Agent::start(&coordinator, "");
-    wait_for_training(&coordinator);
+    let (_world, coordinator, agent) = training();
     let runner = agent.runner();
     signal(runner, Signal::STOP);
     coordinator.book().stop = Some("not wanted".into());

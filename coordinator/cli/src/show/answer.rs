@@ -68,19 +68,9 @@ impl AnswerArgs {
         let amended = changed.is_some();
         let (value, above) = changed.unwrap_or_else(|| (value(view, &answer), String::new()));
         let value = crate::show::aliases::added(value);
-        let next = answer
-            .confirmation
-            .as_ref()
-            .map(|found| reading::next_steps(view, found, &["SOURCE".into()], target));
-        let out = reading::suggested_out(&view.build, target);
-        let changes = answer
-            .confirmation
-            .as_ref()
-            .map(|found| reading::for_answer(&view.build, found, &out));
-        let next = output::sections([
-            changes.unwrap_or_default(),
-            lead::commands(&next.unwrap_or_default()),
-        ]);
+        let found = answer.confirmation.as_ref();
+        let next = found.map(|found| next(view, found, &["SOURCE".into()], target));
+        let next = next.unwrap_or_default();
         if view.build.model.is_some() {
             self.output
                 .print(&value, |_| output::sections([lead::brief(&answer), next]))?;
@@ -267,22 +257,22 @@ pub(crate) fn print_confirmation(
             answer.missing.last().map_or("its confirmation", String::as_str)
         )
     })?;
-    let next = reading::next_steps(after, confirmation, source, target);
-    let out = reading::suggested_out(&after.build, target);
+    let next = next(after, confirmation, source, target);
     let shown = Shown {
         build: id,
         confirmation,
         lead,
     };
-    output.print(&shown, |_| {
-        output::sections([
-            lead::brief(&answer),
-            reading::for_answer(&after.build, confirmation, &out),
-            lead::commands(&next),
-        ])
-    })?;
+    output.print(&shown, |_| output::sections([lead::brief(&answer), next]))?;
     note!("the whole answer: imgcalc explore {id} {}", target.flag());
     let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())
+}
+
+/// The changes to the user's code, and the commands that act on a confirmation.
+fn next(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
+    let out = reading::suggested_out(&view.build, target);
+    let commands = lead::commands(&reading::next_steps(view, found, source, target));
+    output::sections([reading::for_answer(&view.build, found, &out), commands])
 }

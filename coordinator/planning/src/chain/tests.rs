@@ -186,10 +186,7 @@ fn a_strategy_is_serialised_as_its_name() {
 }
 
 fn space() -> Vec<Format> {
-    let size = Size {
-        height: 32,
-        width: 32,
-    };
+    let size = Size::square(32);
     Space::preset("sigmod24").unwrap().split(size).0
 }
 

@@ -41,25 +41,13 @@ fn answer() -> Answer {
         hardware: "h".into(),
         batch: 1,
         validation_images: 100,
-        measure: Default::default(),
-        guessing: None,
-        confirmation: None,
         candidates: vec![
             candidate("1x1-b8-k8-q20", 100.0, 1000.0, 0.90),
             candidate("1x1-b8-k4-q20", 50.0, 500.0, 0.92),
             candidate("1x1-b8-k1-q20", 10.0, 600.0, 0.60),
             candidate("1x1-b8-k2-q20", 20.0, 100.0, 0.60),
         ],
-        baselines: vec![],
-        buckets: vec![],
-        chain: vec![],
-        strategies: vec![],
-        design: None,
-        embedding: None,
-        sensitivity: None,
-        nets: None,
-        hyper: None,
-        missing: vec![],
+        ..Answer::default()
     }
 }
 

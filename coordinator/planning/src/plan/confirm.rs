@@ -128,14 +128,9 @@ fn both<A, B>(first: Result<A, Pending>, second: Result<B, Pending>) -> Result<(
 impl<'a> Confirming<'_, 'a> {
     fn run(&mut self) -> Result<(), Pending> {
         let reference = Storage::Files(self.draft.build.reference());
-        let steps = (
-            self.evaluate(reference, 0, self.request.search_images, false),
-            self.nets(reference, true),
-        );
-        let reference = match steps {
-            (Err(missing @ Pending::Missing(_)), _) | (_, Err(missing @ Pending::Missing(_))) => {
-                return Err(missing);
-            }
+        let searched = self.evaluate(reference, 0, self.request.search_images, false);
+        let reference = match (searched, self.nets(reference, true)) {
+            (Err(why @ Pending::Missing(_)), _) | (_, Err(why @ Pending::Missing(_))) => return Err(why),
             (_, nets) => nets,
         };
         self.unknown = 0;

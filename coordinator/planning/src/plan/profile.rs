@@ -153,24 +153,7 @@ fn record(outcome: &Outcome, task: &Task, findings: &mut Findings) {
             findings.files.push((*files, *access))
         }
         (Outcome::ProfileTraining { rows }, _) => findings.batch = best_batch(rows),
-        // The ledger only commits outcomes that match their task.
-        (Outcome::ProfileFiles { .. }, _) => {}
-        // These are not profiles.
-        (
-            Outcome::Columns(_)
-            | Outcome::Proxies(_)
-            | Outcome::Supernet(_)
-            | Outcome::Train(_)
-            | Outcome::Embed(_)
-            | Outcome::Evaluate(_)
-            | Outcome::Sizes { .. }
-            | Outcome::Score(_)
-            | Outcome::Probed(_)
-            | Outcome::Compared(_)
-            | Outcome::Converted
-            | Outcome::Table { .. }
-            | Outcome::ProfileAlternating { .. },
-            _,
-        ) => {}
+        // The others are not profiles.
+        _ => {}
     }
 }

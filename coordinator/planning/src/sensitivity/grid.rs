@@ -242,10 +242,7 @@ mod tests {
     use imgcalc_shared::space::Space;
 
     fn grid(preset: &str, side: u32) -> Grid {
-        let size = Size {
-            height: side,
-            width: side,
-        };
+        let size = Size::square(side);
         Grid::spread_over(&Space::preset(preset).unwrap().split(size).0)
     }
 

@@ -6,10 +6,7 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{BlockShape, Sampling, Size};
 use imgcalc_shared::space::{ALIKE, Keeps, Space};
 
-const SIZE: Size = Size {
-    height: 32,
-    width: 32,
-};
+const SIZE: Size = Size::square(32);
 const TRAININGS: usize = 32;
 
 fn space() -> Space {

@@ -68,13 +68,10 @@ fn with_unit(field: &str, us: &Value) -> Result<Value, FieldError> {
 
 #[cfg(test)]
 mod tests {
+    use crate::spec::SpecError;
+    use crate::spec::testing::parse;
     use crate::spec::testing::surroundings;
-    use crate::spec::{Spec, SpecError};
     use imgcalc_shared::task::{Files, Input};
-
-    fn parse(tables: &str) -> Result<Spec, SpecError> {
-        Spec::parse(&format!("name = 'a'\nbase = 'b'\ndataset = 'c'\n{tables}"))
-    }
 
     #[test]
     fn times_in_microseconds_mean_what_they_did() {

@@ -66,13 +66,10 @@ fn is_class(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::spec::SpecError;
-    use imgcalc_shared::training::Net;
 
-    fn parse(extra: &str) -> Result<Spec, SpecError> {
-        Spec::parse(&format!("name = \"n\"\nbase = \"b\"\ndataset = \"d\"\n{extra}"))
-    }
+    use crate::spec::SpecError;
+    use crate::spec::testing::parse;
+    use imgcalc_shared::training::Net;
 
     #[test]
     fn a_spec_of_three_lines_is_complete() {

@@ -156,10 +156,7 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
         dataset.size.height < source.height.min(USUAL_SIDE)
             || dataset.size.width < source.width.min(USUAL_SIDE)
     };
-    let is_scaled = is_smaller(source.size.unwrap_or(Size {
-        height: USUAL_SIDE,
-        width: USUAL_SIDE,
-    }));
+    let is_scaled = is_smaller(source.size.unwrap_or(Size::square(USUAL_SIDE)));
     Reference {
         reference: if dataset.has_jpeg_files && !is_scaled {
             Files::Source

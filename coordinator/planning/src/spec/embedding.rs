@@ -109,11 +109,8 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::SpecError;
 
-    fn parse(extra: &str) -> Result<Spec, SpecError> {
-        Spec::parse(&format!("name = \"n\"\nbase = \"b\"\ndataset = \"d\"\n{extra}"))
-    }
+    use crate::spec::testing::parse;
 
     #[test]
     fn the_default_is_the_chain_and_an_embedding_has_defaults() {

@@ -174,14 +174,10 @@ fn parallel() -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::SpecError;
 
     const ASHA: &str = "[training]\nepochs = 9\n[search.hyper]\nalgorithm = { name = \"asha\", eta = 3 }\n\
         budget = { trainings = 20 }\n[search.hyper.parameters]\nlearning_rate = { log = [1e-3, 1.0] }\n";
-
-    fn parse(extra: &str) -> Result<Spec, SpecError> {
-        Spec::parse(&format!("name = \"n\"\nbase = \"b\"\ndataset = \"d\"\n{extra}"))
-    }
+    use crate::spec::testing::parse;
 
     #[test]
     fn omitted_fields_have_defaults() {

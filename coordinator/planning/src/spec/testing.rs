@@ -9,10 +9,7 @@ use imgcalc_shared::format::Size;
 pub(crate) fn surroundings(side: u32) -> Surroundings {
     let dataset = DatasetFacts {
         digest: Digest::of(b"d"),
-        size: Size {
-            height: side,
-            width: side,
-        },
+        size: Size::square(side),
         channels: 1,
         classes: 10,
         splits: Splits {
@@ -34,4 +31,10 @@ pub(crate) fn surroundings(side: u32) -> Surroundings {
         weights: None,
         model: None,
     }
+}
+
+/// A spec with the required fields and these.
+#[cfg(test)]
+pub(crate) fn parse(more: &str) -> Result<super::Spec, super::SpecError> {
+    super::Spec::parse(&format!("name = 'n'\nbase = 'b'\ndataset = 'd'\n{more}"))
 }

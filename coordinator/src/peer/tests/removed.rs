@@ -1,6 +1,6 @@
 //! Removing some builds while others remain.
 
-use super::{cancel, complete, leader, lease, progress, register, work};
+use super::{cancel, complete, leader, lease, progress, register, with_build_and_worker, work};
 use crate::peer::log_folder;
 use imgcalc_planning::build::Build;
 use imgcalc_planning::plan::testing;
@@ -65,10 +65,7 @@ async fn a_removed_build_takes_only_its_own_results_with_it_and_can_be_built_aga
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_stops_when_its_build_is_removed_and_its_result_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = leader(folder.path()).await;
-    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
-    register(&leader, "w", "h").await;
+    let (_folder, leader, build) = with_build_and_worker().await;
     let held = lease(&leader, "w").await;
     cancel(&leader, &build).await.unwrap();
     leader.remove(vec![build], false).await.unwrap();

@@ -1,6 +1,6 @@
 //! Workers that share a name, are drained, or have trouble with their machine.
 
-use super::{ask, complete, id, leader, lease, progress, register};
+use super::{ask, complete, id, leader, lease, progress, register, with_build_and_worker};
 use crate::leader::{Directive, LeaderError, WorkReply, WorkerFacts, WorkerId};
 use crate::ledger::{BuildPhase, Wanted};
 use crate::peer::Peer;
@@ -39,10 +39,7 @@ async fn worker(leader: &Peer, name: &str) -> WorkerView {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_running_workers_with_one_name_the_second_is_refused_and_disturbs_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let leader = leader(folder.path()).await;
-    let (build, _) = leader.submit(testing::build(), 0).await.unwrap();
-    register(&leader, "w", "h").await;
+    let (_folder, leader, build) = with_build_and_worker().await;
     let held = lease(&leader, "w").await;
     let reports = async {
         loop {

@@ -143,10 +143,7 @@ fn positions(format: Format) -> String {
         return String::new();
     }
     let side = Positions::SIDE as u32;
-    let multipliers = format.quant().table.positions().multipliers(Size {
-        height: side,
-        width: side,
-    });
+    let multipliers = format.quant().table.positions().multipliers(Size::square(side));
     let rows = multipliers
         .chunks(Positions::SIDE)
         .map(|row| Vec::from_iter(row.iter().map(u8::to_string)).join(" "));

@@ -18,10 +18,7 @@ use imgcalc_shared::task::EpochPoint;
 
 pub(super) use nets::nets;
 
-const SIZE: Size = Size {
-    height: 128,
-    width: 128,
-};
+const SIZE: Size = Size::square(128);
 
 /// An answer without any data.
 pub(super) fn empty() -> Answer {
@@ -31,20 +28,7 @@ pub(super) fn empty() -> Answer {
         hardware: "none".into(),
         batch: 1,
         validation_images: 0,
-        measure: Default::default(),
-        guessing: None,
-        confirmation: None,
-        candidates: vec![],
-        baselines: vec![],
-        buckets: vec![],
-        chain: vec![],
-        strategies: vec![],
-        design: None,
-        embedding: None,
-        sensitivity: None,
-        nets: None,
-        hyper: None,
-        missing: vec![],
+        ..Answer::default()
     }
 }
 
@@ -97,20 +81,12 @@ pub(super) fn answer(wanted: usize, buckets: usize, every: usize) -> Answer {
         hardware: "gpu-nvidia-h200-t8".into(),
         batch: 256,
         validation_images: 3_000,
-        measure: Default::default(),
         guessing: Some(0.1),
-        confirmation: None,
         candidates,
         baselines: baselines(),
         buckets: facts,
         chain,
-        strategies: vec![],
-        design: None,
-        embedding: None,
-        sensitivity: None,
-        nets: None,
-        hyper: None,
-        missing: vec![],
+        ..Answer::default()
     }
 }
 

@@ -5,12 +5,12 @@ use super::run::shape;
 use imgcalc_codec::coding::encode;
 use imgcalc_codec::column::{self, Footer, Header};
 use imgcalc_codec::{Picture, Transform, batch, encoded};
-use imgcalc_shared::dataset::{Manifest, Note, ObjectRef, Skipped, Splits};
+use imgcalc_shared::dataset::{Manifest, Note, Skipped};
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::envelope;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::{First, InputMap, Package};
 use imgcalc_shared::task::TaskId;
+use imgcalc_shared::{envelope, made_up};
 
 /// Reproducible pseudo-random numbers (Lehmer, 1951).
 pub fn numbers(count: usize) -> impl Iterator<Item = u32> {
@@ -185,35 +185,8 @@ pub fn images() -> Vec<Vec<u8>> {
 
 /// A manifest and a name, with and without their envelopes.
 pub fn manifests() -> Vec<Vec<u8>> {
-    let object = |key: &str, bytes| ObjectRef {
-        key: key.into(),
-        bytes,
-        digest: Digest::of(key.as_bytes()),
-    };
     let mut manifest = Manifest {
-        name: "tiny".into(),
-        digest: Digest::of(b""),
-        classes: vec!["cat".into(), "dog".into()],
-        size: Size {
-            height: 32,
-            width: 32,
-        },
-        channels: 1,
-        splits: Splits {
-            train: 8,
-            validation: 2,
-            test: 1,
-        },
-        row_group: 4,
-        images: vec![object("a", 1), object("b", 1), object("c", 1)],
-        labels: object("labels", 22),
-        annotations: None,
-        originals: Vec::new(),
-        jpeg_files: Some(object("jpeg", 9)),
-        names: None,
-        groups: None,
-        source_size: None,
-        fit: Default::default(),
+        jpeg_files: Some(made_up::object("jpeg", 9)),
         skipped: vec![Skipped {
             name: "d.png".into(),
             reason: "it is empty".into(),
@@ -225,6 +198,7 @@ pub fn manifests() -> Vec<Vec<u8>> {
             examples: vec!["e".into()],
         }],
         source_bytes: 90,
+        ..made_up::manifest()
     };
     manifest.digest = manifest.computed_digest();
     let value = serde_json::to_vec(&manifest).expect("a manifest serialises");
@@ -262,10 +236,7 @@ pub fn packages() -> Vec<Vec<u8>> {
     let package = Package {
         name: "tiny".into(),
         format: "1x1-b8-k2-q20".parse().expect("a format"),
-        size: Size {
-            height: 16,
-            width: 16,
-        },
+        size: Size::square(16),
         channels: 1,
         classes: vec!["cat".into(), "dog".into()],
         accuracy: 0.5,

@@ -66,10 +66,7 @@ fn impossible_and_damaged_batches_are_refused() {
     });
     assert_eq!(refused(&[&images[0], &images[1][..9]], 0), short);
     let many = vec![&images[0][..]; 65_535];
-    let size = Size {
-        height: 512,
-        width: 512,
-    };
+    let size = Size::square(512);
     let large = Layout::new(format.family(), size, 1).unwrap();
     assert!(matches!(
         encode(&many, large, format, 0),

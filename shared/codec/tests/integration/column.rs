@@ -109,10 +109,7 @@ fn every_keep_and_factor_is_served_by_a_prefix_of_one_object() {
 
 #[test]
 fn planes_do_not_depend_on_the_buffers_or_their_contents() {
-    let size = Size {
-        height: 64,
-        width: 64,
-    };
+    let size = Size::square(64);
     for (family, channels, keep) in [("1x1-b8", 3, 11), ("1x1-b64", 1, 30), ("2x2-r-b32", 3, 63)] {
         let (header, images) = sample(family, size, channels, keep, 300);
         let object = column::write(&header, &images).unwrap();
@@ -139,16 +136,7 @@ fn planes_do_not_depend_on_the_buffers_or_their_contents() {
 
 #[test]
 fn chunks_can_be_decoded_into_reused_memory() {
-    let (header, images) = sample(
-        "1x1-b8",
-        Size {
-            height: 32,
-            width: 32,
-        },
-        3,
-        8,
-        5,
-    );
+    let (header, images) = sample("1x1-b8", Size::square(32), 3, 8, 5);
     let object = column::write(&header, &images).unwrap();
     let footer = read_footer(&object).unwrap();
     let mut room = Decoding::default();
@@ -290,10 +278,7 @@ fn invalid_objects_are_not_written() {
         ColumnError::Codec(_)
     ));
     let huge = Header {
-        size: Size {
-            height: 4096,
-            width: 4096,
-        },
+        size: Size::square(4096),
         keep: 15,
         images: 65_536,
         ..header

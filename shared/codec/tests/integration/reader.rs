@@ -3,8 +3,7 @@
 use crate::common::{Numbers, oracle, picture};
 use imgcalc_codec::coding::Coding;
 use imgcalc_codec::column::{self, Decoding, Footer, Header};
-use imgcalc_codec::encoded;
-use imgcalc_codec::{Picture, Transform};
+use imgcalc_codec::{Picture, Transform, encoded};
 use imgcalc_shared::format::{Family, Format, Quantisation, Size};
 use std::collections::BTreeSet;
 
@@ -122,10 +121,7 @@ fn columns_of_every_family_match_the_format_description() {
 #[test]
 fn every_coding_matches_the_format_description() {
     let family: Family = "1x1-b8".parse().unwrap();
-    let size = Size {
-        height: 64,
-        width: 64,
-    };
+    let size = Size::square(64);
     let mut numbers = Numbers(11);
     let noise: Vec<i16> = (0..4 * 64).map(|_| numbers.next() as i16).collect();
     let zeros = vec![0; 4 * 64];

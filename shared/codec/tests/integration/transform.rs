@@ -245,10 +245,7 @@ fn several_families_at_once_have_the_same_coefficients_as_each_alone() {
 
 #[test]
 fn infeasible_families_and_invalid_keeps_are_rejected() {
-    let size = Size {
-        height: 24,
-        width: 24,
-    };
+    let size = Size::square(24);
     let family = |text: &str| text.parse::<Family>().unwrap();
     assert!(Transforms::new(&[(family("1x1-b8"), 15)], size, 3).is_ok());
     assert!(Transforms::new(&[(family("1x1-b8"), 15), (family("1x1-b16"), 3)], size, 3).is_err());

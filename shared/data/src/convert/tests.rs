@@ -22,10 +22,7 @@ pub(crate) fn request(source: &Path, storage: &str, fit: &str, side: u32) -> Req
     let options = Options {
         source: sample.path().into(),
         name: "d".into(),
-        size: Some(Size {
-            height: side,
-            width: side,
-        }),
+        size: Some(Size::square(side)),
         fit: fit.parse().ok(),
         ..Options::default()
     };

@@ -138,10 +138,7 @@ impl Source {
             groups: Vec::new(),
             candidates,
             pixels,
-            size: Size {
-                height: 256,
-                width: 256,
-            },
+            size: Size::square(256),
             grey: false,
             listing,
             store: scan.store.clone(),

@@ -217,10 +217,7 @@ mod tests {
             }
         };
         Picture {
-            size: Size {
-                height: side,
-                width: side,
-            },
+            size: Size::square(side),
             channels,
             samples: (0..side * side).flat_map(pixel).collect(),
         }

@@ -369,10 +369,7 @@ mod tests {
     #[test]
     fn views_of_missing_coefficients_are_refused() {
         let format: Format = "1x1-b8-k4-q20".parse().unwrap();
-        let size = Size {
-            height: 16,
-            width: 16,
-        };
+        let size = Size::square(16);
         let planes = Planes::new(&placed(format, size, 20), shape(format, size), format.into()).unwrap();
         for other in [
             "1x1-b8-k5-q20",

@@ -145,10 +145,7 @@ fn package() -> Package {
     Package {
         name: "tiny".into(),
         format: "1x1-b8-k3-q20".parse().expect("a format"),
-        size: Size {
-            height: 16,
-            width: 16,
-        },
+        size: Size::square(16),
         channels: 1,
         classes: Vec::new(),
         accuracy: 0.0,

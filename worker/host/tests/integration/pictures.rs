@@ -18,10 +18,7 @@ fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
     tiny.codebook = Some(Hex(own.to_bytes()));
     // This net is so slow that it runs outside the threads that serve connections.
     let mut slow = package("slow", "1x1-b8-k8-q50", None);
-    slow.size = Size {
-        height: 1024,
-        width: 1024,
-    };
+    slow.size = Size::square(1024);
     let format = tiny.format;
     let host = Host::start(&[tiny, slow], &[]);
 

@@ -144,10 +144,7 @@ mod tests {
         let found = of(
             &Vec::from_iter(outputs.iter().map(array)),
             settings,
-            Size {
-                height: 640,
-                width: 640,
-            },
+            Size::square(640),
         )
         .map_err(|why| why.to_string())?;
         Ok(format!(

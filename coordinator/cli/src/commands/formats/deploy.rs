@@ -225,10 +225,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         );
     }
 
-    let out = arguments
-        .out
-        .clone()
-        .unwrap_or_else(|| format!("{}.onnx", build.name).into());
+    let out = arguments.out(&build.name);
     let (file, incremental) = publish::all(&order, &delivery, &levers, &limit, &out)?;
     let last = trained.swap_remove(levers.last);
     let shown = Shown {
@@ -272,6 +269,10 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 impl Args {
+    fn out(&self, build: &str) -> PathBuf {
+        self.out.clone().unwrap_or(format!("{build}.onnx").into())
+    }
+
     /// Whether accuracy may be traded for time.
     fn has_levers(&self) -> bool {
         self.incremental || self.precision == PrecisionArg::Int8

@@ -111,10 +111,7 @@ fn invalid_vectors_and_costs_are_refused() {
 }
 
 fn space() -> Vec<Format> {
-    let size = Size {
-        height: 32,
-        width: 32,
-    };
+    let size = Size::square(32);
     let mut formats = Space::preset("sigmod24").unwrap().split(size).0;
     formats.sort_by(|a, b| a.density_order(*b));
     formats

@@ -13,10 +13,7 @@ use imgcalc_shared::task::{Answers, Bits, Codec, Guess, ModelStep, Outcome, Stor
 use std::collections::BTreeMap;
 
 fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> {
-    let size = Size {
-        height: 32,
-        width: 32,
-    };
+    let size = Size::square(32);
     let digest = Digest::of(b"");
     let model = Model {
         digest,
@@ -165,11 +162,7 @@ fn bytes(storage: Storage) -> f64 {
         .map_or(30_000.0 / f64::from(110 - quality), |format| {
             10_000.0 / f64::from(format.quant().factor())
         });
-    whole
-        * storage.input().area_share(Size {
-            height: 32,
-            width: 32,
-        })
+    whole * storage.input().area_share(Size::square(32))
 }
 
 /// Runs a build in which a storage turns this share of the answers wrong.

@@ -71,10 +71,7 @@ fn the_smaller_form_is_kept() {
         file.into_inner()
     };
     let kept = |file: &[u8], side: u32| {
-        let size = Size {
-            height: side,
-            width: side,
-        };
+        let size = Size::square(side);
         let decoded = image_file::decode(file, Some(size), Some(3)).unwrap();
         Image::smaller(file.to_vec(), decoded)
     };
@@ -96,10 +93,7 @@ fn impossible_shapes_are_refused_before_memory_is_allocated() {
         height: u32::MAX,
         width: u32::MAX,
     };
-    let large = Size {
-        height: 4096,
-        width: 4096,
-    };
+    let large = Size::square(4096);
     for (size, channels, images, page_images) in [
         (SIZE, 3, 1, 0),
         (SIZE, 2, 1, 32),

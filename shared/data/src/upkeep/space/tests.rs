@@ -13,10 +13,8 @@ fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
     let content = |bytes: Vec<u8>| -> ObjectRef { base.put_content(crate::dataset::CONTENT, bytes).unwrap() };
     let mut manifest = Manifest {
         name: name.into(),
-        digest: Digest::of(b""),
         classes: vec![class.into()],
         size: Size { height: 8, width: 8 },
-        channels: 1,
         splits: Splits {
             train: 1,
             validation: 0,
@@ -25,17 +23,7 @@ fn dataset(base: &Base, name: &str, pixels: u8, class: &str) -> Digest {
         row_group: 1,
         images: vec![content(vec![pixels; 10])],
         labels: content(vec![0, 0]),
-        annotations: None,
-        originals: Vec::new(),
-        jpeg_files: None,
-        names: None,
-        groups: None,
-        source_size: None,
-        fit: Default::default(),
-        skipped: Vec::new(),
-        skipped_count: 0,
-        notes: Vec::new(),
-        source_bytes: 0,
+        ..imgcalc_shared::made_up::manifest()
     };
     manifest.digest = manifest.computed_digest();
     let before = dataset::name_now(base, name).unwrap();

@@ -15,10 +15,7 @@ use std::process::{Child, Command};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-pub const SIZE: Size = Size {
-    height: 32,
-    width: 32,
-};
+pub const SIZE: Size = Size::square(32);
 const PROGRAM: &str = env!("CARGO_BIN_EXE_imgcalc-host");
 const CLASSES: [&str; 3] = ["cat", "dog", "hen"];
 /// Longer than any answer should take.

@@ -97,10 +97,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         model: Some(model.clone()),
     };
     let bytes = package.around(&nets::load_model(&base, &model.digest)?);
-    let out = arguments
-        .out
-        .clone()
-        .unwrap_or_else(|| format!("{}.onnx", build.name).into());
+    let out = arguments.out(&build.name);
     arguments
         .output
         .print(&write(package, &bytes, &out)?, |written| {

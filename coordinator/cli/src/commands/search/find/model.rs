@@ -16,10 +16,7 @@ use std::path::{Path, PathBuf};
 /// The default number of images. Four fifths of them prove one point, unless the answers are very unsteady.
 const LIMIT: u32 = 5_000;
 /// A model reads only the originals. The dataset's own pixels are thumbnails, so that it serves every model.
-const THUMBNAIL: Size = Size {
-    height: 32,
-    width: 32,
-};
+const THUMBNAIL: Size = Size::square(32);
 /// Maximum number of local workers by default. Each holds the model in memory.
 const WORKERS_MAX: u16 = 4;
 
