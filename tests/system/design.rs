@@ -50,6 +50,7 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     write_tinted(&sandbox);
     let calm = sandbox.imgcalc(&find("calm", &["--json"])).ok();
     assert!(calm.stderr.contains("a first run takes about"), "{}", calm.stderr);
+    assert!(calm.stderr.contains("formats and files: loss"), "{}", calm.stderr);
     let expected = calm.json();
     let format = text(&expected["format"], "name");
     assert!(

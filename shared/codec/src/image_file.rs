@@ -38,7 +38,7 @@ pub struct Decoded {
     pub source_size: Size,
     /// Number of bytes up to the end of the picture. Phones append videos and extra pictures.
     pub bytes: usize,
-    /// Whether it is a grey image that has 16 bits per pixel but uses only 8, 10 or 12.
+    /// Whether it is a grey image of 16 bits, or one of floats, whose levels need only 8, 10 or 12 bits.
     pub few_bits: bool,
     /// The highest level of a 16-bit image.
     pub brightest: Option<u16>,
@@ -65,8 +65,14 @@ impl Source {
     ) -> Result<Source, String> {
         let alone = admit(size.width, size.height)?;
         let (image, orientation) = decode()?;
+        let whole = levels::of_floats(&image)?;
+        let white = whole.as_ref().map(|(_, white)| *white);
+        let image = whole.map_or(image, |(image, _)| image);
         let deep = image.as_flat_samples_u16().is_some().then(|| image.clone());
-        let (picture, few_bits) = levels::eight_bits(image);
+        let (picture, few_bits) = match white {
+            Some(white) => (levels::with_white(image, white), white < u16::MAX),
+            None => levels::eight_bits(image),
+        };
         Ok(Source {
             picture,
             orientation,

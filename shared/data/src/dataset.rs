@@ -4,6 +4,7 @@ pub mod append;
 pub(crate) mod catalogue;
 pub mod columns;
 pub(crate) mod commit;
+mod frames;
 mod groups;
 mod keep;
 pub(crate) mod named_format;
@@ -15,6 +16,7 @@ pub mod sizes;
 mod snapshot;
 
 pub use commit::Replaced;
+pub use frames::looks_like_frames;
 pub use groups::load_groups_by_class;
 pub use keep::{Copied, copy, keep_formats};
 pub use named_format::{NamedFormat, format_for, name_format};

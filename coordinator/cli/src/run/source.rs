@@ -47,10 +47,10 @@ pub(crate) struct SourceArgs {
     /// Take the classes from the folders at this level; those directly in the source are at level 1.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), help_heading = HEADING)]
     class_level: Option<u8>,
-    /// What the four numbers of a box in a COCO file are: a corner and the sides, or two corners [default: xywh].
+    /// What the four numbers of a box in COCO or Parquet are: a corner and the sides, or two corners [default for COCO: xywh].
     #[arg(long, value_parser = ["xywh", "xyxy"], help_heading = HEADING)]
     box_format: Option<String>,
-    /// Read the boxes in YOLO's or Pascal VOC's label files, even if folders or tables give each image a class.
+    /// Read the boxes in YOLO, Pascal VOC or Parquet files, even if folders or tables give each image a class.
     #[arg(long, conflicts_with_all = ["labels", "class_level", "box_format", "no_labels", "label_column", "file_column", "split_column", "group_column"], help_heading = HEADING)]
     boxes: bool,
     /// Names for classes that are numbers, separated by commas, lowest first.

@@ -13,7 +13,7 @@ use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::{Plan, Results, Stage};
 use imgcalc_program::note;
-use imgcalc_shared::task::{Outcome, TaskId};
+use imgcalc_shared::task::{Outcome, Task, TaskId};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
@@ -143,7 +143,13 @@ impl Watch {
                 self.say(&format!("{}: {table}", planned.task));
             }
             if let Outcome::Train(trained) = outcome {
-                let (accuracy, seconds) = (percent(Some(trained.accuracy)), units::duration(trained.seconds));
+                // The shared net is validated on plain pixels, which says little about its score on any format.
+                let accuracy = if matches!(&planned.task, Task::Train(task) if !task.mix.is_empty()) {
+                    String::new()
+                } else {
+                    format!("accuracy {}, ", percent(Some(trained.accuracy)))
+                };
+                let seconds = units::duration(trained.seconds);
                 let left = left_words(view, plan);
                 let chain = plan.progress(Stage::Chain).0;
                 let count = match planned.stage {
@@ -165,7 +171,7 @@ impl Watch {
                     None => planned.task.to_string(),
                 };
                 self.say(&format!(
-                    "{what}: accuracy {accuracy}, loss {:.3}, {seconds} ({count}{left})",
+                    "{what}: {accuracy}loss {:.3}, {seconds} ({count}{left})",
                     trained.loss
                 ));
             }

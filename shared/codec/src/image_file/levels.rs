@@ -4,6 +4,9 @@ use crate::Picture;
 use image::DynamicImage;
 use imgcalc_shared::format::Size;
 
+/// Floats up to this are on a scale from 0 to 1, which filters overshoot.
+const SHARE_MAX: f32 = 2.0;
+
 /// Returns the picture with 8 bits per sample on a white background, and whether `image` has 16 bits per pixel
 /// but uses only 8, 10 or 12.
 pub(super) fn eight_bits(image: DynamicImage) -> (Picture, bool) {
@@ -30,6 +33,46 @@ pub(super) fn eight_bits(image: DynamicImage) -> (Picture, bool) {
         samples,
     };
     (picture, few_bits)
+}
+
+/// An image whose floats are levels, such as 0 to 255, as one of 16 bits, and its own white. `None` for all other images.
+pub(super) fn of_floats(image: &DynamicImage) -> Result<Option<(DynamicImage, u16)>, String> {
+    let Some(floats) = image.as_flat_samples_f32() else {
+        return Ok(None);
+    };
+    let pixels = floats.samples.chunks_exact(image.color().channel_count().into());
+    let finite = pixels
+        .clone()
+        .flat_map(|pixel| &pixel[..3])
+        .copied()
+        .filter(|level| level.is_finite());
+    let highest = finite.clone().fold(0.0, f32::max);
+    if highest <= SHARE_MAX {
+        return Ok(None);
+    }
+    let lowest = finite.fold(highest, f32::min);
+    if highest.round() > f32::from(u16::MAX) || lowest < -highest / 4.0 {
+        return Err(format!(
+            "its values go from {lowest} to {highest}, but levels go from 0 to at most 65535; scale them"
+        ));
+    }
+    let white = white_for(highest.round() as u16);
+    let alpha = pixels
+        .clone()
+        .filter_map(|pixel| pixel.get(3).copied())
+        .fold(0.0, f32::max);
+    let opaque = if alpha <= SHARE_MAX {
+        1.0
+    } else {
+        f32::from(white_for(alpha as u16))
+    };
+    let mut whole = image::ImageBuffer::new(image.width(), image.height());
+    for (to, from) in whole.pixels_mut().zip(pixels) {
+        let level = |channel: usize| (from[channel].round() as u16).min(white);
+        let opacity = from.get(3).map_or(1.0, |alpha| alpha / opaque) * f32::from(u16::MAX);
+        *to = image::Rgba([level(0), level(1), level(2), opacity as u16]);
+    }
+    Ok(Some((DynamicImage::ImageRgba16(whole), white)))
 }
 
 /// Creates a picture from RGBA pixels, as provided by a browser canvas.

@@ -98,3 +98,29 @@ fn grey_images_of_16_bits_are_read_by_the_bits_they_use() {
         assert_eq!(decoded.few_bits, few_bits);
     }
 }
+
+#[test]
+fn floats_are_read_by_the_range_they_use() {
+    let read = |levels: [f32; 3]| {
+        let mut file = Cursor::new(Vec::new());
+        image::Rgb32FImage::from_pixel(1, 1, levels.into())
+            .write_to(&mut file, ImageFormat::Tiff)
+            .unwrap();
+        decode(&file.into_inner(), None, None)
+    };
+    for (white, brightest) in [(1.0, None), (255.0, Some(255)), (4095.0, Some(4095))] {
+        let decoded = read([0.0, white / 5.0, white]).unwrap();
+        assert_eq!(decoded.picture.samples, [0, 51, 255]);
+        assert_eq!(decoded.brightest, brightest);
+    }
+    for levels in [[0.0, 1.0, 1e6], [-2.1, 0.0, 2.6]] {
+        assert!(read(levels).unwrap_err().contains("scale them"));
+    }
+}
+
+#[test]
+fn big_tiff_is_named() {
+    for start in [b"II+\0\x08\0\0\0", b"MM\0+\0\x08\0\0"] {
+        assert!(decode(start, None, None).unwrap_err().contains("BigTIFF"));
+    }
+}

@@ -1,7 +1,7 @@
 //! File types that are often found among images but cannot be read.
 
 /// For each file type: the offset and value of its magic bytes, its name, and whether image tools can convert it.
-const KINDS: [(usize, &[u8], &str, bool); 19] = [
+const KINDS: [(usize, &[u8], &str, bool); 21] = [
     (4, b"ftypavif", "an AVIF file", true),
     (4, b"ftypavis", "an AVIF file", true),
     (4, b"ftyphei", "a HEIC file", true),
@@ -13,6 +13,8 @@ const KINDS: [(usize, &[u8], &str, bool); 19] = [
     (0, b"\xFF\x0A", "a JPEG XL file", true),
     (4, b"JXL \r\n\x87\n", "a JPEG XL file", true),
     (4, b"jP  \r\n\x87\n", "a JPEG 2000 file", true),
+    (0, b"II+\0", "a BigTIFF file", true),
+    (0, b"MM\0+", "a BigTIFF file", true),
     (0, b"8BPS", "a Photoshop file", true),
     (0, b"%PDF", "a PDF file", true),
     (0, b"<svg", "an SVG drawing", true),

@@ -6,6 +6,7 @@ use super::pieces::{Sample, hash_labels};
 use crate::Base;
 use crate::dataset::{self, Snapshot, columns};
 use crate::observer::{Observer, Step};
+use crate::sources::names::identity;
 use anyhow::ensure;
 use imgcalc_codec::sealed::checksum;
 use imgcalc_shared::dataset::{Manifest, Skipped};
@@ -31,7 +32,7 @@ pub(super) struct Stored {
 
 /// The file of the sample is its [`fingerprint`].
 pub(super) fn find(stored: &[Stored], sample: &Sample) -> Result<(), &'static str> {
-    let name = sample.hash();
+    let name = checksum(identity(&sample.name).as_bytes());
     let start = stored.partition_point(|one| one.name < name);
     let mut namesakes = stored[start..]
         .iter()
@@ -126,7 +127,7 @@ fn read_part(
             .flat_map(|all| &all[at])
             .map(|one| (class(one.class), one));
         Some(Stored {
-            name: checksum(names.get(at)?.as_bytes()),
+            name: checksum(identity(names.get(at)?).as_bytes()),
             values: fingerprint(values),
             labels: hash_labels(class(labels[at]), own, objects.is_some()),
             split: u8::from(image >= part.splits.train)

@@ -7,7 +7,7 @@ use super::Job;
 use super::copies::Id;
 use crate::dataset::{self, Snapshot, columns};
 use crate::observer::Step;
-use crate::sources::names::last;
+use crate::sources::names::{identity, last};
 use crate::sources::source::Part;
 use imgcalc_codec::Transform;
 use imgcalc_shared::dataset::Manifest;
@@ -32,8 +32,12 @@ pub(super) fn find(job: &Job<'_>, dataset: &Snapshot, part: &Manifest) -> Result
     let Job { base, source, .. } = *job;
     // If the part has no names, all count as equal.
     let names = dataset::load_image_names(base, part)?;
-    let stored_name = |image: u32| names.as_ref().map(|names| last(&names[image as usize]));
-    let source_name = |(part, index): Id| names.as_ref().map(|_| last(&source.candidate(part, index).name));
+    let stored_name = |image: u32| names.as_ref().map(|names| last(identity(&names[image as usize])));
+    let source_name = |(part, index): Id| {
+        names
+            .as_ref()
+            .map(|_| last(identity(&source.candidate(part, index).name)))
+    };
     let stored_names: HashSet<_> = (0..part.splits.total()).map(stored_name).collect();
     let ids = |part: Part| (0..source.candidates[part as usize].len() as u32).map(move |index| (part, index));
     let all = Part::ALL.into_iter().flat_map(ids);

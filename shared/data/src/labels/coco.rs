@@ -7,6 +7,7 @@ mod files;
 pub(crate) mod moved;
 mod others;
 mod per_image;
+pub(super) mod rows;
 mod segmentation;
 mod voc;
 mod yaml;
@@ -86,6 +87,10 @@ pub(super) fn open<'a>(
         )));
     }
     if let (Some((name, image)), []) = (missing, &found[..]) {
+        ensure!(
+            !image.is_empty(),
+            "the images in {name} lack the field `file_name`; add it, or rename the field that has their paths"
+        );
         bail!(
             "none of the images listed in {name} was found: there is no {image:?}, but there is {}, for example",
             scan.images[0].name
@@ -146,6 +151,7 @@ pub(super) fn open<'a>(
         sheets.collect(),
         classes,
         options.labels.corner_boxes,
+        false,
         findings,
     )?;
     Ok(Some(Source {
@@ -154,11 +160,13 @@ pub(super) fn open<'a>(
     }))
 }
 
+/// A shard keeps its split even if it has only one, and needs no training images.
 fn source(
     scan: &Scan,
     found: Vec<Sheet>,
     classes: Vec<&str>,
     corner_boxes: Option<bool>,
+    is_shard: bool,
     findings: &mut Findings,
 ) -> anyhow::Result<Source> {
     ensure!(
@@ -180,7 +188,7 @@ fn source(
     let (mut skipped, mut used, is_alone) = (
         scan.skipped.clone(),
         vec![false; scan.images.len()],
-        found.len() == 1,
+        found.len() == 1 && !is_shard,
     );
     for Sheet {
         name,
@@ -251,7 +259,7 @@ fn source(
             scenes.annotated[part as usize].push((size, objects));
         }
     }
-    if candidates[Part::Main as usize].is_empty() {
+    if candidates[Part::Main as usize].is_empty() && !is_shard {
         let first = skipped
             .last()
             .map_or(String::new(), |one| format!(" ({}: {})", one.name, one.reason));

@@ -55,6 +55,9 @@ pub(super) fn open(
         "it holds no images: neither image files, nor zip, tar or Parquet files with images, nor IDX files"
     );
     let layout = layout::of_images(&scan.images, choice.class_level);
+    if coco::rows::are_meant(&rows, options) {
+        return coco::rows::open(&scan, &rows, &positions, &layout, options, findings);
+    }
     let has_class_folders = || {
         let known = layout.classes();
         known.len() > 1 && doubts::about_folders(&known).is_none()
@@ -63,7 +66,7 @@ pub(super) fn open(
         per_image.filter(|labels| choice.boxes || labels.are_meant(&scan, has_class_folders(), findings));
     ensure!(
         per_image.is_some() || !choice.boxes || options.originals,
-        "--boxes: no image has a label file of YOLO or Pascal VOC with its own name"
+        "--boxes: no image has a label file of YOLO or Pascal VOC with its own name, or a row in Parquet with boxes and their classes"
     );
     let mut tables = Table::of_rows(rows, |image| positions[image]);
     if choice.none && choice.columns().next().is_none() {
@@ -325,7 +328,7 @@ fn source(
 }
 
 /// The names that `--classes` gives to classes that are numbers. These may start at 0 or at 1.
-fn named(classes: &[&str], given: &[String]) -> anyhow::Result<Vec<String>> {
+pub(super) fn named(classes: &[&str], given: &[String]) -> anyhow::Result<Vec<String>> {
     if given.is_empty() {
         return Ok(classes.iter().map(|class| class.to_string()).collect());
     }

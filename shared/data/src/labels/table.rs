@@ -11,8 +11,10 @@ mod link;
 mod listing;
 mod sidecars;
 
+pub(super) use columns::is_class_heading;
+pub(super) use json::{NOT_FINITE, with_nan_as, without_nan};
 pub(super) use listing::{Listed, Listing};
-pub(super) use sidecars::take_sidecars;
+pub(super) use sidecars::{UNREAD_TEXTS, take_sidecars};
 
 use super::index::{Index, Match, Scope};
 use crate::sources::budget::{Budget, CELL_BYTES};

@@ -150,6 +150,14 @@ fn origin<'a>(
         folders.len() > 1 && doubt.is_none() || !folders.is_empty() && folders.keys().all(is_known);
     if labelled == 0 && (!are_classes || !choice.label_columns.is_empty()) {
         let advice = "make a folder for each class, or write a table labels.csv with the columns file and class; --no-labels imports images without classes";
+        let texts = findings
+            .notes
+            .0
+            .iter()
+            .find(|note| note.what.starts_with(super::table::UNREAD_TEXTS));
+        let advice = texts.map_or(advice.to_string(), |note| {
+            format!("{}. Otherwise {advice}", note.what)
+        });
         findings
             .warnings
             .add_all("tables that are not used", listing.reasons.iter().skip(1));

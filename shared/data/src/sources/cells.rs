@@ -4,6 +4,24 @@ use super::names::{is_number, plain};
 use super::note::listed;
 use csv::StringRecord;
 
+/// Headings that can only mean file names.
+pub(crate) const FILES: [&str; 14] = [
+    "file",
+    "files",
+    "filename",
+    "filenames",
+    "fname",
+    "filepath",
+    "path",
+    "imagepath",
+    "imagefile",
+    "imagename",
+    "imgpath",
+    "imgname",
+    "imagefilename",
+    "relpath",
+];
+
 /// The text in a table.
 #[derive(Default)]
 pub(crate) struct Cells {

@@ -9,7 +9,7 @@ mod spool;
 mod tar;
 mod zip;
 
-pub(crate) use self::parquet::{Rows, each_file, headings, is_plain_table, table_of};
+pub(crate) use self::parquet::{BoxColumns, Rows, each_file, headings, is_plain_table, table_of};
 pub(crate) use spool::Spool;
 
 use super::blob::{Blob, Place};

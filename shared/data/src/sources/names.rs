@@ -17,6 +17,18 @@ pub(crate) fn last(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
+/// What an image is recognised by in a dataset. The name of a row of Parquet ends at its number, because not every dataset has
+/// recorded the file name that follows.
+pub(crate) fn identity(path: &str) -> &str {
+    match last(path)
+        .strip_prefix("row ")
+        .and_then(|rest| rest.split_once(' '))
+    {
+        Some((number, file)) if is_number(number) => &path[..path.len() - file.len() - 1],
+        _ => path,
+    }
+}
+
 pub(crate) fn components(path: &str) -> Vec<&str> {
     path.split('/')
         .filter(|name| !matches!(*name, "" | "."))

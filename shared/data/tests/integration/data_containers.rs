@@ -119,7 +119,24 @@ fn the_names_of_archives_give_splits_or_classes_and_those_of_shards_nothing() {
         ("0.json", r#"{"label": "y", "width": 12}"#),
         ("1.json", r#"{"label": "x"}"#),
     ];
-    let cases: [Case; 8] = [
+    let outputs = [("0.outputs.txt", "x"), ("1.outputs.txt", "y")];
+    let cases: [Case; 10] = [
+        (
+            "00{0,1}.tar",
+            "{0,1}.input.png",
+            &outputs,
+            "",
+            "refused",
+            "--label-column outputs.txt. Otherwise",
+        ),
+        (
+            "00{0,1}.tar",
+            "{0,1}.input.png",
+            &outputs,
+            "label-column=outputs.txt",
+            "x y x y",
+            "",
+        ),
         (
             "{train,val}.zip",
             "{x,y}/1.png",
@@ -232,6 +249,64 @@ fn parquet_files_give_splits_and_the_names_of_classes() {
         fault(folder.path(), "", "refused", "import one of these folders"),
         None
     );
+}
+
+/// Two images of 12 × 9 pixels. Each has a box so often that its cell is longer than those of a table.
+fn parquet_with_boxes(path: &Path, numbers: &[i64]) {
+    let schema = "message m { required binary image; required binary path (STRING);
+        required group objects { repeated int64 bbox; repeated int64 category; } }";
+    let features =
+        r#"{"info": {"features": {"objects": {"feature": {"category": {"names": ["zebra", "ant"]}}}}}}"#;
+    let metadata = vec![KeyValue::new("huggingface".into(), features.to_string())];
+    let properties = WriterProperties::builder().set_key_value_metadata(Some(metadata));
+    let schema = Arc::new(parquet::schema::parser::parse_message_type(schema).unwrap());
+    let mut file = SerializedFileWriter::new(Vec::new(), schema, Arc::new(properties.build())).unwrap();
+    for name in ["a.png", "b.png"] {
+        let mut group = file.next_row_group().unwrap();
+        for value in [ByteArray::from(image(&format!("{path:?} {name}"))), name.into()] {
+            let mut column = group.next_column().unwrap().unwrap();
+            column
+                .typed::<ByteArrayType>()
+                .write_batch(&[value], None, None)
+                .unwrap();
+            column.close().unwrap();
+        }
+        for values in [numbers.repeat(600), vec![1; 600]] {
+            let repeated = Vec::from_iter((0..values.len()).map(|at| i16::from(at > 0)));
+            let mut column = group.next_column().unwrap().unwrap();
+            column
+                .typed::<Int64Type>()
+                .write_batch(&values, Some(&vec![1; values.len()]), Some(&repeated))
+                .unwrap();
+            column.close().unwrap();
+        }
+        group.close().unwrap();
+    }
+    write(path, &file.into_inner().unwrap());
+}
+
+#[test]
+fn parquet_files_give_boxes_and_file_names() {
+    let import = |numbers: &[i64], words: &str| {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["train.parquet", "val.parquet"] {
+            parquet_with_boxes(&folder.path().join(name), numbers);
+        }
+        outcome(folder.path(), &format!("fit=stretch {words}"))
+    };
+    for (numbers, words) in [([6, 0, 3, 9], ""), ([6, 0, 9, 9], "box-format=xyxy")] {
+        let found = import(&numbers, words).unwrap();
+        assert_eq!(found.manifest.classes, ["zebra", "ant"]);
+        assert_eq!(found.samples["val.parquet/row 1 b.png"], ("ant".into(), 1));
+        let objects = imgcalc_data::dataset::load_instances(&found.base, &found.manifest)
+            .unwrap()
+            .unwrap();
+        assert_eq!(objects[0][599].edges.0, [0.5, 0.0, 0.75, 1.0]);
+    }
+    for (numbers, said) in [(&[1, 1, 4, 4][..], "--box-format"), (&[1, 1, 4], "1800 numbers")] {
+        let error = import(numbers, "").err().unwrap();
+        assert!(error.contains(said), "{error}");
+    }
 }
 
 #[test]

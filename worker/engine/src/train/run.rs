@@ -325,7 +325,8 @@ impl<'a> Run<'a> {
                 Some(last) if step == 0 => last.loss,
                 _ => self.mean_loss(),
             },
-            accuracy: last.map(|last| last.accuracy),
+            // Validation uses plain pixels, which say little about a net for a mix.
+            accuracy: last.filter(|_| self.mixer.is_none()).map(|last| last.accuracy),
             images_per_second: self.images_here as f64 / self.time_here.as_secs_f64().max(1e-9),
         }
     }

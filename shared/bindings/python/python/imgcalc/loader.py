@@ -73,6 +73,8 @@ class Loader(Pinned):
 
     #: Lightning looks at this before it calls `sampler.set_epoch`.
     batch_sampler = None
+    #: Number of unfinished epochs that later passes have left behind, since the caller last chose a position.
+    _skipped = 0
 
     def __init__(
         self,
@@ -245,7 +247,8 @@ class Loader(Pinned):
 
     @property
     def epoch(self) -> int:
-        """The first epoch that is not complete, counted from 0."""
+        """The first epoch that is not complete, counted from 0. Warns if passes that ended early have moved it on."""
+        self._warn_of_skipped_epochs()
         return self._now().epoch
 
     def set_epoch(self, epoch: int) -> None:
@@ -254,9 +257,12 @@ class Loader(Pinned):
             raise ValueError(f"epoch = {epoch}: must be at least 0")
         if epoch != self._next.epoch:
             self._go_to(_Position(operator.index(epoch)))
+        # An unfinished epoch before the chosen one is left on purpose.
+        self._skipped = self._now().epoch - self._next.epoch
 
     def state_dict(self) -> dict[str, Any]:
         """The position after the latest batch. It is the same in all processes that have taken the same number of steps."""
+        self._warn_of_skipped_epochs()
         epoch, left = self._now()
         ranges = None if left is None else [list(one) for one in left]
         version = LANES_STATE_VERSION if self._has_lanes else STATE_VERSION
@@ -281,6 +287,7 @@ class Loader(Pinned):
         self._order = {"seed": state["seed"], "window": state["window"]}
         left = None if state["left"] is None else [(start, end) for start, end in state["left"]]
         self._go_to(_Position(state["epoch"], left))
+        self._skipped = 0
 
     def file_names(self, ids: Iterable[int]) -> list[str]:
         """The names that these images had in their source. The first call reads the names of all images."""
@@ -304,6 +311,14 @@ class Loader(Pinned):
         from .batches import Buffers
 
         vars(self).update(state, _buffers=Buffers(), _now=lambda: state["_now"])
+
+    def _warn_of_skipped_epochs(self) -> None:
+        if self._skipped > 0:
+            warnings.warn(
+                f"passes that ended early, such as next(iter(loader)), have used up {self._skipped} of the epochs; "
+                f"set_epoch({self._now().epoch - self._skipped}) takes them back",
+                stacklevel=3,
+            )
 
     def _take_whole_epoch(self) -> int:
         if self._next.left is not None:
@@ -348,6 +363,7 @@ class Loader(Pinned):
                 return _Position(start.epoch + 1)
             return _Position(start.epoch, epoch.left_after(taken)) if taken else start
 
+        self._skipped += start.epoch - self._now().epoch
         self._running += 1
         self._next, self._now = _Position(start.epoch + 1), position
         threads = Threads(self._threads, make, self.waits)

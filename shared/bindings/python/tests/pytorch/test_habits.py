@@ -64,6 +64,18 @@ def test_wrong_choices_are_named(base, wrong):
         loader(base, **wrong)
 
 
+def test_looks_at_a_batch_never_cost_epochs_in_silence(base):
+    batches = loader(base, indices=range(8), batch_size=4)
+    looks = [next(iter(batches))[2].tolist() for _ in range(5)]
+    with pytest.warns(UserWarning, match=r"used up 4 of the epochs; set_epoch\(0\)"):
+        assert batches.epoch == 4
+    with pytest.warns(UserWarning, match="used up 4"):
+        batches.state_dict()
+    for epoch, look in enumerate(looks):
+        batches.set_epoch(epoch)
+        assert order(islice(batches, 1)) == look and batches.epoch == epoch
+
+
 def test_a_loader_travels_with_its_position(url):
     batches = loader(url)
     running = iter(batches)

@@ -113,6 +113,10 @@ fn coco_boxes_masks_and_key_points_move() {
         coco([16, 16], after)
     );
     assert!(bench.result("1.png").starts_with(b"RIFF"));
+    bench.put("instances.json", r#"{"images": [{"id": 1, "filename": "1.png"}], "annotation": [{"image_id": 1, "area": NaN, "bbox": [24, 8, 16, 16]}]}"#);
+    bench.convert();
+    let text = bench.text("instances.json");
+    assert!(text.contains(r#""area":NaN,"bbox":[6,6,4,4]"#), "{text}");
 }
 
 #[test]

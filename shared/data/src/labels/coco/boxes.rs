@@ -180,9 +180,29 @@ fn look_like_corners(boxes: impl Iterator<Item = ([f32; 4], [f32; 2])>) -> bool 
             return false;
         }
         count += 1;
-        outside += usize::from(left + third > width * 1.05 || top + fourth > height * 1.05);
+        outside += usize::from(leaves([left, top, third, fourth], [width, height]));
     }
     outside >= 3 && 10 * outside >= count
+}
+
+/// Whether boxes of an unknown form can only be a corner and the sides: a tenth are impossible as two corners, and hardly any leave
+/// their images. Shares of an image are never certain, because they often give the centre.
+pub(super) fn are_surely_sides(boxes: &[([f32; 4], [f32; 2])]) -> bool {
+    let reversed = boxes
+        .iter()
+        .filter(|([left, top, third, fourth], _)| third < left || fourth < top);
+    let outside = boxes.iter().filter(|(numbers, size)| leaves(*numbers, *size));
+    let are_pixels = boxes
+        .iter()
+        .flat_map(|(numbers, _)| numbers)
+        .any(|&number| number > SHARE_MAX);
+    boxes.is_empty()
+        || are_pixels && 10 * reversed.count() >= boxes.len() && 50 * outside.count() <= boxes.len()
+}
+
+/// Whether a box as COCO defines it clearly leaves an image of this size.
+fn leaves([left, top, width, height]: [f32; 4], size: [f32; 2]) -> bool {
+    left + width > size[0] * 1.05 || top + height > size[1] * 1.05
 }
 
 impl Object {

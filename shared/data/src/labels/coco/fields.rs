@@ -6,9 +6,10 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(super) struct Annotated {
     pub(super) images: Vec<Image>,
+    #[serde(alias = "annotation")]
     pub(super) annotations: Vec<Annotation>,
     pub(super) categories: Vec<Category>,
 }
@@ -19,6 +20,8 @@ pub(super) struct Image {
     pub(super) file_name: Option<String>,
     /// LVIS has this instead of a file name.
     pub(super) coco_url: Option<String>,
+    /// Not an alias of `file_name`, because some files have both.
+    filename: Option<String>,
     pub(super) width: Option<Number>,
     pub(super) height: Option<Number>,
 }
@@ -49,10 +52,22 @@ pub(super) enum Id {
 pub(super) struct Number(pub(super) f32);
 
 impl Image {
+    pub(super) fn of_file(id: Id, name: &str, [width, height]: [Option<f32>; 2]) -> Image {
+        Image {
+            id,
+            file_name: Some(name.into()),
+            coco_url: None,
+            filename: None,
+            width: width.map(Number),
+            height: height.map(Number),
+        }
+    }
+
     pub(super) fn name(&self) -> &str {
         self.file_name
             .as_ref()
             .or(self.coco_url.as_ref())
+            .or(self.filename.as_ref())
             .map_or("", |name| name.trim())
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the annotation files among the JSON files of a source, and reads them.
 
 use super::fields::{Annotated, Annotation};
+use crate::labels::table::without_nan;
 use crate::sources::budget::Budget;
 use crate::sources::names::{ends_in, folder_of, last};
 use crate::sources::note::Findings;
@@ -120,7 +121,8 @@ fn read_one(entry: &Entry, budget: &Budget, findings: &mut Findings) -> anyhow::
         Err(error) if !is_usual(name) => return Ok(Json::Doubtful(error)),
         text => text?,
     };
-    let error = match serde_json::from_str(&text) {
+    let parsed = serde_json::from_str(&without_nan(&text));
+    let error = match parsed {
         Ok(file) => {
             text::note_guess(name, encoding, findings);
             return Ok(judged(file));
@@ -134,7 +136,11 @@ fn read_one(entry: &Entry, budget: &Budget, findings: &mut Findings) -> anyhow::
     let is_coco = if error.is_eof() {
         has("images") || has("annotations") || is_usual(name)
     } else {
-        has("images") && has("annotations")
+        // A list may have another name. A detector's results have the same fields, but none of the lists.
+        let lists = ["images", "annotations", "annotation", "categories"]
+            .into_iter()
+            .filter(|key| has(key));
+        has("images") && has("annotations") || has("image_id") && has("bbox") && lists.count() > 1
     };
     let error = anyhow!("{name} is not in COCO format: {error}; repair it or move it out of the folder");
     match is_coco {

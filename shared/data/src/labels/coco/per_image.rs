@@ -228,7 +228,7 @@ impl PerImage {
         )?;
         Ok(Source {
             are_numbered: !self.is_voc || !options.labels.order.is_empty(),
-            ..source(scan, sheets, classes, Some(true), findings)?
+            ..source(scan, sheets, classes, Some(true), false, findings)?
         })
     }
 
@@ -253,13 +253,7 @@ impl PerImage {
     /// An image and its objects as a COCO file has them, with two corners for each box.
     fn translated(&self, at: usize, file: &Entry, scene: Scene) -> (Image, Vec<Annotation>) {
         let id = Id::Number(at as i64);
-        let image = |[width, height]: [Option<f32>; 2]| Image {
-            id: id.clone(),
-            file_name: Some(file.name.clone()),
-            coco_url: None,
-            width: width.map(Number),
-            height: height.map(Number),
-        };
+        let image = |size| Image::of_file(id.clone(), &file.name, size);
         let size = size_of(&image(scene.size), Some(file));
         let unit = if self.is_voc { [1.0; 2] } else { size };
         let annotation = |Outline {

@@ -166,6 +166,9 @@ fn annotations_that_cannot_be_trusted_are_refused() {
     refused("val.json", "no validation image has a box", |file| {
         file["annotations"] = json!([file["annotations"][1]]);
     });
+    refused("train.json", "missing field `annotations`", |file| {
+        file["objects"] = file.as_object_mut().unwrap().remove("annotations").unwrap();
+    });
     let cut = |root: &Path| std::fs::write(root.join("train.json"), r#"{"images": [{"id""#).unwrap();
     let error = changed(cut).unwrap_err();
     assert!(error.contains("train.json is not in COCO format"), "{error}");
@@ -219,5 +222,31 @@ fn notes_cover_all_files_and_stay_short() {
             .skipped
             .iter()
             .any(|one| one.reason.contains("more than once"))
+    );
+}
+
+#[test]
+fn other_spellings_and_nan_are_read_or_the_missing_field_is_named() {
+    let replaced = |from: &str, to: &str| {
+        changed(|root| {
+            for path in ["train.json", "val.json"].map(|name| root.join(name)) {
+                let text = std::fs::read_to_string(&path).unwrap();
+                std::fs::write(path, text.replace(from, to)).unwrap();
+            }
+        })
+    };
+    let expected = changed(|_| ()).unwrap().digest;
+    for (from, to) in [
+        ("file_name", "filename"),
+        ("file_name", r#"filename": "old", "file_name"#),
+        ("annotations", "annotation"),
+        ("bbox", r#"area": NaN, "score": -Infinity, "bbox"#),
+    ] {
+        assert_eq!(replaced(from, to).unwrap().digest, expected, "{to}");
+    }
+    assert!(
+        replaced("file_name", "photo")
+            .unwrap_err()
+            .contains("lack the field `file_name`")
     );
 }

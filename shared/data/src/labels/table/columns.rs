@@ -55,7 +55,7 @@ const CODES: [&str; 6] = ["id", "code", "class", "label", "category", "index"];
 /// How programs write a missing value.
 const MISSING: [&str; 8] = ["", "NA", "N/A", "#N/A", "NaN", "nan", "NULL", "null"];
 
-pub(super) fn is_class_heading(key: &str) -> bool {
+pub(in crate::labels) fn is_class_heading(key: &str) -> bool {
     CLASSES.contains(&key)
 }
 
@@ -185,8 +185,7 @@ impl Columns {
                     "columns that look like groups; to keep each group in one split, use --group-column";
                 findings.warnings.add_once(what, &cells.title(column));
             } else if has(&["xmin", "bbox", "ymin"]) {
-                let what =
-                    "columns that look like boxes; to import for detection, convert the table to COCO format";
+                let what = "columns that look like boxes; to import for detection, convert the table to COCO format, or give --boxes if it holds the images too";
                 findings.warnings.add_once(what, &cells.title(column));
             } else if !values.is_empty() {
                 findings

@@ -55,8 +55,16 @@ pub(super) fn memory(text: &str) -> u64 {
     VALUE_BYTES * (count(text, b",:") + 3 * count(text, b"[{"))
 }
 
-/// Python writes `NaN` and `Infinity`, which JSON does not have. They become empty cells.
-pub(super) fn without_nan(text: &str) -> Cow<'_, str> {
+/// Python writes these, which JSON does not have.
+pub(in crate::labels) const NOT_FINITE: [&str; 3] = ["-Infinity", "Infinity", "NaN"];
+
+/// Makes the values in [`NOT_FINITE`] empty.
+pub(in crate::labels) fn without_nan(text: &str) -> Cow<'_, str> {
+    with_nan_as(text, ["null"; 3])
+}
+
+/// Replaces each value in [`NOT_FINITE`], except in strings.
+pub(in crate::labels) fn with_nan_as<'a>(text: &'a str, values: [&str; 3]) -> Cow<'a, str> {
     if !text.contains("NaN") && !text.contains("Infinity") {
         return text.into();
     }
@@ -68,9 +76,9 @@ pub(super) fn without_nan(text: &str) -> Cow<'_, str> {
         } else {
             valid.push_str(
                 &piece
-                    .replace("-Infinity", "null")
-                    .replace("Infinity", "null")
-                    .replace("NaN", "null"),
+                    .replace(NOT_FINITE[0], values[0])
+                    .replace(NOT_FINITE[1], values[1])
+                    .replace(NOT_FINITE[2], values[2]),
             );
         }
         let backslashes = piece

@@ -4,6 +4,7 @@ use super::columns::is_class_heading;
 use super::{Cells, Table};
 use crate::files::image_file;
 use crate::labels::index::{Index, Match, Scope};
+use crate::sources::cells::FILES;
 use crate::sources::names::{ends_in, is_number, split_of, without_zero_fraction};
 use crate::sources::note::shown;
 use crate::sources::options::Labels;
@@ -11,23 +12,7 @@ use anyhow::bail;
 use csv::StringRecord;
 use std::collections::HashSet;
 
-/// Headings that can only mean file names, and those that may.
-const FILES: [&str; 14] = [
-    "file",
-    "files",
-    "filename",
-    "filenames",
-    "fname",
-    "filepath",
-    "path",
-    "imagepath",
-    "imagefile",
-    "imagename",
-    "imgpath",
-    "imgname",
-    "imagefilename",
-    "relpath",
-];
+/// Headings that may mean file names.
 const IDS: [&str; 8] = [
     "image", "img", "imageid", "imgid", "fileid", "id", "name", "idcode",
 ];

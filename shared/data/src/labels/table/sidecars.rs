@@ -5,7 +5,7 @@ use super::json::{self, Records};
 use crate::labels::index::Match;
 use crate::sources::budget::Budget;
 use crate::sources::names::{ends_in, last, plain, without_extension};
-use crate::sources::note::{Findings, listed};
+use crate::sources::note::{Findings, listed, shown};
 use crate::sources::options::Labels;
 use crate::sources::scan::{Entry, Scan};
 use crate::sources::text;
@@ -19,6 +19,9 @@ const BYTES_MAX: u64 = 1 << 20;
 /// Number of samples whose files are read at a time.
 const AT_ONCE: usize = 4096;
 const NAME: &str = "the files beside the images";
+/// The start of the note on texts that may hold classes. The option's value follows.
+pub(in crate::labels) const UNREAD_TEXTS: &str =
+    "a text for each image is not read; if it holds the class, give --label-column";
 
 /// Removes from the scan the texts that belong to one image each. Returns those that hold labels as a table.
 pub(in crate::labels) fn take_sidecars(
@@ -47,6 +50,14 @@ pub(in crate::labels) fn take_sidecars(
             .iter()
             .map(|image| without_extension(last(&image.name))),
     );
+    let mut kinds: HashMap<String, usize> = HashMap::new();
+    for (_, kind) in scan
+        .texts
+        .iter()
+        .filter_map(|text| last(&text.name).split_once('.'))
+    {
+        *kinds.entry(kind.into()).or_default() += 1;
+    }
     let mut samples: Vec<(u32, Vec<(String, Entry)>)> = Vec::new();
     let (mut positions, mut rest) = (HashMap::new(), Vec::new());
     for text in std::mem::take(&mut scan.texts) {
@@ -64,6 +75,17 @@ pub(in crate::labels) fn take_sidecars(
                     samples.push((image, Vec::new()));
                 }
                 samples[position].1.push((field, text));
+            }
+            // `train.txt` beside `train.1.jpg` and `train.2.jpg` is a table.
+            Some(((images, _), field))
+                if ends_in(&text.name, &["txt"])
+                    && kinds
+                        .get(&field)
+                        .is_some_and(|&count| count >= images.len().max(2)) =>
+            {
+                findings
+                    .notes
+                    .add(&format!("{UNREAD_TEXTS} {}", shown(&field)), &text.name);
             }
             _ if stems.contains(without_extension(last(&text.name)))
                 && ends_in(&text.name, &["txt", "json"]) =>

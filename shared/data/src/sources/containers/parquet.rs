@@ -1,14 +1,16 @@
 //! Reads Parquet files. On the Hugging Face Hub, an image is a group of `bytes` and `path`, and the names of the classes are in
 //! the file's metadata.
 
+mod boxes;
 mod records;
 
+pub(crate) use boxes::BoxColumns;
 pub(crate) use records::{each_file, headings, is_plain_table};
 
 use super::{Opener, Room};
 use crate::sources::blob::{Blob, Place, Reader};
 use crate::sources::budget::{Budget, CELL_BYTES, ROW_BYTES};
-use crate::sources::cells::Cells;
+use crate::sources::cells::{Cells, FILES};
 use crate::sources::names::{last, plain};
 use crate::sources::note::listed;
 use crate::sources::scan::Entry;
@@ -39,6 +41,7 @@ pub(crate) struct Rows {
     pub(crate) has_images: bool,
     /// The other columns.
     pub(crate) cells: Cells,
+    pub(crate) boxes: Option<BoxColumns>,
 }
 
 pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: Room<'_>) -> anyhow::Result<Rows> {
@@ -52,10 +55,13 @@ pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: Room<'_>) -> any
         if let Some(column) = column {
             file.images(column, opener, room, &mut images)?;
             ensure!(images.len() == cells.rows.len(), "its columns differ in length");
-            let path = cells
+            let inner = cells
                 .headings
                 .iter()
                 .position(|heading| *heading == file.heading(column) + ".path");
+            let beside = (0..cells.headings.len()).filter(|&at| FILES.contains(&&*cells.key(at)));
+            let is_filled = |at: &usize| cells.column(*at).any(|cell| !cell.is_empty());
+            let path = inner.into_iter().chain(beside).find(is_filled).or(inner);
             for ((name, _), row) in images.iter_mut().zip(&cells.rows) {
                 let file = path.map_or(String::new(), |path| row[path].replace('\\', "/"));
                 room.hold(4 * file.len() as u64)?;
@@ -71,6 +77,7 @@ pub(super) fn rows(blob: &Arc<Blob>, opener: &Opener<'_>, room: Room<'_>) -> any
         Ok(Rows {
             images,
             has_images,
+            boxes: BoxColumns::of(&file, &cells.headings),
             cells,
         })
     })
@@ -212,6 +219,7 @@ impl File {
         );
         room.hold(self.rows() as u64 * (ROW_BYTES + CELL_BYTES * numbers.len() as u64))?;
         let mut cells = Cells::headed(numbers.iter().map(|&number| self.heading(number)).collect());
+        let boxes = BoxColumns::of(self, &cells.headings);
         for group in 0..self.0.num_row_groups() {
             let group = self.0.get_row_group(group)?;
             // Pages and lists are unpacked whole, before their values can be counted.
@@ -230,14 +238,16 @@ impl File {
                 )?;
             }
             let mut rows = vec![StringRecord::new(); group.metadata().num_rows() as usize];
-            for &number in &numbers {
+            for (at, &number) in numbers.iter().enumerate() {
+                let is_whole = boxes.as_ref().is_some_and(|boxes| boxes.contains(at));
+                let bytes_max = if is_whole { usize::MAX } else { CELL_BYTES_MAX };
                 let (mut rest, column) = (rows.iter_mut(), &self.column(number));
                 let mut push = |values: Vec<String>| {
                     let cell = values.join("|");
                     room.unpack(cell.len() as u64)?;
-                    room.hold(2 * cell.len().min(CELL_BYTES_MAX) as u64)?;
+                    room.hold(2 * cell.len().min(bytes_max) as u64)?;
                     let row = rest.next().context("its columns differ in length")?;
-                    row.push_field(cell[..cell.floor_char_boundary(CELL_BYTES_MAX)].trim());
+                    row.push_field(cell[..cell.floor_char_boundary(bytes_max)].trim());
                     Ok(())
                 };
                 match group.get_column_reader(number)? {
@@ -279,7 +289,8 @@ impl File {
         Ok(cells)
     }
 
-    fn class_names(&self, heading: &str) -> Option<Vec<String>> {
+    /// The Hub's description of the columns.
+    fn features(&self) -> Option<serde_json::Value> {
         let metadata = self.0.metadata().file_metadata().key_value_metadata()?;
         let text = metadata
             .iter()
@@ -287,7 +298,11 @@ impl File {
             .value
             .as_ref()?;
         let metadata: serde_json::Value = serde_json::from_str(text).ok()?;
-        let feature = &metadata["info"]["features"][heading];
+        Some(metadata["info"]["features"].clone())
+    }
+
+    fn class_names(&self, heading: &str) -> Option<Vec<String>> {
+        let feature = &self.features()?[heading];
         let names = [
             &feature["names"],
             &feature["feature"]["names"],

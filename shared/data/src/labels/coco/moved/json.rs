@@ -8,6 +8,7 @@ use crate::labels::coco::fields::{Annotation, Image};
 use crate::labels::coco::others::is_position;
 use crate::labels::coco::segmentation::Segmentation;
 use crate::labels::index::Index;
+use crate::labels::table::{NOT_FINITE, with_nan_as, without_nan};
 use crate::sources::note::shown;
 use crate::sources::scan::Entry;
 use anyhow::{Context, bail, ensure};
@@ -19,9 +20,18 @@ use std::collections::{BTreeMap, HashMap};
 
 type Fields = Map<String, Value>;
 
+/// Strings that stand for the values in [`NOT_FINITE`] while a file is rewritten.
+const PLACEHOLDERS: [&str; 3] = [r#""\u0000-inf""#, r#""\u0000inf""#, r#""\u0000nan""#];
+
 /// The first list may be so long that no other key is near the start.
 pub(super) fn may_be_coco(start: &str) -> bool {
-    let keys = ["\"images\"", "\"annotations\"", "\"categories\"", "\"licenses\""];
+    let keys = [
+        "\"images\"",
+        "\"annotations\"",
+        "\"annotation\"",
+        "\"categories\"",
+        "\"licenses\"",
+    ];
     start.trim_start().starts_with('{') && keys.iter().any(|key| start.contains(key))
 }
 
@@ -47,13 +57,16 @@ pub(super) fn moved(
     #[derive(Deserialize)]
     struct Lists<I, A> {
         images: Vec<I>,
-        #[serde(default = "Vec::new")]
+        #[serde(default = "Vec::new", alias = "annotation")]
         annotations: Vec<A>,
     }
-    let typed: Lists<Image, Annotation> = match serde_json::from_str(text) {
+    let typed: Lists<Image, Annotation> = match serde_json::from_str(&without_nan(text)) {
         Ok(lists) => lists,
         Err(why) => return other(why),
     };
+    if typed.annotations.is_empty() && text.contains("\"image_id\"") && text.contains("\"category_id\"") {
+        other(serde::de::Error::missing_field("annotations"))?;
+    }
     let parts = vec![None; files.len()];
     let index = std::cell::LazyCell::new(|| Index::new(files, &parts));
     let paths = HashMap::from_iter(files.iter().map(Entry::path).zip(0..));
@@ -95,6 +108,7 @@ pub(super) fn moved(
     let size_of = |one: &Annotation| Some((*by_id.get(&one.image_id)?)?.1.map(|side| side as f32));
     let units = Units::of(&file.name, &typed.annotations, size_of, corner_boxes)?;
 
+    let text = &*with_nan_as(text, PLACEHOLDERS);
     let raw: Lists<Fields, &RawValue> = serde_json::from_str(text)?;
     let mut images = raw.images;
     for (image, frame) in images.iter_mut().zip(&frames) {
@@ -131,13 +145,16 @@ pub(super) fn moved(
     let images = to_raw_value(&images)?;
     let mut document: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
     document.insert("images".into(), &images);
-    document
-        .entry("annotations".into())
-        .and_modify(|list| *list = &annotations);
-    Ok(Some(Moved {
-        text: serde_json::to_string(&document)?,
-        lost,
-    }))
+    for key in ["annotations", "annotation"] {
+        document.entry(key.into()).and_modify(|list| *list = &annotations);
+    }
+    let mut text = serde_json::to_string(&document)?;
+    for (placeholder, value) in PLACEHOLDERS.into_iter().zip(NOT_FINITE) {
+        if text.contains(placeholder) {
+            text = text.replace(placeholder, value);
+        }
+    }
+    Ok(Some(Moved { text, lost }))
 }
 
 fn check_other_fields<'a>(fields: impl Iterator<Item = (&'a String, &'a Value)>) -> anyhow::Result<()> {
