@@ -211,6 +211,28 @@ impl fmt::Display for Model {
             Frame::Shorter(length, most) => {
                 write!(f, "shorter side to {length}, longer at most {most} ({filter})")
             }
+            Frame::ShorterFloor(length, most, multiple) => write!(
+                f,
+                "shorter side to {length}, longer at most {most}, in multiples of {multiple} ({filter})"
+            ),
+            Frame::Multiple(multiple) => write!(f, "scaled down to multiples of {multiple} ({filter})"),
+            Frame::Within { height, width } => write!(f, "scaled to fit {height}×{width} ({filter})"),
+            Frame::Near {
+                height,
+                width,
+                multiple,
+            } => write!(
+                f,
+                "height to {height} or width to {width}, in multiples of {multiple} ({filter})"
+            ),
+            Frame::Strided {
+                height,
+                width,
+                stride,
+            } => write!(
+                f,
+                "letterbox of at most {height}×{width}, with a stride of {stride} ({filter})"
+            ),
             Frame::Unchanged => f.write_str("not resized"),
         }?;
         let colours = if self.channels == 1 {

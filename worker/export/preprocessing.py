@@ -21,8 +21,8 @@ PATTERN_STRIDE = 97
 class Preprocessing:
     #: The library's own code. It gives channels x rows x columns.
     run: Callable[[Image.Image], torch.Tensor]
-    #: `resize` and `filter`; either is None if it is not known.
-    geometry: dict[str, str | None]
+    #: `resize` and `filter`; either is None if it is not known. With `padded`, `run` leaves the padding out.
+    geometry: dict[str, Any]
 
     def colours(self) -> dict[str, Any]:
         """Measured on plain pictures, because some processors do more than their settings say."""
@@ -70,18 +70,53 @@ def of_processor(processor: Any) -> Preprocessing:
     if name in ("bilinear", "bicubic") and getattr(processor, "backend", None) == "torchvision":
         name = f"torch-{name}"
     mode = "L" if np.shape(getattr(processor, "image_mean", [])) == (1,) else "RGB"
-    geometry = {"resize": frame_of(processor), "filter": name}
-    return Preprocessing(lambda image: processor(image.convert(mode), return_tensors="pt")["pixel_values"][0], geometry)
+    geometry: dict[str, Any] = {"resize": frame_of(processor), "filter": name}
+    options: dict[str, Any] = {"return_tensors": "pt"}
+    if padded := padding_of(processor):
+        geometry["padded"] = padded
+        options["do_pad"] = False
+    return Preprocessing(lambda image: processor(image.convert(mode), **options)["pixel_values"][0], geometry)
+
+
+def of_pose_processor(saved: dict[str, Any]) -> dict[str, Any]:
+    """It cuts out the boxes that a detector has found, so it says nothing about how a whole image is resized."""
+    colours = {"range": 1, "mean": saved.get("image_mean"), "std": saved.get("image_std"), "bgr": False}
+    is_usual = saved and saved.get("do_rescale", True) and saved.get("do_normalize", True)
+    return (colours if is_usual else {}) | ({"size": sides_of(saved["size"])} if "size" in saved else {})
+
+
+def sides_of(size: Any) -> dict[str, int]:
+    return {side: size.get(side) for side in ("height", "width")}
+
+
+def padding_of(processor: Any) -> dict[str, int] | None:
+    """The size up to which a detector's processor adds zeros, on the right and below."""
+    size = getattr(processor, "pad_size", None)
+    if not (size and getattr(processor, "do_pad", False) and "pixel_mask" in processor.model_input_names):
+        return None
+    return None if processor.do_resize and sides_of(size) == sides_of(processor.size) else sides_of(size)
 
 
 def frame_of(processor: Any) -> str | None:
     if not getattr(processor, "do_resize", False):
         return "none"
-    shorter = processor.size.get("shortest_edge")
+    family = type(processor).__name__.partition("ImageProcessor")[0]
+    if family == "GLPN":
+        return f"multiple-{processor.size_divisor}"
+    size = processor.size
+    shorter = size.get("shortest_edge")
     crops = getattr(processor, "do_center_crop", False)
+    if size.get("max_height"):
+        return f"within-{size.get('max_height')}x{size.get('max_width')}"
+    if getattr(processor, "keep_aspect_ratio", False) and size.get("height") and not crops:
+        return f"near-{size.get('height')}x{size.get('width')}-{getattr(processor, 'ensure_multiple_of', 1)}"
     if not shorter:
         height = processor.size.get("height")
         return f"squash-{height}" if crops and height and processor.crop_size.get("height") != height else "stretch"
+    if family == "Yolos":
+        return f"shorter-{shorter}-{size.get('longest_edge')}-16"
+    if family == "Levit":
+        shorter = int(256 / 224 * shorter)
     if share := getattr(processor, "crop_pct", None):
         return f"crop-{int(shorter / share)}-floor" if shorter < CROPPED_BELOW else "stretch"
     return f"crop-{shorter}-floor" if crops else f"shorter-{shorter}-{processor.size.get('longest_edge') or 4096}"

@@ -14,12 +14,14 @@ from pathlib import Path
 import hub_nets
 import numpy as np
 import onnxruntime
+import preprocessing
 import quantise
 import timm
 import to_onnx
 import torch
 import traced_net
 import transformers
+import unchanged
 from net_sources import Refused
 
 TRANSFORMER = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2, "image_size": 32, "patch_size": 8}
@@ -120,6 +122,44 @@ class Conversion(unittest.TestCase):
     def test_other_models_and_folders_are_refused(self):
         self.assertRaisesRegex(Refused, "'bert' is neither", hub_nets.load, write(self.folder, "bert"))
         self.assertRaisesRegex(Refused, "no config.json", hub_nets.load, self.folder)
+
+    def test_the_task_in_a_config_is_stated_or_refused(self):
+        def stated(architecture, problem=None):
+            config = {"model_type": "vit", "architectures": [architecture], "problem_type": problem}
+            Path(self.folder, "config.json").write_text(json.dumps(config))
+            return {key: value for key, value in unchanged.described(self.folder).items() if value}
+
+        self.assertEqual(stated("ViTForImageClassification", "multi_label_classification"), {"kind": "labels", "logits": True})
+        self.assertEqual(stated("ViTForImageClassification", "regression"), {"kind": "numbers"})
+        self.assertEqual(stated("UperNetForSemanticSegmentation"), {"kind": "segmenter", "logits": True})
+        self.assertEqual(stated("ViTModel", "regression"), {})
+        for name in ["Mask2FormerForUniversalSegmentation", "VisionEncoderDecoderModel"]:
+            self.assertIn(name, stated(name)["refused"])
+            self.assertRaisesRegex(Refused, name, unchanged.converted, self.folder)
+
+    def test_depth_anything_is_exported_for_any_size(self):
+        backbone = transformers.Dinov2Config(**TRANSFORMER, out_indices=[1], reshape_hidden_states=False)
+        neck = {"reassemble_hidden_size": 16, "reassemble_factors": [1], "neck_hidden_sizes": [4], "fusion_hidden_size": 4}
+        config = transformers.DepthAnythingConfig(backbone_config=backbone, patch_size=8, **neck)
+        torch.manual_seed(0)
+        transformers.DepthAnythingForDepthEstimation(config).save_pretrained(self.folder)
+        transformers.DPTImageProcessor(keep_aspect_ratio=True, ensure_multiple_of=8).save_pretrained(self.folder)
+        session = onnxruntime.InferenceSession(unchanged.converted(self.folder))
+        stated = json.loads(session.get_modelmeta().custom_metadata_map[unchanged.KEY])
+        self.assertEqual((stated["kind"], stated["resize"]), ("numbers", "near-384x384-8"))
+        self.assertEqual(session.run(None, {"pixel_values": np.ones((3, 3, 24, 40), "f4")})[0].shape, (3, 24, 40))
+
+    def test_processors_state_their_frames_and_padding(self):
+        padded = {"height": 48, "width": 40}
+        processor = transformers.DetrImageProcessor(size={"max_height": 48, "max_width": 40}, pad_size=padded)
+        stated = preprocessing.of_processor(processor).settings()
+        self.assertEqual((stated["resize"], stated["padded"], stated["size"]["height"]), ("within-48x40", padded, 29))
+        self.assertEqual(preprocessing.frame_of(transformers.YolosImageProcessor()), "shorter-800-1333-16")
+        self.assertEqual(preprocessing.frame_of(transformers.LevitImageProcessor()), "crop-256-floor")
+
+    def test_the_exported_pooling_is_that_of_torch(self):
+        values = torch.randn(2, 3, 16, 5)
+        torch.testing.assert_close(unchanged.averaged(values, 6), torch.nn.AdaptiveAvgPool2d(6)(values))
 
 
 if __name__ == "__main__":

@@ -3,8 +3,12 @@
 Nothing about the model is changed, and no code from its repository is run.
 """
 
+import functools
+import inspect
 import io
 import json
+import re
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -22,27 +26,69 @@ from to_onnx import OPSET
 KEY = "imgcalc-model"
 #: The largest difference between the outputs of the file and of the library, as a share of the largest output.
 TOLERANCE = 5e-3
-OUTPUTS = {"classifier": ["logits"], "embedder": ["embedding"], "detr": ["logits", "pred_boxes"], "detr-sigmoid": ["logits", "pred_boxes"]}
+#: By a part of the architecture's name: the output that is read, and the settings that follow.
+HEADS: dict[str, tuple[str, dict[str, Any]]] = {
+    "ForImageClassification": ("logits", {}),
+    "ForSemanticSegmentation": ("logits", {"kind": "segmenter", "logits": True}),
+    "ForDepthEstimation": ("predicted_depth", {"kind": "numbers", "names": None}),
+    "ForPoseEstimation": ("heatmaps", {"kind": "numbers", "names": None}),
+}
+#: By a classifier's `problem_type`.
+PROBLEMS: dict[str | None, dict[str, Any]] = {
+    "multi_label_classification": {"kind": "labels", "logits": True},
+    "regression": {"kind": "numbers"},
+}
+#: Architectures that name another task. What is exported after pre-training is the backbone.
+OTHER_TASK = re.compile(r"For(?!ObjectDetection|PreTraining|MaskedImageModeling)[A-Z]|EncoderDecoderModel|LMHeadModel|^Sam\w?Model")
 
-Forward = Callable[[torch.Tensor], tuple[torch.Tensor, ...]]
+Forward = Callable[..., tuple[torch.Tensor, ...]]
 
 
 class Wrapped(torch.nn.Module):  # type: ignore[misc]
-    def __init__(self, module: torch.nn.Module, run: Forward) -> None:
+    def __init__(self, module: torch.nn.Module, run: Forward, *outputs: str) -> None:
         super().__init__()
         self.module = module
         self.run = run
+        self.outputs = list(outputs)
 
-    def forward(self, pictures: torch.Tensor) -> tuple[torch.Tensor, ...]:
-        return self.run(pictures)
+    def forward(self, *inputs: torch.Tensor) -> tuple[torch.Tensor, ...]:
+        return self.run(*inputs)
 
 
 def converted(model: str) -> bytes:
     """`model` is a folder or a name on the Hub."""
     config = hub_nets.config_of(model)
+    if reason := task_of(config).get("refused"):
+        raise Refused(reason)
     stated = described(model)
-    module, stated["kind"] = from_timm(model) if "architecture" in config else from_transformers(model)
+    module, kind = from_timm(model) if "architecture" in config else from_transformers(model, architecture_of(config))
+    if kind:
+        stated.setdefault("kind", kind)
     return exported(module.eval(), stated, config.get("vision_config", config)) + entry(stated)
+
+
+def architecture_of(config: dict[str, Any]) -> str:
+    unnamed = "AutoModelForImageClassification" if config.get("problem_type") else "AutoModel"
+    return str((config.get("architectures") or [unnamed])[0])
+
+
+def refusal(architecture: str) -> str:
+    known = "image classification, regression, embeddings, object detection, semantic segmentation, depth and pose"
+    return f"the answers of a {architecture} cannot be judged; the known tasks are {known}"
+
+
+def task_of(config: dict[str, Any]) -> dict[str, Any]:
+    """What the config says that the outputs would not show. `refused` is the reason why no kind suits the model."""
+    architecture = architecture_of(config)
+    problem = PROBLEMS.get(config.get("problem_type"), {})
+    for head, (_, settings) in HEADS.items():
+        if head in architecture:
+            return settings or problem
+    detects = "ForObjectDetection" in architecture
+    if OTHER_TASK.search(architecture) or (detects and "text_config" in config):
+        return {"refused": refusal(architecture)}
+    # A backbone keeps the `problem_type` of the classifier that it was taken from.
+    return {} if detects or architecture.endswith(("Model", "ModelWithProjection")) else problem
 
 
 def entry(stated: dict[str, Any]) -> bytes:
@@ -53,41 +99,71 @@ def entry(stated: dict[str, Any]) -> bytes:
 def described(model: str) -> dict[str, Any]:
     config = hub_nets.settings(model, "config.json")
     names = hub_nets.class_names(config)
+    task = task_of(config)
     if "architecture" not in config:
-        found = hub_nets.processor_of(model)
-        return (found.settings() if found else {}) | {"names": names or None}
+        try:
+            prepared = preparation(model, architecture_of(config))
+        except Exception as error:
+            if not task:
+                raise
+            # The task holds even so.
+            print(f"warning: the model's image processor fails, and is not used: {error}", file=sys.stderr)
+            prepared = {}
+        return prepared | {"names": names or None} | task
     import timm
 
     if not names and (subset := timm.data.infer_imagenet_subset(config)):
         known = timm.data.ImageNetInfo(subset)
         names = [f"{known.label_name_to_description(name)}, {name}" for name in known.label_names()]
-    return preprocessing.of_timm(config.get("pretrained_cfg", config)).settings() | {"names": names or None}
+    return preprocessing.of_timm(config.get("pretrained_cfg", config)).settings() | {"names": names or None} | task
 
 
-def from_timm(model: str) -> tuple[Wrapped, str]:
+def preparation(model: str, architecture: str) -> dict[str, Any]:
+    if "ForPoseEstimation" in architecture:
+        return preprocessing.of_pose_processor(hub_nets.settings(model, "preprocessor_config.json"))
+    found = hub_nets.processor_of(model)
+    return found.settings() if found else {}
+
+
+def classifier(outputs: int) -> str | None:
+    """A single output may be a score or a number, so the user has to decide."""
+    return "classifier" if outputs > 1 else None
+
+
+def from_timm(model: str) -> tuple[Wrapped, str | None]:
     import timm
 
     module = timm.create_model(f"{'local-dir' if Path(model).is_dir() else 'hf-hub'}:{model}", pretrained=True, exportable=True)
-    return Wrapped(module, lambda pictures: (module(pictures),)), "classifier" if module.num_classes else "embedder"
+    output, kind = ("logits", classifier(module.num_classes)) if module.num_classes else ("embedding", "embedder")
+    return Wrapped(module, lambda pictures: (module(pictures),), output), kind
 
 
-def from_transformers(model: str) -> tuple[Wrapped, str]:
+def from_transformers(model: str, architecture: str) -> tuple[Wrapped, str | None]:
+    """The kind holds unless `task_of` states one."""
     import transformers
 
     name, source = hub_nets.for_transformers(model)
     config = transformers.AutoConfig.from_pretrained(name, **source)
-    architecture = (config.architectures or ["AutoModel"])[0]
+    read = next((output for head, (output, _) in HEADS.items() if head in architecture), "")
     is_backbone = architecture.endswith(("Model", "ModelWithProjection")) and hasattr(getattr(config, "vision_config", config), "num_channels")
-    if not (is_backbone or "ForImageClassification" in architecture or "ForObjectDetection" in architecture):
-        raise Refused(f"a {architecture} is neither an image classifier, an embedder nor a detector")
+    if not (is_backbone or read or "ForObjectDetection" in architecture) or not hasattr(transformers, architecture):
+        raise Refused(refusal(architecture))
     module, loaded = getattr(transformers, architecture).from_pretrained(
         name, dtype=torch.float32, use_kernels=False, attn_implementation="eager", output_loading_info=True, **source
     )
     if missing := sorted(key for key in loaded["missing_keys"] if "pooler" not in key):
         raise Refused(f"its weights lack {', '.join(missing[:3])} ({len(missing)} arrays in all)")
+    if "ForSemanticSegmentation" in architecture:
+        for part in module.modules():
+            if isinstance(part, torch.nn.AdaptiveAvgPool2d) and isinstance(part.output_size, int):
+                part.forward = functools.partial(averaged, cells=part.output_size)
+    if config.model_type == "depth_anything":
+        # Its head calls `int` on the sides, which would fix them in the trace.
+        vars(sys.modules[type(module).__module__])["int"] = transformers.utils.torch_int
 
-    def objects(pictures: torch.Tensor) -> tuple[torch.Tensor, ...]:
-        output = module(pixel_values=pictures)
+    def objects(pictures: torch.Tensor, mask: torch.Tensor | None = None) -> tuple[torch.Tensor, ...]:
+        masks = {"pixel_mask": mask} if "pixel_mask" in inspect.signature(module.forward).parameters else {}
+        output = module(pixel_values=pictures, **masks)
         return output.logits, output.pred_boxes
 
     def vector(pictures: torch.Tensor) -> tuple[torch.Tensor, ...]:
@@ -97,29 +173,54 @@ def from_transformers(model: str) -> tuple[Wrapped, str]:
 
     if "ForObjectDetection" in architecture:
         has_background = hasattr(module, "class_labels_classifier") and list(module.class_labels_classifier.parameters())[-1].numel() > config.num_labels
-        return Wrapped(module, objects), "detr" if has_background else "detr-sigmoid"
+        return Wrapped(module, objects, "logits", "pred_boxes"), "detr" if has_background else "detr-sigmoid"
     if is_backbone:
-        return Wrapped(module, vector), "embedder"
-    return Wrapped(module, lambda pictures: (module(pixel_values=pictures).logits,)), "classifier"
+        return Wrapped(module, vector, "embedding"), "embedder"
+    return Wrapped(module, lambda pictures: (module(pixel_values=pictures)[read],), read), classifier(config.num_labels)
+
+
+def averaged(values: torch.Tensor, cells: int) -> torch.Tensor:
+    """Adaptive average pooling, which the exporter takes only if the cells divide the sides."""
+
+    def weights(side: int) -> torch.Tensor:
+        pixel = torch.arange(side)
+        cell = torch.arange(cells)[:, None]
+        inside = (((pixel + 1) * cells > cell * side) & (pixel * cells < (cell + 1) * side)).float()
+        return inside / inside.sum(1, keepdim=True)
+
+    return weights(values.shape[2]) @ values @ weights(values.shape[3]).t()
 
 
 def exported(module: Wrapped, stated: dict[str, Any], config: dict[str, Any]) -> bytes:
     """Traces the model on one input, and compares the file with it on another."""
     channels = config.get("pretrained_cfg", {}).get("input_size", [config.get("num_channels", 3)])[0]
-    detects = stated["kind"].startswith("detr")
-    has_any_size = str(stated.get("resize")).startswith(("shorter", "none")) or (detects and "size" not in stated)
-    sides = list(stated["size"].values()) if "size" in stated else [hub_nets.side_of(config.get("image_size", 224))] * 2
+    detects = "pred_boxes" in module.outputs
+    frame = str(stated.get("resize"))
+    padded = stated.get("padded")
+    is_free = frame.startswith(("shorter", "within", "near", "multiple", "none")) or (detects and "size" not in stated)
+    has_any_size = is_free and not padded
+    size = padded or stated.get("size")
+    sides = [list(size.values()) if size else [hub_nets.side_of(config.get("image_size", 224))] * 2] * 2
+    if has_any_size:
+        multiple = int(frame.rpartition("-")[2]) if frame.startswith(("near", "multiple")) else 1
+        sides = [[side + -side % multiple for side in pair] for pair in ([256, 320], [341, 227])]
     axes = ({} if detects else {0: "images"}) | ({2: "height", 3: "width"} if has_any_size else {})
     torch.manual_seed(0)
-    first = torch.randn(1 if detects else 2, channels, *([256, 320] if has_any_size else sides))
-    second = torch.randn(1, channels, *([341, 227] if has_any_size else sides))
+    first = {"pixel_values": torch.randn(1 if detects else 2, channels, *sides[0])}
+    second = {"pixel_values": torch.randn(1, channels, *sides[1])}
+    if padded and detects:
+        first["pixel_mask"], second["pixel_mask"] = torch.ones(2, 1, *sides[0], dtype=torch.int64)
+        first["pixel_mask"][:, padded["height"] * 3 // 4 :] = 0
+        second["pixel_mask"][:, :, padded["width"] // 2 :] = 0
     file = io.BytesIO()
     with torch.no_grad():
-        expected = module(second)
-        names = {"input_names": ["pixel_values"], "output_names": OUTPUTS[stated["kind"]], "dynamic_axes": {"pixel_values": axes}}
-        torch.onnx.export(module, (first,), file, dynamo=False, opset_version=OPSET, **names)
+        expected = module(*second.values())
+        names = {"input_names": list(first), "output_names": module.outputs, "dynamic_axes": {"pixel_values": axes}}
+        torch.onnx.export(module, tuple(first.values()), file, dynamo=False, opset_version=OPSET, **names)
     onnxruntime.set_default_logger_severity(3)
-    found = onnxruntime.InferenceSession(file.getvalue()).run(None, {"pixel_values": second.numpy()})
+    session = onnxruntime.InferenceSession(file.getvalue())
+    # The file has no mask if the model ignores it.
+    found = session.run(None, {one.name: second[one.name].numpy() for one in session.get_inputs()})
     for own, theirs in zip(found, expected, strict=True):
         if own.shape != theirs.shape or not np.abs(own - theirs.numpy()).max() <= TOLERANCE * theirs.abs().max():
             raise Refused("its outputs change when it is converted; export it to ONNX with its own tools, and give that file")

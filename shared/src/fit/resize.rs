@@ -3,6 +3,7 @@
 
 use super::{Placement, Window, centred};
 use crate::format::Size;
+use crate::release::Release;
 use std::fmt;
 use std::str::FromStr;
 
@@ -27,6 +28,7 @@ pub enum Filter {
 
 /// What part of an image a model sees, and how large.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[expect(missing_docs, reason = "the fields are lengths in pixels")]
 pub enum Frame {
     /// The whole image fills the input.
     Stretch,
@@ -42,6 +44,16 @@ pub enum Frame {
     Shorter(u16, u16),
     /// The model takes the image as it is.
     Unchanged,
+    /// Like [`Frame::Shorter`], but the sides are then rounded down to multiples of the third number, as for YOLOS.
+    ShorterFloor(u16, u16, u16),
+    /// The image's own sides are rounded down to multiples of this number, as for GLPN.
+    Multiple(u16),
+    /// The image keeps its proportions, and becomes as large as fits this size.
+    Within { height: u16, width: u16 },
+    /// The image is scaled to this height or this width, whichever changes it less. Its sides are rounded to multiples, as for DPT.
+    Near { height: u16, width: u16, multiple: u16 },
+    /// A [`Frame::Letterbox`] of this size, whose border is shortened by as many whole strides as it has.
+    Strided { height: u16, width: u16, stride: u16 },
 }
 
 /// A frame and a filter, written `crop-256:bicubic`.
@@ -82,18 +94,62 @@ impl Frame {
 
     /// Whether every image ends at the input's size.
     pub fn is_fixed(self) -> bool {
-        !matches!(self, Frame::Shorter(..) | Frame::Unchanged)
+        matches!(
+            self,
+            Frame::Stretch | Frame::Crop(_) | Frame::CropFloor(_) | Frame::Squash(_) | Frame::Letterbox
+        )
+    }
+
+    /// The first release that knows it.
+    pub fn release(self) -> Release {
+        match self {
+            Frame::Stretch
+            | Frame::Crop(_)
+            | Frame::CropFloor(_)
+            | Frame::Squash(_)
+            | Frame::Letterbox
+            | Frame::Shorter(..)
+            | Frame::Unchanged => Release::A55b8344,
+            Frame::ShorterFloor(..)
+            | Frame::Multiple(_)
+            | Frame::Within { .. }
+            | Frame::Near { .. }
+            | Frame::Strided { .. } => Release::V0_3,
+        }
     }
 
     /// Whether it changes an image's proportions.
     pub fn stretches(self) -> bool {
-        matches!(self, Frame::Stretch | Frame::Squash(_))
+        matches!(
+            self,
+            Frame::Stretch
+                | Frame::Squash(_)
+                | Frame::ShorterFloor(..)
+                | Frame::Multiple(_)
+                | Frame::Near { .. }
+        )
     }
 
     /// For an image of the size `from`.
     pub fn steps(self, from: Size, input: Size) -> Steps {
         let scaled = self.scaled(from, input);
-        let result = if self.is_fixed() { input } else { scaled };
+        let result = if let Frame::Strided {
+            height,
+            width,
+            stride,
+        } = self
+        {
+            let padded =
+                |side: u32, most: u16| side + u32::from(most).saturating_sub(side) % u32::from(stride.max(1));
+            Size {
+                height: padded(scaled.height, height),
+                width: padded(scaled.width, width),
+            }
+        } else if self.is_fixed() {
+            input
+        } else {
+            scaled
+        };
         let size = Size {
             height: scaled.height.min(result.height),
             width: scaled.width.min(result.width),
@@ -127,14 +183,47 @@ impl Frame {
                 }
             })
         };
+        let within = |height: f64, width: f64| {
+            let factor = (height / sides[0]).min(width / sides[1]);
+            sides.map(|side| side * factor)
+        };
+        let multiples = |sides: [f64; 2], multiple: u16, round: fn(f64) -> f64| {
+            sides.map(|side| round(side / f64::from(multiple)).max(1.0) * f64::from(multiple))
+        };
         let scaled = match self {
             Frame::Stretch => return input,
             Frame::Unchanged => sides,
             Frame::Squash(length) => [length.into(); 2],
             Frame::Crop(length) | Frame::CropFloor(length) => with_shorter(length.into()),
-            Frame::Letterbox => {
-                let factor = (f64::from(input.height) / sides[0]).min(f64::from(input.width) / sides[1]);
-                sides.map(|side| (side * factor).round_ties_even())
+            Frame::Letterbox => within(input.height.into(), input.width.into()).map(f64::round_ties_even),
+            Frame::Strided { height, width, .. } => {
+                within(height.into(), width.into()).map(f64::round_ties_even)
+            }
+            Frame::Within { height, width } => within(height.into(), width.into()),
+            Frame::Multiple(multiple) => multiples(sides, multiple, f64::floor),
+            Frame::Near {
+                height,
+                width,
+                multiple,
+            } => {
+                let down = f64::from(height) / sides[0];
+                let across = f64::from(width) / sides[1];
+                let factor = if (1.0 - across).abs() < (1.0 - down).abs() {
+                    across
+                } else {
+                    down
+                };
+                multiples(sides.map(|side| side * factor), multiple, f64::round_ties_even)
+            }
+            Frame::ShorterFloor(length, most, multiple) => {
+                let length = f64::from(length).min(f64::from(most) * short / long);
+                // YOLOS scales a tall image even if its width is right already.
+                let is_right = length.round_ties_even() == short && from.height <= from.width;
+                multiples(
+                    if is_right { sides } else { with_shorter(length) },
+                    multiple,
+                    f64::floor,
+                )
             }
             Frame::Shorter(length, most) => {
                 let length = f64::from(length).min(f64::from(most) * short / long);
@@ -203,6 +292,19 @@ impl fmt::Display for Frame {
             Frame::Letterbox => f.write_str("letterbox"),
             Frame::Shorter(length, most) => write!(f, "shorter-{length}-{most}"),
             Frame::Unchanged => f.write_str("none"),
+            Frame::ShorterFloor(length, most, multiple) => write!(f, "shorter-{length}-{most}-{multiple}"),
+            Frame::Multiple(multiple) => write!(f, "multiple-{multiple}"),
+            Frame::Within { height, width } => write!(f, "within-{height}x{width}"),
+            Frame::Near {
+                height,
+                width,
+                multiple,
+            } => write!(f, "near-{height}x{width}-{multiple}"),
+            Frame::Strided {
+                height,
+                width,
+                stride,
+            } => write!(f, "letterbox-{height}x{width}-{stride}"),
         }
     }
 }
@@ -216,7 +318,11 @@ impl FromStr for Frame {
                 .ok()
                 .filter(|length| (1..=Frame::LENGTH_MAX).contains(length))
         };
-        let frame = match Vec::from_iter(text.splitn(3, '-'))[..] {
+        let sides = |text: &str| {
+            let (height, width) = text.split_once('x')?;
+            pixels(height).zip(pixels(width))
+        };
+        let frame = match Vec::from_iter(text.splitn(4, '-'))[..] {
             ["stretch"] => Some(Frame::Stretch),
             ["letterbox"] => Some(Frame::Letterbox),
             ["none"] => Some(Frame::Unchanged),
@@ -226,9 +332,34 @@ impl FromStr for Frame {
             ["shorter", length, most] => pixels(length)
                 .zip(pixels(most))
                 .map(|(length, most)| Frame::Shorter(length, most)),
+            ["shorter", length, most, multiple] => pixels(length)
+                .zip(pixels(most))
+                .zip(pixels(multiple))
+                .map(|((length, most), multiple)| Frame::ShorterFloor(length, most, multiple)),
+            ["multiple", multiple] => pixels(multiple).map(Frame::Multiple),
+            ["within", size] => sides(size).map(|(height, width)| Frame::Within { height, width }),
+            ["near", size, multiple] => {
+                sides(size)
+                    .zip(pixels(multiple))
+                    .map(|((height, width), multiple)| Frame::Near {
+                        height,
+                        width,
+                        multiple,
+                    })
+            }
+            ["letterbox", size, stride] => {
+                sides(size)
+                    .zip(pixels(stride))
+                    .map(|((height, width), stride)| Frame::Strided {
+                        height,
+                        width,
+                        stride,
+                    })
+            }
             _ => None,
         };
-        frame.ok_or_else(|| format!("write stretch, crop-256, crop-256-floor, squash-256, letterbox, shorter-800-1333 or none, with lengths from 1 to {}", Frame::LENGTH_MAX))
+        frame.ok_or_else(|| format!("write stretch, crop-256, crop-256-floor, squash-256, letterbox, letterbox-640x640-32, shorter-800-1333, \
+            shorter-512-864-16, within-480x480, near-518x518-14, multiple-32 or none, with lengths from 1 to {}", Frame::LENGTH_MAX))
     }
 }
 
@@ -253,3 +384,40 @@ impl FromStr for Resize {
 }
 
 crate::format::serialize_as_text!(Filter, Frame, Resize);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_without_a_fixed_size_give_the_sizes_of_their_libraries() {
+        let size = |[height, width]: [u32; 2]| Size { height, width };
+        for (text, from, result, top) in [
+            ("within-480x400", [371, 500], [296, 400], 0),
+            ("shorter-512-864-16", [480, 640], [512, 672], 0),
+            ("shorter-512-864-16", [1920, 1080], [864, 480], 0),
+            ("near-518x518-14", [480, 640], [518, 686], 0),
+            ("near-518x518-14", [371, 500], [378, 518], 0),
+            ("multiple-32", [371, 500], [352, 480], 0),
+            ("letterbox-640x640-32", [720, 1280], [384, 640], 12),
+            ("letterbox-320x640-32", [1080, 810], [320, 256], 0),
+        ] {
+            let frame: Frame = text.parse().unwrap();
+            assert_eq!(frame.to_string(), text);
+            let steps = frame.steps(size(from), size([7, 7]));
+            assert_eq!(
+                (steps.result, steps.copied.target.top),
+                (size(result), top),
+                "{text}"
+            );
+        }
+        for text in [
+            "within-480",
+            "near-518x518-0",
+            "letterbox-640x640",
+            "shorter-1-2-3-4",
+        ] {
+            assert!(text.parse::<Frame>().is_err(), "{text}");
+        }
+    }
+}

@@ -189,8 +189,10 @@ fn by_model(
             objects.retain(|one| f64::from(one.score) >= model.threshold);
             objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
         }
-        if model.reading().frame.is_fixed() {
-            prediction.undo(Fit::Model(model.reading()), package.size, model.size);
+        let frame = model.reading().frame;
+        let steps = frame.steps(package.size, model.size);
+        if frame.is_fixed() || steps.result != steps.scaled {
+            prediction.undo(Fit::Model(model.reading()), package.size, steps.result);
         }
     }
     Ok(predictions)

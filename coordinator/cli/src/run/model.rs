@@ -18,6 +18,9 @@ const NAMES_BYTES_MAX: u64 = 4 << 20;
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 pub(crate) struct ModelArgs {
     /// How an image gets the model's size: stretch; crop-256 (shorter side to 256, then the centre); letterbox; shorter-800-1333; or none.
+    ///
+    /// Also letterbox-640x640-32 (padded only to a multiple of 32), within-480x480 (as large as fits), shorter-512-864-16 (YOLOS),
+    /// near-518x518-14 (DPT and Depth Anything) and multiple-32 (GLPN).
     #[arg(long, value_name = "RULE", help_heading = HEADING)]
     resize: Option<Frame>,
     /// Pillow's nearest, bilinear, bicubic or lanczos; torch-bilinear or torch-bicubic; or opencv.

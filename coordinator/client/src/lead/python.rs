@@ -123,17 +123,31 @@ fn resized(resize: Resize, input: Size) -> Vec<String> {
         format!("left, top = {round}((image.width - {width}) / 2), {round}((image.height - {height}) / 2)")
     };
     let crop = format!("image = image.crop((left, top, left + {width}, top + {height}))");
+    let border = format!(
+        "image = ImageOps.expand(image, (x // 2, y // 2, x - x // 2, y - y // 2), \"rgb({0},{0},{0})\")",
+        Frame::GREY
+    );
     let rest = match resize.frame {
         Frame::Unchanged => return Vec::new(),
-        Frame::Stretch | Frame::Shorter(..) => Vec::new(),
+        Frame::Stretch
+        | Frame::Shorter(..)
+        | Frame::ShorterFloor(..)
+        | Frame::Multiple(_)
+        | Frame::Within { .. }
+        | Frame::Near { .. } => Vec::new(),
         Frame::Crop(_) | Frame::Squash(_) => vec![corner("round"), crop],
         Frame::CropFloor(_) => vec![corner("int"), crop],
         Frame::Letterbox => vec![
             format!("x, y = {width} - image.width, {height} - image.height"),
-            format!(
-                "image = ImageOps.expand(image, (x // 2, y // 2, x - x // 2, y - y // 2), \"rgb({0},{0},{0})\")",
-                Frame::GREY
-            ),
+            border,
+        ],
+        Frame::Strided {
+            height,
+            width,
+            stride,
+        } => vec![
+            format!("x, y = ({width} - image.width) % {stride}, ({height} - image.height) % {stride}"),
+            border,
         ],
     };
     [size_of(resize.frame, input), vec![scaled(resize.filter)], rest].concat()
@@ -141,6 +155,19 @@ fn resized(resize: Resize, input: Size) -> Vec<String> {
 
 /// Sets `size` to the width and height after scaling.
 fn size_of(frame: Frame, Size { height, width }: Size) -> Vec<String> {
+    let shorter = |length: u16, most: u16, condition: &str| -> Vec<String> {
+        vec![
+            "short = min(image.size)".into(),
+            format!("new = min({length}, {most} * short / max(image.size))"),
+            "size = [round(new) if side == short else int(new * side / short) for side in image.size]".into(),
+            format!("size = image.size if {condition} else size"),
+        ]
+    };
+    let floor = |sides: &str, multiple: u16| {
+        vec![format!(
+            "size = [max(side // {multiple}, 1) * {multiple} for side in {sides}]"
+        )]
+    };
     match frame {
         Frame::Stretch | Frame::Unchanged => vec![format!("size = [{width}, {height}]")],
         Frame::Squash(length) => vec![format!("size = [{length}, {length}]")],
@@ -150,12 +177,33 @@ fn size_of(frame: Frame, Size { height, width }: Size) -> Vec<String> {
         Frame::Letterbox => vec![format!(
             "size = [round(side * min({width} / image.width, {height} / image.height)) for side in image.size]"
         )],
-        Frame::Shorter(length, most) => vec![
-            "short = min(image.size)".into(),
-            format!("new = min({length}, {most} * short / max(image.size))"),
-            "size = [round(new) if side == short else int(new * side / short) for side in image.size]".into(),
-            "size = image.size if round(new) == short else size".into(),
+        Frame::Strided { height, width, .. } => size_of(
+            Frame::Letterbox,
+            Size {
+                height: height.into(),
+                width: width.into(),
+            },
+        ),
+        Frame::Within { height, width } => vec![format!(
+            "size = [int(side * min({width} / image.width, {height} / image.height)) for side in image.size]"
+        )],
+        Frame::Near {
+            height,
+            width,
+            multiple,
+        } => vec![
+            format!(
+                "factor = min({height} / image.height, {width} / image.width, key=lambda one: abs(1 - one))"
+            ),
+            format!("size = [max(round(side * factor / {multiple}), 1) * {multiple} for side in image.size]"),
         ],
+        Frame::Multiple(multiple) => floor("image.size", multiple),
+        Frame::Shorter(length, most) => shorter(length, most, "round(new) == short"),
+        Frame::ShorterFloor(length, most, multiple) => [
+            shorter(length, most, "round(new) == short == image.height"),
+            floor("size", multiple),
+        ]
+        .concat(),
     }
 }
 
