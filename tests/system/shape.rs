@@ -8,12 +8,13 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 20] = [
+const ARROWS: [(&str, &str); 21] = [
     ("shared", ""),
     ("shared/codec", "shared"),
+    ("shared/avif", "shared codec"),
     ("shared/program", "shared"),
     ("shared/version", ""),
-    ("shared/data", "shared codec program"),
+    ("shared/data", "shared codec avif program"),
     ("shared/bindings/c", "shared codec"),
     ("shared/bindings/python", "shared codec data"),
     ("shared/bindings/wasm", "shared codec"),
@@ -35,7 +36,7 @@ const ARROWS: [(&str, &str); 20] = [
     ),
     ("worker/engine", "shared codec"),
     ("worker", "shared codec program data proto engine host version"),
-    ("worker/host", "shared codec program proto version"),
+    ("worker/host", "shared codec avif program proto version"),
     ("tests", "shared codec proto planning cluster"),
     ("tests/bench", ""),
 ];

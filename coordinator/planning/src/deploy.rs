@@ -9,7 +9,7 @@ use crate::explore::{Answer, Candidate, Query};
 use crate::plan::{Results, plan};
 use imgcalc_shared::dataset::{ObjectRef, Splits};
 use imgcalc_shared::format::Format;
-use imgcalc_shared::task::{Answers, FileType, Files, Outcome, Storage, Task, TaskId};
+use imgcalc_shared::task::{Answers, Files, Outcome, Storage, Task, TaskId};
 use imgcalc_shared::training::Net;
 use std::time::Duration;
 
@@ -122,7 +122,7 @@ pub fn best_within(answer: &Answer, query: Query) -> Option<&Candidate> {
 /// Whether a host can serve a net of this build on these files.
 pub fn can_serve(build: &Build, files: Files) -> bool {
     match files {
-        Files::Encoded(encoding) => encoding.codec.facts().file_type.is_some_and(FileType::is_served),
+        Files::Encoded(encoding) => encoding.codec.facts().file_type.is_some(),
         Files::Source | Files::SourceScaled => files == build.reference(),
     }
 }

@@ -4,12 +4,13 @@
 use crate::codebook::{self, Codebook};
 use crate::encoded::{self, EncodedError, Head};
 use crate::{Layout, Transform, batch, image_file};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::Package;
 use std::cell::RefCell;
 use std::ops::Range;
 
-/// The stored integers of an image, in storage order. Accepts every image file that can be imported, and `.ic` files in the
+/// The stored integers of an image, in storage order. Accepts the files of [`image_file::decode`], and `.ic` files in the
 /// package's format or written with its codebook. The error explains why a file cannot be used.
 pub fn values(file: &[u8], package: &Package) -> Result<Vec<i16>, String> {
     values_and_size(file, package).map(|(values, _)| values)
@@ -22,6 +23,16 @@ pub fn values_and_size(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size
 
 /// Like [`values_and_size`], but a self-contained `.ic` file is decoded only up to this keep.
 pub fn prefix_and_size(file: &[u8], package: &Package, keep: u16) -> Result<(Vec<i16>, Size), String> {
+    prefix_with(image_file::decode_fitted, file, package, keep)
+}
+
+/// Like [`prefix_and_size`], with another function in place of [`image_file::decode_fitted`].
+pub fn prefix_with(
+    decode: impl FnOnce(&[u8], Option<Size>, Fit, Option<u16>) -> Result<image_file::Decoded, String>,
+    file: &[u8],
+    package: &Package,
+    keep: u16,
+) -> Result<(Vec<i16>, Size), String> {
     let (format, size, channels) = (package.format, package.size, package.channels);
     if codebook::is_small(file) {
         return read_small(file, package)
@@ -42,7 +53,7 @@ pub fn prefix_and_size(file: &[u8], package: &Package, keep: u16) -> Result<(Vec
             .map(|values| (values, size))
             .map_err(|error| error.to_string());
     }
-    let decoded = image_file::decode_fitted(file, Some(size), package.fit, Some(channels))?;
+    let decoded = decode(file, Some(size), package.fit, Some(channels))?;
     let transform = Transform::new(format.family(), size, channels);
     let values = transform.and_then(|mut transform| transform.values(&decoded.picture, format));
     values

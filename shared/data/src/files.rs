@@ -1,6 +1,5 @@
 //! Ordinary files: images as users have them, the kinds that formats are compared with, and `.ic` files.
 
-pub mod avif;
 pub mod baseline;
 mod container;
 pub mod decode;
@@ -16,3 +15,4 @@ pub(crate) mod pillow;
 pub(crate) mod shape;
 
 pub use container::*;
+pub use imgcalc_avif as avif;

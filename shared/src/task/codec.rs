@@ -91,14 +91,6 @@ impl FileType {
             FileType::Png => ("PNG", "png"),
         }
     }
-
-    /// Whether `imgcalc host` reads it.
-    pub fn is_served(self) -> bool {
-        match self {
-            FileType::Webp | FileType::Jpeg | FileType::Png => true,
-            FileType::Avif => false,
-        }
-    }
 }
 
 impl Codec {

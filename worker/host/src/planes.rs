@@ -1,7 +1,8 @@
 //! Turns images into planes, the input of the nets.
 
+use imgcalc_avif::decode_fitted;
 use imgcalc_codec::batch::Batch;
-use imgcalc_codec::{encoded, image_file, place, prepare};
+use imgcalc_codec::{encoded, place, prepare};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::Package;
 
@@ -10,13 +11,13 @@ const ONLY_FILES: &str = "this net was deployed with --files, and takes only ord
 /// The planes of an image file, and the size of its image.
 pub fn of_file(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), String> {
     if !package.reads_pixels() {
-        let (values, size) = prepare::values_and_size(file, package)?;
+        let (values, size) = prepare::prefix_with(decode_fitted, file, package, package.format.keep())?;
         return Ok((of_values(&values, package)?, size));
     }
     if encoded::is_encoded(file) {
         return Err(ONLY_FILES.into());
     }
-    let decoded = image_file::decode_fitted(file, Some(package.size), package.fit, Some(package.channels))?;
+    let decoded = decode_fitted(file, Some(package.size), package.fit, Some(package.channels))?;
     let samples = &decoded.picture.samples;
     let mut planes = Vec::with_capacity(samples.len());
     for channel in 0..usize::from(package.channels) {

@@ -168,13 +168,12 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], tar
         "imgcalc convert {source}{labels} --like {id}{} --out {out} {flag}",
         chosen("as")
     );
-    let file_type = storage.input().codec().and_then(|codec| codec.facts().file_type);
     match storage.format() {
         Some(_) => format!(
             "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
             chosen("format")
         ),
-        None if view.build.net.detector().is_some() && file_type.is_none_or(FileType::is_served) => {
+        None if view.build.net.detector().is_some() => {
             format!(
                 "{heading}, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
             )

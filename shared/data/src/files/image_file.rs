@@ -1,11 +1,10 @@
 //! Reads users' image files.
 
-use super::avif;
-use imgcalc_codec::image_file;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use std::path::Path;
 
+pub use imgcalc_avif::decode_fitted;
 pub use imgcalc_codec::image_file::{Decoded, jpeg};
 
 /// Extensions that image files usually have.
@@ -27,20 +26,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Like [`image_file::decode`], and also reads AVIF.
+/// Like [`imgcalc_codec::image_file::decode`], and also reads AVIF.
 pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<Decoded, String> {
     decode_fitted(file, size, Fit::Stretch, channels)
-}
-
-/// Like [`image_file::decode_fitted`], and also reads AVIF.
-pub fn decode_fitted(
-    file: &[u8],
-    size: Option<Size>,
-    fit: Fit,
-    channels: Option<u16>,
-) -> Result<Decoded, String> {
-    if avif::is_avif(file) {
-        return image_file::decode_with(avif::read, file, size, fit, channels);
-    }
-    image_file::decode_fitted(file, size, fit, channels)
 }

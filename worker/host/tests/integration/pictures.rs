@@ -3,10 +3,12 @@
 use crate::support::{Host, SIZE, infer, output, package, post};
 #[allow(dead_code, reason = "other tests use the rest")]
 use image::{ImageFormat, Rgb, RgbImage};
+use imgcalc_avif::Chroma;
 use imgcalc_codec::codebook::Codebook;
-use imgcalc_codec::{Layout, encoded, image_file};
+use imgcalc_codec::{Layout, Picture, encoded, image_file};
+use imgcalc_host::planes;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::package::{Hex, Package};
+use imgcalc_shared::package::{Hex, InputType, Package};
 use std::io::Cursor;
 
 #[test]
@@ -50,6 +52,35 @@ fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
     );
     let (status, answer) = host.ask(&post("/v2/models/slow/classify", "", &jpeg));
     assert_eq!(status, 200, "{answer}");
+}
+
+#[test]
+fn avif_is_read_within_the_limits_if_libavif_is_there() {
+    let mut packages = [package("tiny", "1x1-b8-k2-q50", None)];
+    let samples = (0..SIZE.height * SIZE.width).map(|at| 100 + (at % 47) as u8);
+    let picture = Picture::new(SIZE, 1, samples.collect()).unwrap();
+    // This quality is lossless for grey pictures.
+    let avif = imgcalc_avif::encode(&picture, 100, Chroma::None).unwrap();
+    let file = encoded::encode(&picture, packages[0].format).unwrap();
+    let ask = |host: &Host, file: &[u8]| host.ask(&post("/v2/models/tiny/classify", "", file));
+    let host = Host::start(&packages, &[]);
+    let bare = Host::start_without_libavif(&packages);
+    assert_eq!(ask(&host, &avif), (200, ask(&bare, &file).1));
+
+    let mut huge = avif.clone();
+    let sides = huge.windows(4).position(|name| name == b"ispe").unwrap() + 8;
+    huge[sides..sides + 8].copy_from_slice([12_000_u32.to_be_bytes(); 2].as_flattened());
+    for ((status, refusal), reason) in [
+        (ask(&host, &huge), "12000 x 12000 pixels"),
+        (ask(&host, &avif[..avif.len() - 9]), "libavif reports"),
+        (ask(&bare, &avif), "pip install pillow"),
+    ] {
+        assert!(status == 400 && refusal.to_string().contains(reason), "{refusal}");
+    }
+
+    packages[0].variant.input = InputType::Pixels;
+    let levels = Vec::from_iter(picture.samples.iter().map(|&level| i16::from(level) - 128));
+    assert_eq!(planes::of_file(&avif, &packages[0]), Ok((levels, SIZE)));
 }
 
 #[test]

@@ -94,6 +94,12 @@ impl Host {
         Host::of(Command::new(PROGRAM), packages, arguments)
     }
 
+    pub fn start_without_libavif(packages: &[Package]) -> Host {
+        let mut command = Command::new(PROGRAM);
+        command.env("IMGCALC_LIBAVIF", "absent.so");
+        Host::of(command, packages, &[])
+    }
+
     /// On one core, the host schedules its work differently.
     pub fn start_on_one_core(packages: &[Package], arguments: &[&str]) -> Host {
         let status = std::fs::read_to_string("/proc/self/status").unwrap();

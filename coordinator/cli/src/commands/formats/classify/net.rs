@@ -4,6 +4,7 @@ use super::{Client, Found, Label, refused};
 use anyhow::{Context, bail, ensure};
 use imgcalc_codec::encoded::Head;
 use imgcalc_codec::prepare;
+use imgcalc_data::image_file::decode_fitted;
 use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{
     InferParameter, InputTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
@@ -68,7 +69,7 @@ impl Image {
         if net.package.reads_pixels() {
             return Ok(Image::File(file));
         }
-        let (values, size) = prepare::prefix_and_size(&file, &net.package, net.keeps[1])?;
+        let (values, size) = prepare::prefix_with(decode_fitted, &file, &net.package, net.keeps[1])?;
         Ok(if net.keeps.len() > 2 && Head::open(&file).is_ok() {
             Image::Begun { file, first: values }
         } else {

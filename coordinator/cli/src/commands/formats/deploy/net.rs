@@ -30,7 +30,7 @@ impl Args {
         if let Some(files) = self.files {
             ensure!(
                 can_serve(&view.build, files),
-                "--files {files}: hosts take the build's reference, which is {}, and JPEG, WebP and PNG files",
+                "--files {files}: hosts take the build's reference, which is {}, and JPEG, WebP, AVIF and PNG files",
                 view.build.reference()
             );
             ensure!(

@@ -5,8 +5,10 @@ mod library;
 use image::metadata::Orientation;
 use image::{DynamicImage, RgbImage, RgbaImage};
 use imgcalc_codec::Picture;
-use imgcalc_codec::image_file::Source;
-pub(super) use library::Chroma;
+use imgcalc_codec::image_file::{self, Decoded, Source};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
+pub use library::Chroma;
 use library::{Frame, Library};
 
 /// Whether this installation can write and read AVIF.
@@ -15,7 +17,7 @@ pub fn is_available() -> bool {
 }
 
 /// Whether the first box of a file lists one of AVIF's brands.
-pub(super) fn is_avif(file: &[u8]) -> bool {
+pub fn is_avif(file: &[u8]) -> bool {
     let [length, kind, brands @ ..] = file.as_chunks::<4>().0 else {
         return false;
     };
@@ -27,7 +29,7 @@ pub(super) fn is_avif(file: &[u8]) -> bool {
             .any(|brand| matches!(brand, b"avif" | b"avis"))
 }
 
-pub(super) fn encode(picture: &Picture, quality: u8, chroma: Chroma) -> anyhow::Result<Vec<u8>> {
+pub fn encode(picture: &Picture, quality: u8, chroma: Chroma) -> anyhow::Result<Vec<u8>> {
     let chroma = if picture.channels == 1 {
         Chroma::None
     } else {
@@ -38,8 +40,21 @@ pub(super) fn encode(picture: &Picture, quality: u8, chroma: Chroma) -> anyhow::
     file.map_err(anyhow::Error::msg)
 }
 
+/// Like [`image_file::decode_fitted`], and also reads AVIF.
+pub fn decode_fitted(
+    file: &[u8],
+    size: Option<Size>,
+    fit: Fit,
+    channels: Option<u16>,
+) -> Result<Decoded, String> {
+    if is_avif(file) {
+        return image_file::decode_with(read, file, size, fit, channels);
+    }
+    image_file::decode_fitted(file, size, fit, channels)
+}
+
 /// Decodes the first picture of a file.
-pub(super) fn read(file: &[u8]) -> Result<Source, String> {
+fn read(file: &[u8]) -> Result<Source, String> {
     let reader = Library::get()?.open(file)?;
     Source::of(reader.size(), file.len(), || {
         let frame = reader.first_frame()?;

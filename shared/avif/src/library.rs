@@ -13,6 +13,8 @@ use std::sync::OnceLock;
 const VARIABLE: &str = "IMGCALC_LIBAVIF";
 /// The default of avifenc and Pillow. Faster settings write larger files.
 const SPEED: c_int = 6;
+/// A coded picture may have this many pixels even if the header states fewer, as a tile does that overhangs the image.
+const UNSTATED_PIXELS_MAX: u32 = 16_000_000;
 /// Values of `avifCodecChoice`.
 const AOM: c_int = 1;
 const DAV1D: c_int = 2;
@@ -28,7 +30,7 @@ const SRGB: [u16; 3] = [1, 13, 6];
 
 /// The resolution of the colours, as `avifPixelFormat`.
 #[derive(Clone, Copy)]
-pub(in crate::files) enum Chroma {
+pub enum Chroma {
     Full = 1,
     Half = 3,
     None = 4,
@@ -95,7 +97,8 @@ struct Decoder {
     threads: c_int,
     settings: [c_int; 3],
     ignores_exif_and_xmp: [c_int; 2],
-    limits: [u32; 3],
+    pixels_max: u32,
+    other_limits: [u32; 2],
     strict: u32,
     image: *mut Image,
 }
@@ -259,8 +262,13 @@ impl Reader<'_> {
     pub(super) fn first_frame(self) -> Result<Frame, String> {
         let library = self.library;
         let size = self.size();
+        // Only the size in the header has been checked against the limits.
+        let pixels_max = size.height.saturating_mul(size.width).max(UNSTATED_PIXELS_MAX);
         // SAFETY: the decoder and its file are alive.
-        library.check(unsafe { (library.next_image)(self.decoder.0) })?;
+        library.check(unsafe {
+            (*self.decoder.0).pixels_max = pixels_max;
+            (library.next_image)(self.decoder.0)
+        })?;
         if self.size() != size {
             return Err("its picture does not have the size that its header states".into());
         }
