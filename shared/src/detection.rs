@@ -11,7 +11,9 @@ pub mod rules;
 
 pub use anchors::{Anchors, BoxStatistics};
 pub use mask::{MASK_SIDE, Mask};
-pub use precision::{Bootstrap, DETECTIONS_MAX, MeanPrecision, RESAMPLES, bootstrap, mean_precision};
+pub use precision::{
+    Bootstrap, DETECTIONS_MAX, Hit, MeanPrecision, RESAMPLES, Ranked, bootstrap, hits, mean_precision,
+};
 
 use serde::{Deserialize, Serialize};
 

@@ -7,10 +7,12 @@
 
 mod classes;
 mod kind;
+mod rules;
 mod settings;
 
 pub use classes::{outputs_of, short_name};
 pub use kind::{Answer, Kind, KindFacts};
+pub use rules::{Blank, DetectorLoss, Parts, Rules, Scores};
 pub use settings::{Settings, Source};
 
 use crate::dataset::{CLASSES_MAX, SIDE_MAX};
@@ -53,7 +55,7 @@ pub struct Model {
     pub mean: [f64; 3],
     /// See `mean`.
     pub std: [f64; 3],
-    /// The score from which a detector's object counts.
+    /// The score from which an object or a label counts.
     pub threshold: f64,
     /// Usually, a format stores the model's input. If this is set, it stores the whole image instead, at this size.
     pub whole: Option<Size>,
@@ -63,6 +65,12 @@ pub struct Model {
     /// The level of 16-bit images that becomes 255, from the dataset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub white: Option<std::num::NonZeroU16>,
+    /// The normalised input is padded with zeros to this size, on the right and below.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub padded: Option<Size>,
+    /// How its outputs are read and compared.
+    #[serde(default, skip_serializing_if = "Rules::are_default")]
+    pub rules: Rules,
 }
 
 /// A model in a base.
@@ -81,6 +89,9 @@ pub struct ModelFacts {
     pub origin: Digest,
     /// What one image took on one core when it was added.
     pub seconds: f64,
+    /// The outputs, or parts of them, that are not compared.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<String>,
 }
 
 impl Model {
@@ -91,10 +102,12 @@ impl Model {
 
     /// The first release that can read it.
     pub fn release(&self) -> Release {
-        self.kind
-            .facts()
-            .release
-            .max(Release::V0_3.when(self.whole_files))
+        let has_options = self.whole_files || self.padded.is_some() || !self.rules.are_default();
+        Release::of_all([
+            self.kind.facts().release,
+            self.resize.frame.release(),
+            Release::V0_3.when(has_options),
+        ])
     }
 
     /// The size of the pictures in a format.
@@ -165,7 +178,7 @@ impl Model {
 
     /// Returns the reason if a setting is out of range.
     pub fn check(&self) -> Result<(), String> {
-        let mut sides = [self.size, self.stored_size()]
+        let mut sides = [self.size, self.stored_size(), self.padded.unwrap_or(self.size)]
             .into_iter()
             .flat_map(|size| [size.height, size.width]);
         if !sides.all(|side| (1..=SIDE_MAX).contains(&side)) || ![1, 3].contains(&self.channels) {
@@ -185,6 +198,19 @@ impl Model {
             || self.std.iter().any(|std| *std <= 0.0)
         {
             return Err("--mean must be finite, and --std above 0".into());
+        }
+        if self
+            .rules
+            .tolerance
+            .is_some_and(|own| !(own > 0.0 && own.is_finite()))
+        {
+            return Err("--tolerance must be above 0".into());
+        }
+        if matches!(
+            self.rules.parts,
+            Some(Parts::Points(0, _) | Parts::Points(_, 0 | 1 | 4..))
+        ) {
+            return Err("its objects must have key points of 2 or 3 values each".into());
         }
         if !(self.threshold > 0.0 && self.threshold < 1.0) {
             return Err("--threshold must be above 0 and below 1".into());
@@ -235,6 +261,9 @@ impl fmt::Display for Model {
             ),
             Frame::Unchanged => f.write_str("not resized"),
         }?;
+        if let Some(Size { height, width }) = self.padded {
+            write!(f, ", padded to {height}×{width}")?;
+        }
         let colours = if self.channels == 1 {
             "grey"
         } else if self.bgr {

@@ -204,16 +204,18 @@ impl Package {
         }
     }
 
-    /// Whether its net was trained on ordinary image files.
+    /// Whether its net takes only ordinary image files.
     pub fn reads_pixels(&self) -> bool {
         self.variant.input == InputType::Pixels
     }
 
-    /// Whether its net gives a vector for each image.
-    pub fn embeds(&self) -> bool {
-        self.model
-            .as_ref()
-            .is_some_and(|model| model.answer() == Answer::Neighbour)
+    /// What its net says about an image.
+    pub fn answer(&self) -> Answer {
+        match (&self.model, self.variant.finds) {
+            (Some(model), _) => model.answer(),
+            (None, Truth::Classes) => Answer::Class,
+            (None, Truth::Boxes | Truth::Masks) => Answer::Objects,
+        }
     }
 
     /// Returns an error with the reason if no net can match this description.
@@ -225,8 +227,8 @@ impl Package {
                 self.channels
             ));
         }
-        if self.reads_pixels() && self.model.is_none() && self.first.is_none() {
-            return Ok(());
+        if self.reads_pixels() && self.first.is_none() {
+            return self.model.as_ref().map_or(Ok(()), Model::check);
         }
         feasibility(self.format.family(), self.size).map_err(|error| error.to_string())?;
         if let Some(model) = &self.model {

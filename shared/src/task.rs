@@ -40,7 +40,7 @@ pub use failure::{Failure, FailureClass};
 pub use files::{BadFiles, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};
-pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed};
+pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed, Sketch};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
 pub use storage::{ImageBytes, SizesTask, Storage};
@@ -153,6 +153,8 @@ pub enum Outcome {
     Probed(Probed),
     /// Outcome of [`ModelStep::Compare`].
     Compared(Compared),
+    /// Of [`ModelStep::Sketch`]: before and after, for each image.
+    Sketches(Vec<[Sketch; 2]>),
     /// Outcome of [`Task::Convert`].
     Converted,
 }
@@ -341,6 +343,7 @@ impl Outcome {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
+            | Outcome::Sketches(_)
             | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => Vec::new(),
@@ -364,6 +367,7 @@ impl Outcome {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
+            | Outcome::Sketches(_)
             | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => 0,

@@ -126,7 +126,7 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
     // The answer leads everywhere, costs nothing the second time, and is what gets deployed.
     let (headline, tried) = (text(&found["lead"], "headline"), attempts(&sandbox, "data"));
     assert!(
-        headline.starts_with("Undecided: the best guess is "),
+        headline.starts_with("Keep your files. Nothing cheaper is proved. The best guess is "),
         "{headline}"
     );
     for verb in [

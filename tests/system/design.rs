@@ -271,7 +271,7 @@ fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks()
     find(&[]);
     let printed = sandbox.ask("data", &["explore"]).ok().stdout;
     for words in [
-        "Undecided: the best guess is",
+        "Keep your files. Nothing cheaper is proved",
         "It is proved to lose at most",
         "in 16 groups",
         "more likely confirm than refute",

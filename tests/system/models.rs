@@ -75,6 +75,11 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
         "letterbox",
         "shorter-30-45",
         "none",
+        "letterbox-32x48-8",
+        "within-32x40",
+        "shorter-32-48-8",
+        "near-28x28-7",
+        "multiple-8",
     ];
     let filters = [
         "bilinear",
@@ -97,7 +102,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
         "avif444-95",
     ];
     let mut cases = Vec::new();
-    for case in 0..168_usize {
+    for case in 0..188_usize {
         let [width, height] = [37, 61].map(|step| 20 + (case * step % 101) as u32);
         let file = sandbox.path(&format!("{case}.jpg"));
         RgbImage::from_fn(width, height, |x, y| {
@@ -117,7 +122,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             channels: if case % 13 == 0 { 1 } else { 3 },
             resize: format!(
                 "{}:{}",
-                frames[case % 7],
+                frames[if case < 168 { case % 7 } else { 7 + case % 5 }],
                 if case < 140 { filters[case % 5] } else { "nearest" }
             )
             .parse()
@@ -128,6 +133,8 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             threshold: 0.5,
             white: None,
             whole: None,
+            padded: None,
+            rules: Default::default(),
             whole_files: case % 4 < 2,
         };
         model.whole = (case % 2 == 0 || !model.resize.frame.is_fixed()).then_some(size);

@@ -65,8 +65,13 @@ pub fn savings(found: &Confirmation) -> String {
     } else {
         "inference"
     };
+    let [start, are, is] = if found.winner == Winner::Reference {
+        ["With the best guess", "would be", "would be"]
+    } else {
+        ["Against your files", "are", "is"]
+    };
     format!(
-        "Against your files, the images are {}, and {timed} is {speed}.{}",
+        "{start}, the images {are} {}, and {timed} {is} {speed}.{}",
         compared(own.bytes, reference.bytes, SIZE),
         model::one_geometry(found)
     )

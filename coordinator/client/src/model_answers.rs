@@ -5,7 +5,7 @@ use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::model::ImageAnswers;
 use imgcalc_planning::explore::Findings;
 use imgcalc_shared::model::Answer;
-use imgcalc_shared::task::{ModelAnswer, Storage};
+use imgcalc_shared::task::{ModelAnswer, Sketch, Storage};
 use serde::Serialize;
 
 /// The field names are part of the public interface.
@@ -23,7 +23,11 @@ pub struct NamedAnswers {
     pub image: u32,
     pub name: String,
     pub changed: bool,
-    /// A class, an image of the gallery, or the classes of the objects.
+    /// From 0 to 1, against the answer to the original.
+    pub loss: f64,
+    #[serde(skip)]
+    pub sketches: Option<[Sketch; 2]>,
+    /// A class, an image of the gallery, the classes of the objects or regions, the labels, or the characters.
     pub before: Vec<String>,
     pub after: Vec<String>,
 }
@@ -55,6 +59,8 @@ impl ModelAnswers {
             image: one.image,
             name: name(one.image),
             changed: one.after.is_some(),
+            loss: one.loss,
+            sketches: one.sketches.clone(),
             before: words(&one.before),
             after: words(one.after.as_ref().unwrap_or(&one.before)),
         };

@@ -66,10 +66,14 @@ pub fn dataset(file: &SpecFile) -> anyhow::Result<DatasetFacts> {
 
 /// The facts about a dataset, with its labels.
 pub(crate) fn facts(base: &Base, manifest: &Manifest) -> Result<DatasetFacts, Failure> {
+    let mut facts = DatasetFacts::from(manifest);
+    facts.source.are_frames = facts.source.has_originals
+        && manifest.groups.is_none()
+        && dataset::looks_like_frames(base, manifest)?;
     Ok(DatasetFacts {
         labels: dataset::load_labels(base, manifest)?,
         has_avif: imgcalc_data::files::avif::is_available(),
-        ..manifest.into()
+        ..facts
     })
 }
 

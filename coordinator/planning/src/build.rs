@@ -130,6 +130,7 @@ impl Build {
             }),
             model: self.model.clone().map(|setup| ModelSetup {
                 model: setup.model.like_formats(),
+                unread: Vec::new(),
                 ..setup
             }),
             amendments: Vec::new(),
@@ -152,7 +153,11 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             A55b8344.when(self.net.has_anchors()),
-            V0_3.when(self.model.as_ref().is_some_and(|setup| setup.store.is_some())),
+            V0_3.when(
+                self.model
+                    .as_ref()
+                    .is_some_and(|setup| setup.store.is_some() || !setup.unread.is_empty()),
+            ),
         ];
         let baselines = self.baselines.iter().map(|files| files.input().release());
         let confirm = self.confirm.as_ref().map(Confirm::release);

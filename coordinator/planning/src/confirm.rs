@@ -23,6 +23,7 @@ pub mod field;
 mod groups;
 pub mod ladder;
 pub mod levers;
+pub mod mean;
 pub mod model;
 pub mod paired;
 pub mod result;
@@ -114,6 +115,12 @@ pub struct Reference {
     /// Whether a model's answers to the originals count as the truth.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub counts_changes: bool,
+    /// Whether a model's finalists have no gaps, and its changes are recorded in detail. Release a55b8344 did neither.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_details: bool,
+    /// Whether the images look like frames of videos, and have no groups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub are_frames: bool,
 }
 
 impl Goal {
@@ -128,7 +135,9 @@ impl Goal {
 impl Confirm {
     /// The first release that can read it. A confirmation keeps the rules of that release.
     pub fn release(&self) -> Release {
-        Release::E82cca72.max(Release::A55b8344.when(self.terms.is_some()))
+        self.terms.map_or(Release::E82cca72, |terms| {
+            Release::A55b8344.max(Release::V0_3.when(terms.has_details))
+        })
     }
 
     /// Returns an error for a setting that is out of range.

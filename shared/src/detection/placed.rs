@@ -5,6 +5,14 @@ use crate::fit::{Fit, Placement, Window};
 use crate::format::Size;
 
 impl Placement {
+    /// Where a point of the placed image lies in the original. It is outside 0 to 1 if it is in the padding.
+    pub fn before(self, point: [f32; 2], original: Size, fitted: Size) -> [f32; 2] {
+        let source = shares(self.source, original);
+        let target = shares(self.target, fitted);
+        [0, 1]
+            .map(|axis| (point[axis] - target[axis][0]) / target[axis][1] * source[axis][1] + source[axis][0])
+    }
+
     /// An object after its image of the size `from` has been placed in one of the size `to`. `None` if it is cropped away.
     pub fn moved(
         self,

@@ -86,6 +86,93 @@ pub fn bootstrap(truth: &[Vec<Instance>], found: &[Vec<Detection>], masks: bool)
     }
 }
 
+/// A detection's class, its score in 65,535ths, and whether it is right at an overlap of 50 %.
+pub type Hit = (u16, u16, bool);
+
+/// Compares the boxes in one image with the truth.
+pub fn hits(truth: Vec<Instance>, found: Vec<Detection>) -> Vec<Hit> {
+    let mut all = Vec::new();
+    for (class, tally) in tallies(&[truth], &[found], false) {
+        let hit = |&(score, is_right, _): &(f32, bool, usize)| (class, (score * 65_535.0) as u16, is_right);
+        all.extend(tally.judged[0].iter().map(hit));
+    }
+    all
+}
+
+/// The hits of many images, from which mAP@50 follows. In its methods, `times` says how often each image counts.
+#[derive(Debug)]
+pub struct Ranked(BTreeMap<u16, Tally>);
+
+impl Ranked {
+    /// From the classes of each image's instances, and its hits.
+    pub fn of<'a>(images: impl Iterator<Item = (&'a Vec<u16>, &'a Vec<Hit>)>) -> Ranked {
+        let mut tallies: BTreeMap<u16, Tally> = BTreeMap::new();
+        for (image, (instances, hits)) in images.enumerate() {
+            for &class in instances {
+                tallies.entry(class).or_default().instances.push(image);
+            }
+            for &(class, score, is_right) in hits {
+                tallies.entry(class).or_default().judged[0].push((score.into(), is_right, image));
+            }
+        }
+        tallies.retain(|_, tally| !tally.instances.is_empty());
+        for tally in tallies.values_mut() {
+            tally.judged[0].sort_by(|a, b| b.0.total_cmp(&a.0));
+        }
+        Ranked(tallies)
+    }
+
+    /// As COCO defines it.
+    pub fn mean(&self, times: &[u32]) -> f64 {
+        mean(&self.0, 0, times)
+    }
+
+    /// The same from the whole area under each curve. It does not jump when the recall crosses one of the 101 levels.
+    pub fn area(&self, times: &[u32]) -> f64 {
+        let curves: Vec<_> = self
+            .0
+            .values()
+            .filter_map(|tally| tally.curve(0, times))
+            .collect();
+        let mut sum = 0.0;
+        for curve in &curves {
+            let mut reached = 0.0;
+            for &(recall, precision) in curve {
+                sum += (recall - reached) * precision;
+                reached = recall;
+            }
+        }
+        sum / curves.len().max(1) as f64
+    }
+
+    /// For each instance, its image and its share of the mean.
+    pub fn weights(&self) -> impl Iterator<Item = (usize, f64)> {
+        self.0.values().flat_map(|tally| {
+            let weight = 1.0 / (self.0.len() * tally.instances.len()) as f64;
+            tally.instances.iter().map(move |&image| (image, weight))
+        })
+    }
+}
+
+impl Detection {
+    /// The intersection over union of two masks.
+    pub fn mask_overlap(&self, other: &Detection) -> f32 {
+        let Detection {
+            class, edges, mask, ..
+        } = *other;
+        overlap(
+            self,
+            &Instance {
+                class,
+                edges,
+                crowd: false,
+                mask,
+            },
+            true,
+        )
+    }
+}
+
 /// How often each image occurs in a bootstrap sample.
 fn draws(sample: usize, images: usize) -> Vec<u32> {
     let mut hasher = blake3::Hasher::new();
@@ -100,7 +187,7 @@ fn draws(sample: usize, images: usize) -> Vec<u32> {
 }
 
 /// The results for one class in all images.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Tally {
     /// The image of each instance that is not a crowd.
     instances: Vec<usize>,
@@ -168,9 +255,9 @@ impl Tally {
         }
     }
 
-    /// The mean, over all levels of recall, of the best precision at that recall or a higher one. Each image
+    /// Each recall that is reached, with the best precision at that recall or a higher one. Each image
     /// counts as often as `times` says. `None` if there are then no instances.
-    fn average_precision(&self, threshold: usize, times: &[u32]) -> Option<f64> {
+    fn curve(&self, threshold: usize, times: &[u32]) -> Option<Vec<(f64, f64)>> {
         let instances: f64 = self.instances.iter().map(|&image| f64::from(times[image])).sum();
         if instances == 0.0 {
             return None;
@@ -189,6 +276,12 @@ impl Tally {
             best = best.max(*precision);
             *precision = best;
         }
+        Some(curve)
+    }
+
+    /// The mean of that precision over the levels of recall.
+    fn average_precision(&self, threshold: usize, times: &[u32]) -> Option<f64> {
+        let curve = self.curve(threshold, times)?;
         let at_level = |step: u32| {
             // A product, because pycocotools rounds its levels that way.
             let level = f64::from(step) * (1.0 / f64::from(RECALL_STEPS));

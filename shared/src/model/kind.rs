@@ -24,6 +24,18 @@ pub enum Kind {
     Yolov5,
     /// Objects × 6: corners in pixels, score and class.
     YoloNms,
+    /// Queries × 6: centre and sides from 0 to 1, score and class, as Ultralytics exports RT-DETR.
+    Rtdetr,
+    /// Queries × (4 + classes), as its earlier versions do.
+    RtdetrScores,
+    /// An independent score for each of one or more labels.
+    Labels,
+    /// Any numbers, such as an age, key points or depth.
+    Numbers,
+    /// A class, or a score for each class, at each pixel.
+    Segmenter,
+    /// The same at each step of a line of text.
+    Text,
 }
 
 /// What a model says about an image. It determines how two answers are compared, named and served.
@@ -35,6 +47,14 @@ pub enum Answer {
     Neighbour,
     /// The objects that reach the threshold.
     Objects,
+    /// The labels that reach the threshold.
+    Labels,
+    /// All values, to within a tolerance.
+    Numbers,
+    /// The region of each class.
+    Regions,
+    /// The decoded text.
+    Text,
 }
 
 /// A row of [`Kind::facts`].
@@ -58,7 +78,7 @@ pub struct KindFacts {
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Kind; 8] = [
+    pub const ALL: [Kind; 14] = [
         Kind::Classifier,
         Kind::Embedder,
         Kind::Detr,
@@ -67,6 +87,12 @@ impl Kind {
         Kind::Yolo,
         Kind::Yolov5,
         Kind::YoloNms,
+        Kind::Rtdetr,
+        Kind::RtdetrScores,
+        Kind::Labels,
+        Kind::Numbers,
+        Kind::Segmenter,
+        Kind::Text,
     ];
 
     /// Its row of the table.
@@ -86,6 +112,15 @@ impl Kind {
             overlap_max,
             ..row(name, Answer::Objects, Frame::Letterbox)
         };
+        let plain = |name, answer| KindFacts {
+            release: Release::V0_3,
+            ..row(name, answer, Frame::Stretch)
+        };
+        let rtdetr = |name| KindFacts {
+            frame: Frame::Stretch,
+            release: Release::V0_3,
+            ..yolo(name, f32::INFINITY)
+        };
         match self {
             Kind::Classifier => row("classifier", Answer::Class, Frame::Stretch),
             Kind::Embedder => row("embedder", Answer::Neighbour, Frame::Stretch),
@@ -98,6 +133,12 @@ impl Kind {
             Kind::Yolo => yolo("yolo", 0.7),
             Kind::Yolov5 => yolo("yolov5", 0.45),
             Kind::YoloNms => yolo("yolo-nms", f32::INFINITY),
+            Kind::Rtdetr => rtdetr("rtdetr"),
+            Kind::RtdetrScores => rtdetr("rtdetr-scores"),
+            Kind::Labels => plain("labels", Answer::Labels),
+            Kind::Numbers => plain("numbers", Answer::Numbers),
+            Kind::Segmenter => plain("segmenter", Answer::Regions),
+            Kind::Text => plain("text", Answer::Text),
         }
     }
 

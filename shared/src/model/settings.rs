@@ -1,6 +1,6 @@
 //! What a user or a model's files say about a model. None of it is stored in this form.
 
-use super::Kind;
+use super::{Blank, DetectorLoss, Kind, Parts};
 use crate::fit::{Filter, Frame};
 use crate::format::Size;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,12 @@ pub struct Settings {
     pub mean: Option<[f64; 3]>,
     pub std: Option<[f64; 3]>,
     pub threshold: Option<f64>,
+    pub logits: Option<bool>,
+    pub tolerance: Option<f64>,
+    pub blank: Option<Blank>,
+    pub loss: Option<DetectorLoss>,
+    pub parts: Option<Parts>,
+    pub padded: Option<Size>,
     pub names: Option<Vec<String>>,
 }
 
@@ -52,6 +58,14 @@ impl Settings {
             mean: self.mean.or(other.mean.filter(|_| is_same_range)),
             std: self.std.or(other.std.filter(|_| is_same_range)),
             threshold: self.threshold.or(other.threshold),
+            logits: self.logits.or(other.logits),
+            tolerance: self.tolerance.or(other.tolerance),
+            blank: self.blank.or(other.blank),
+            loss: self.loss.or(other.loss),
+            parts: self.parts.or(other.parts),
+            padded: other
+                .padded
+                .filter(|_| self.resize.is_none() || self.resize == other.resize),
             names: self.names.or(other.names),
         }
     }

@@ -66,6 +66,16 @@ pub enum Answers {
         /// On each bootstrap sample of the images. Every net gets the same samples.
         resampled: Vec<f64>,
     },
+    /// Scores that are not just right or wrong. Planning makes them from a model's outcomes; they are never stored.
+    #[serde(skip)]
+    Means {
+        /// On all images.
+        accuracy: f64,
+        /// The weight and the score of each independent unit, such as an image or a group. The weights add up to 1.
+        units: Vec<[f64; 2]>,
+        /// The largest weight that one image or group has.
+        largest: f64,
+    },
 }
 
 /// Bits as hexadecimal digits, the first bit lowest. The last digit is filled with zeros.

@@ -6,6 +6,7 @@
 use super::kind::{Facts, Kind};
 use super::{Codec, Encoding, Guess, Outcome, Storage, alternating};
 use crate::dataset::ObjectRef;
+use crate::detection::Hit;
 use crate::digest::Digest;
 use crate::format::{Family, Positions, Size, Table};
 use crate::model::Model;
@@ -42,6 +43,19 @@ pub enum ModelStep {
         storages: Vec<Storage>,
         /// The dataset's groups, if the outcome is to list them.
         groups: Option<ObjectRef>,
+        /// Whether the outcome has [`Changes::losses`] and [`Compared::unsure`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        details: bool,
+        /// For mAP, the model's class for each of the dataset's.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        annotated: Vec<u16>,
+    },
+    /// Draws the answers to a few images, before and after.
+    Sketch {
+        /// How they are stored.
+        storage: Storage,
+        /// Their numbers. [`ModelTask::images`] only counts them.
+        images: Vec<u32>,
     },
     /// Measures decoding and resizing in alternation. The model's own time is the same for all.
     Time {
@@ -52,7 +66,8 @@ pub enum ModelStep {
     },
 }
 
-/// A class; or the number of the nearest image in the gallery; or the classes of the first [`Compared::OBJECTS_MAX`] objects.
+/// A class; or the number of the nearest image in the gallery; or the classes of the first [`Compared::OBJECTS_MAX`] objects or
+/// regions; or the labels; or the characters. It is empty for numbers.
 pub type ModelAnswer = Vec<u16>;
 
 /// The outcome of [`ModelStep::Probe`].
@@ -84,9 +99,18 @@ pub struct Compared {
     pub objects: u32,
     /// One for each storage.
     pub rows: Vec<Changes>,
+    /// The images of which a classifier is less than half sure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsure: Vec<u32>,
+    /// For mAP, the classes of each image's annotated objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub instances: Vec<Vec<u16>>,
+    /// For mAP, what is found in each original.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hits: Vec<Vec<Hit>>,
 }
 
-/// What one way to store images does to some of them. All numbers are sums.
+/// What one way to store images does to some of them. Single numbers are sums.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Changes {
@@ -102,6 +126,31 @@ pub struct Changes {
     pub lost: u32,
     /// Objects that were not found before.
     pub gained: u32,
+    /// For a segmenter or a detector, the share of the regions or objects that changes in each image of `changed`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<f32>,
+    /// For mAP, what is found in each image.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hits: Vec<Vec<Hit>>,
+}
+
+/// An answer as a drawing over the model's input. Positions are x and y, in thousandths of its sides.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Sketch {
+    /// The corners of each object, and whether the other answer lacks it.
+    pub outlines: Vec<([[i16; 2]; 4], bool)>,
+    /// Key points.
+    pub points: Vec<[i16; 2]>,
+    /// Runs of one colour in a grid of [`Sketch::SIDE`] cells a side: row, first column, length and colour.
+    pub runs: Vec<[u16; 4]>,
+    /// The place and the value of the number that moves most.
+    pub number: Option<(u32, f32)>,
+}
+
+impl Sketch {
+    /// See [`Sketch::runs`].
+    pub const SIDE: u16 = 80;
 }
 
 impl Compared {
@@ -113,10 +162,18 @@ impl ModelTask {
     pub(super) fn release(&self) -> Release {
         let storages = match &self.step {
             ModelStep::Probe(_) => &[][..],
+            ModelStep::Sketch { storage, .. } => std::slice::from_ref(storage),
             ModelStep::Compare { storages, .. } | ModelStep::Time { storages, .. } => storages,
         };
         let inputs = storages.iter().map(|one| one.input().release());
-        inputs.fold(self.model.release(), Release::max)
+        let has_details = matches!(
+            self.step,
+            ModelStep::Compare { details: true, .. } | ModelStep::Sketch { .. }
+        );
+        inputs.fold(
+            self.model.release().max(Release::V0_3.when(has_details)),
+            Release::max,
+        )
     }
 
     /// How often the model runs on an image, for all images together.
@@ -127,6 +184,7 @@ impl ModelTask {
                     1 + Positions::REGIONS + Table::KNOTS * usize::from(self.model.channels)
                 }
                 ModelStep::Compare { storages, .. } => 1 + storages.len(),
+                ModelStep::Sketch { .. } => 2,
                 ModelStep::Time { .. } => 0,
             }
     }
@@ -138,7 +196,7 @@ impl Kind for ModelTask {
             dataset: Some(self.dataset),
             hardware: match &self.step {
                 ModelStep::Time { hardware, .. } => Some(hardware),
-                ModelStep::Probe(_) | ModelStep::Compare { .. } => None,
+                ModelStep::Probe(_) | ModelStep::Compare { .. } | ModelStep::Sketch { .. } => None,
             },
             ..Facts::default()
         }
@@ -162,12 +220,28 @@ impl Kind for ModelTask {
                 responses.len() == usize::from(self.model.channels)
                     && responses.as_flattened().iter().chain(regions).all(is_sum)
             }
-            (ModelStep::Compare { storages, groups }, Outcome::Compared(found)) => {
+            (ModelStep::Sketch { .. }, Outcome::Sketches(all)) => all.len() == images,
+            (
+                ModelStep::Compare {
+                    storages,
+                    groups,
+                    annotated,
+                    ..
+                },
+                Outcome::Compared(found),
+            ) => {
+                let judged = if annotated.is_empty() { 0 } else { images };
                 let is_possible = |row: &Changes| {
-                    is_sum(&row.distance) && row.changed.iter().all(|(image, _)| self.images.contains(image))
+                    let has_losses = self.model.partial_loss().is_some() || !row.losses.is_empty();
+                    is_sum(&row.distance)
+                        && row.hits.len() == judged
+                        && (!has_losses || row.losses.len() == row.changed.len())
+                        && row.losses.iter().all(|loss| (0.0..=1.0).contains(loss))
+                        && row.changed.iter().all(|(image, _)| self.images.contains(image))
                 };
                 [found.answers.len(), found.labels.len()] == [images; 2]
                     && found.groups.len() == groups.as_ref().map_or(0, |_| images)
+                    && [found.instances.len(), found.hits.len()] == [judged; 2]
                     && found.rows.len() == storages.len()
                     && found.rows.iter().all(is_possible)
             }
@@ -178,11 +252,13 @@ impl Kind for ModelTask {
 
     fn guess(&self, guess: &Guess) -> Outcome {
         let images = self.images.len();
+        let judged = if self.model.needs_boxes() { images } else { 0 };
         let row = |storage: &Storage| {
             let bytes = ((guess.bytes)(storage.format()) * images as f64) as u64;
             Changes {
                 bytes,
                 file_bytes: bytes,
+                hits: vec![Vec::new(); judged],
                 ..Changes::default()
             }
         };
@@ -195,7 +271,10 @@ impl Kind for ModelTask {
                 regions: [0.0; Positions::REGIONS],
                 like_source: Encoding::divided(Codec::Jpeg(90), 1),
             }),
-            ModelStep::Compare { storages, groups } => Outcome::Compared(Compared {
+            ModelStep::Sketch { .. } => Outcome::Sketches(vec![Default::default(); images]),
+            ModelStep::Compare { storages, groups, .. } => Outcome::Compared(Compared {
+                instances: vec![Vec::new(); judged],
+                hits: vec![Vec::new(); judged],
                 answers: vec![vec![0]; images],
                 labels: vec![0; images],
                 groups: groups.iter().flat_map(|_| self.images.clone()).collect(),
@@ -212,6 +291,7 @@ impl fmt::Display for ModelTask {
         match &self.step {
             ModelStep::Probe(_) => f.write_str("probe the model"),
             ModelStep::Compare { storages, .. } => write!(f, "try {}", super::display::Storages(storages)),
+            ModelStep::Sketch { .. } => return f.write_str("draw changed answers"),
             ModelStep::Time { .. } => f.write_str("time decoding"),
         }?;
         write!(

@@ -6,7 +6,8 @@
 
 use crate::admission::{Admission, ServingError, Ticket};
 use crate::doubts::Doubts;
-use crate::net::{BATCH_MAX, Net, Prediction};
+use crate::net::{BATCH_MAX, Net};
+use crate::prediction::Prediction;
 use crate::runtime::Runtime;
 use anyhow::Context;
 use imgcalc_shared::package::Package;
@@ -73,7 +74,7 @@ impl Served {
         let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
         let named = || path.display().to_string();
         let mut net = runtime.open(&bytes).with_context(named)?;
-        let image = vec![0; net.package.shape().values()];
+        let image = crate::planes::blank(&net.package);
         let mut alone = Duration::MAX;
         for _ in 0..WARM_UPS {
             let begin = Instant::now();

@@ -23,5 +23,6 @@ pub mod model;
 pub mod net;
 pub mod nets;
 pub mod planes;
+pub mod prediction;
 pub mod runtime;
 pub mod server;

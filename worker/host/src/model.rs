@@ -2,18 +2,20 @@
 
 mod objects;
 mod outputs;
+mod parts;
 
 pub use outputs::{Array, softmax};
+pub use parts::Part;
 
-use crate::net::Prediction;
+use crate::prediction::Prediction;
 use anyhow::{Context, bail, ensure};
 use imgcalc_codec::Picture;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::Model;
+use imgcalc_shared::model::{Answer, Model};
 use ort::session::Session;
 use ort::value::{DynValue, Tensor, TensorElementType};
 
-/// The input with which DETR is told that no pixel is padding.
+/// The input with which DETR is told which pixels are not padding.
 const MASK: &str = "pixel_mask";
 /// Maximum number of images in a batch whose size the model fixes.
 const FIXED_BATCH_MAX: i64 = 1024;
@@ -38,6 +40,7 @@ pub struct ImageInput {
     is_interleaved: bool,
     /// Whether it takes levels as they are, instead of floats.
     pub takes_bytes: bool,
+    takes_halves: bool,
     /// The shape of [`MASK`], if the model has that input.
     mask: Option<Vec<i64>>,
 }
@@ -66,10 +69,11 @@ impl ImageInput {
             size: height.zip(width).map(|(height, width)| Size { height, width }),
             is_interleaved,
             takes_bytes: match input.dtype().tensor_type()? {
-                TensorElementType::Float32 => false,
+                TensorElementType::Float32 | TensorElementType::Float16 => false,
                 TensorElementType::Uint8 => true,
                 _ => return None,
             },
+            takes_halves: input.dtype().tensor_type()? == TensorElementType::Float16,
             mask: masks
                 .first()
                 .and_then(|mask| Some(mask.dtype().tensor_shape()?.to_vec())),
@@ -114,7 +118,7 @@ impl ModelSession {
                     .map(|input| format!("{:?} {}", input.name(), input.dtype())),
             );
             bail!(
-                "its inputs are {}; export it with one input of float32 or uint8, such as images × 3 × height × width",
+                "its inputs are {}; export it with one input of float32, float16 or uint8, such as images × 3 × height × width",
                 inputs.join(", ")
             );
         };
@@ -125,17 +129,26 @@ impl ModelSession {
         })
     }
 
+    /// The names of all outputs.
+    pub fn output_names(&self) -> Vec<String> {
+        self.session
+            .outputs()
+            .iter()
+            .map(|output| output.name().into())
+            .collect()
+    }
+
     /// An entry of the file's metadata.
     pub fn metadata(&self, key: &str) -> Option<String> {
         self.session.metadata().ok()?.custom(key)
     }
 
-    /// One prediction for each picture, which has been resized already. Objects are listed down to half of the threshold.
+    /// One prediction for each picture, which has been resized already. Objects are listed down to [`Model::score_min`].
     pub fn predict(&mut self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<Prediction>> {
         let mut predictions = Vec::with_capacity(pictures.len());
         for alike in pictures.chunk_by(|a, b| a.size == b.size) {
-            // Detectors are often traced for one image, whatever their input says.
-            let any = if model.kind.detects() {
+            // Detectors are often traced for one image, whatever their input says. Other outputs need not have the images first.
+            let any = if matches!(model.answer(), Answer::Objects | Answer::Numbers | Answer::Text) {
                 1
             } else {
                 (self.batch_values / alike[0].samples.len()).max(1)
@@ -153,7 +166,8 @@ impl ModelSession {
         Ok(predictions)
     }
 
-    fn fixed_batch(&self) -> Option<usize> {
+    /// `None` if it takes any number of images.
+    pub fn fixed_batch(&self) -> Option<usize> {
         self.input.batch.unwrap_or(1).try_into().ok()
     }
 
@@ -184,7 +198,13 @@ impl ModelSession {
     fn inputs(&self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<(String, DynValue)>> {
         let input = &self.input;
         let images = self.fixed_batch().unwrap_or(pictures.len());
-        let [height, width] = [pictures[0].size.height, pictures[0].size.width].map(|side| side as usize);
+        let sides = |size: Size| [size.height as usize, size.width as usize];
+        let own = sides(pictures[0].size);
+        let [height, width] = model.padded.map_or(own, sides);
+        ensure!(
+            own[0] <= height && own[1] <= width,
+            "the picture is larger than the size that it is padded to"
+        );
         let channels = usize::from(model.channels);
         let sides = if input.is_interleaved {
             [height, width, channels]
@@ -196,7 +216,14 @@ impl ModelSession {
         for picture in pictures.iter().cycle().take(images) {
             normalise(picture, model, input.is_interleaved, &mut values);
         }
-        let tensor = if input.takes_bytes {
+        if model.padded.is_some() {
+            let each = if input.is_interleaved { channels } else { 1 };
+            values = padded(&values, [own[0], each * own[1]], [height, each * width]);
+        }
+        let tensor = if input.takes_halves {
+            let halves: Vec<_> = values.into_iter().map(half::f16::from_f32).collect();
+            Tensor::from_array((shape, halves))?.into_dyn()
+        } else if input.takes_bytes {
             Tensor::from_array((
                 shape,
                 Vec::from_iter(values.into_iter().map(|value| value.round() as u8)),
@@ -213,9 +240,22 @@ impl ModelSession {
                     .zip([images, height, width])
                     .map(|(&stated, own)| usize::try_from(stated).unwrap_or(own)),
             );
-            let ones = vec![1_i64; shape.iter().product()];
+            let ones = if model.padded.is_some() {
+                padded(&vec![1_i64; images * own[0] * own[1]], own, [height, width])
+            } else {
+                vec![1; shape.iter().product()]
+            };
             inputs.push((MASK.into(), Tensor::from_array((shape, ones))?.into_dyn()));
         }
         Ok(inputs)
     }
+}
+
+/// Planes of `from` rows and columns, with zeros on the right and below.
+fn padded<T: Copy + Default>(values: &[T], from: [usize; 2], to: [usize; 2]) -> Vec<T> {
+    let mut all = vec![T::default(); values.len() / (from[0] * from[1]) * to[0] * to[1]];
+    for (at, row) in values.chunks(from[1]).enumerate() {
+        all[(at / from[0] * to[0] + at % from[0]) * to[1]..][..from[1]].copy_from_slice(row);
+    }
+    all
 }

@@ -1,13 +1,14 @@
 //! The net of one package in ONNX Runtime: from the planes of a batch to predictions.
 
 use crate::model::ModelSession;
+use crate::planes;
+use crate::prediction::Prediction;
 use crate::runtime::Device;
 use anyhow::{Context, bail, ensure};
-use imgcalc_codec::{Layout, PixelDecoder};
+use imgcalc_codec::{Layout, Picture, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
 use imgcalc_shared::fit::Fit;
-use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package};
 use ort::session::{Session, SessionOutputs};
@@ -31,61 +32,6 @@ enum Body {
     /// A graph that starts from planes.
     Graph(Session),
     Model(Box<(ModelSession, Model)>),
-}
-
-/// What a net finds in one image.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Prediction {
-    /// One for each class.
-    Probabilities(Vec<f32>),
-    /// The most confident first.
-    Objects(Vec<Detection>),
-    /// An embedder's.
-    Vector(Vec<f32>),
-}
-
-impl Prediction {
-    /// Empty for a detector.
-    pub fn probabilities(&self) -> &[f32] {
-        match self {
-            Prediction::Probabilities(all) => all,
-            Prediction::Objects(_) | Prediction::Vector(_) => &[],
-        }
-    }
-
-    /// Empty for a classifier.
-    pub fn objects(&self) -> &[Detection] {
-        match self {
-            Prediction::Probabilities(_) | Prediction::Vector(_) => &[],
-            Prediction::Objects(all) => all,
-        }
-    }
-
-    /// Empty unless it is an embedder's.
-    pub fn vector(&self) -> &[f32] {
-        if let Prediction::Vector(all) = self {
-            all
-        } else {
-            &[]
-        }
-    }
-
-    /// Moves a detector's objects back to the image of the size `original`. Those in the padding are dropped.
-    pub fn undo(&mut self, fit: Fit, original: Size, fitted: Size) {
-        if let Prediction::Objects(all) = self {
-            *all = all
-                .iter()
-                .filter_map(|one| one.before(fit, original, fitted))
-                .collect();
-        }
-    }
-
-    /// A classifier's most probable class, with its probability.
-    pub fn best(&self) -> Option<(u16, f32)> {
-        (0..=u16::MAX)
-            .zip(self.probabilities().iter().copied())
-            .max_by(|a, b| a.1.total_cmp(&b.1))
-    }
 }
 
 impl Net {
@@ -167,32 +113,32 @@ impl Net {
     }
 }
 
-/// Decodes each image to 8 bits and preprocesses it, as its build did.
+/// Runs a model on the pictures that its build gave it.
 fn by_model(
     session: &mut ModelSession,
     model: &Model,
     package: &Package,
     values: &[i16],
 ) -> anyhow::Result<Vec<Prediction>> {
-    let format = package.format;
-    let pixels = PixelDecoder::new(
-        Layout::new(format.family(), package.size, package.channels)?,
-        format,
-    )?;
-    let mut pictures = Vec::new();
-    for values in values.chunks(package.shape().values()) {
-        pictures.push(pixels.picture(values)?.resized(model.reading(), model.size));
-    }
+    let pictures = if package.reads_pixels() {
+        planes::pictures(values, model.channels)?
+    } else {
+        let layout = Layout::new(package.format.family(), package.size, package.channels)?;
+        let pixels = PixelDecoder::new(layout, package.format)?;
+        let read = |values| Ok(pixels.picture(values)?.resized(model.reading(), model.size));
+        values
+            .chunks(package.shape().values())
+            .map(read)
+            .collect::<anyhow::Result<Vec<Picture>>>()?
+    };
     let mut predictions = session.predict(model, &Vec::from_iter(&pictures))?;
     for prediction in &mut predictions {
-        if let Prediction::Objects(objects) = prediction {
+        if let Prediction::Objects(objects, _) = prediction {
             objects.retain(|one| f64::from(one.score) >= model.threshold);
             objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
         }
-        let frame = model.reading().frame;
-        let steps = frame.steps(package.size, model.size);
-        if frame.is_fixed() || steps.result != steps.scaled {
-            prediction.undo(Fit::Model(model.reading()), package.size, steps.result);
+        if !package.reads_pixels() {
+            prediction.undo(Fit::Model(model.reading()), package.size, model.size);
         }
     }
     Ok(predictions)
@@ -246,6 +192,6 @@ fn objects(
             .map(detection)
     };
     Ok((0..images)
-        .map(|image| Prediction::Objects(of_image(image).collect()))
+        .map(|image| Prediction::Objects(of_image(image).collect(), Vec::new()))
         .collect())
 }

@@ -2,13 +2,16 @@
 
 use imgcalc_avif::decode_fitted;
 use imgcalc_codec::batch::Batch;
-use imgcalc_codec::{encoded, place, prepare};
+use imgcalc_codec::{Picture, encoded, place, prepare};
+use imgcalc_shared::dataset::SIDE_MAX;
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::Package;
 
 const ONLY_FILES: &str = "this net was deployed with --files, and takes only ordinary image files";
 
-/// The planes of an image file, and the size of its image.
+/// The planes of an image file, and the size of its image. A model on ordinary files gets its input's height, width and
+/// samples instead, because their number can differ from image to image.
 pub fn of_file(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), String> {
     if !package.reads_pixels() {
         let (values, size) = prepare::prefix_with(decode_fitted, file, package, package.format.keep())?;
@@ -16,6 +19,24 @@ pub fn of_file(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), Strin
     }
     if encoded::is_encoded(file) {
         return Err(ONLY_FILES.into());
+    }
+    if let Some(model) = &package.model {
+        let fit = Fit::Stretch.with_white(model.white);
+        let picture = decode_fitted(file, None, fit, Some(model.channels))?.picture;
+        let resize = model.reading_files();
+        let Size { height, width } = resize.frame.steps(picture.size, model.size).result;
+        if height.max(width) > SIDE_MAX {
+            return Err(format!(
+                "the model would get {height}x{width} pixels; the limit is {SIDE_MAX} a side"
+            ));
+        }
+        let samples = picture
+            .resized(resize, model.size)
+            .samples
+            .into_iter()
+            .map(i16::from);
+        let values = [height as i16, width as i16].into_iter().chain(samples);
+        return Ok((values.collect(), picture.size));
     }
     let decoded = decode_fitted(file, Some(package.size), package.fit, Some(package.channels))?;
     let samples = &decoded.picture.samples;
@@ -63,4 +84,25 @@ pub fn check(batch: &Batch<'_>, package: &Package) -> Result<(), String> {
             text(needed)
         )),
     }
+}
+
+/// The inputs of such a model, from the values of several images.
+pub(crate) fn pictures(mut values: &[i16], channels: u16) -> anyhow::Result<Vec<Picture>> {
+    let mut pictures = Vec::new();
+    while let Some(&[height, width]) = values.split_off(..2) {
+        let [height, width] = [height, width].map(|side| u32::from(side.unsigned_abs()));
+        let own = values.split_off(..(height * width) as usize * usize::from(channels));
+        let samples = own.unwrap_or_default().iter().map(|&level| level as u8);
+        pictures.push(Picture::new(Size { height, width }, channels, samples.collect())?);
+    }
+    Ok(pictures)
+}
+
+/// The planes of an image of one colour.
+pub(crate) fn blank(package: &Package) -> Vec<i16> {
+    let mut values = vec![0; package.shape().values()];
+    if package.reads_pixels() && package.model.is_some() {
+        values.splice(..0, [package.size.height as i16, package.size.width as i16]);
+    }
+    values
 }

@@ -3,13 +3,14 @@
 mod file;
 mod kind;
 mod pattern;
+mod rules;
 
 use crate::onnx_runtime;
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
-use imgcalc_host::model::{ImageInput, ModelSession};
-use imgcalc_program::{printable, printable_path};
+use imgcalc_host::model::ImageInput;
+use imgcalc_program::{note, printable, printable_path};
 use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::{Filter, Frame, Resize};
@@ -44,10 +45,11 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     let runtime = onnx_runtime::load(false, 1)?;
     let (bytes, origin) = file::load(base, source)?;
     let mut session = runtime.open_model(&bytes)?;
-    let stated = file::stated(&session)?;
     let given = &source.settings;
+    let stated = file::stated(&session, given.size)?;
+    stated.check(given)?;
     let settings = given.clone().or(stated.settings.clone());
-    if let Some((own, wanted)) = session.input.size.zip(settings.size) {
+    if let Some((own, wanted)) = session.input.size.zip(settings.padded.or(settings.size)) {
         ensure!(
             own == wanted,
             "it takes {}×{} pixels, not {}×{}; set --size to that",
@@ -61,28 +63,60 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     // Its outputs show its kind, on which the usual preprocessing depends.
     let (trial, _) = completed(&settings, &session.input, digest, Kind::Classifier)?;
     let picture = pattern::picture(&trial)?;
-    let arrays = session
-        .outputs(&trial, &[&picture])
-        .context("it fails on a test picture; if it needs another size, set --size")?;
-    let reading = kind::of(&arrays, &settings, picture.size)?;
+    let arrays = pattern::outputs(&mut session, &trial, &picture).context(if given.size.is_none() {
+        "it fails on a test picture; if it needs another size, set --size"
+    } else {
+        "it fails on a test picture of that size"
+    })?;
+    let evidence = rules::Evidence {
+        size: picture.size,
+        batch: session.fixed_batch().unwrap_or(1),
+        file: &bytes,
+        is_rtdetr: stated.is_rtdetr,
+    };
+    let reading = kind::of(&arrays, &settings, &evidence)?;
     let (mut model, mut assumed) = completed(&settings, &session.input, digest, reading.kind)?;
-    model.outputs = reading.outputs;
     assumed.extend(reading.is_guess.then(|| format!("--kind {}", model.kind.name())));
-    if given.resize.is_none()
-        && given.size.is_none()
-        && let Some(expected) = &stated.expected
-    {
-        let (own, _) = completed(&stated.settings, &session.input, digest, model.kind)?;
-        pattern::check(&own, expected)?;
+    let named = |name: &String| arrays.iter().find(|array| array.name == *name);
+    let read: Vec<_> = reading.outputs.iter().filter_map(named).collect();
+    let (rules, width) = rules::of(model.kind, &read, &settings, &evidence, &mut assumed)?;
+    model.rules = rules;
+    model.outputs = reading.outputs;
+    model.check().map_err(anyhow::Error::msg)?;
+    let mut unread = session.output_names();
+    unread.retain(|name| !model.outputs.contains(name));
+    if model.answer() == Answer::Neighbour && matches!(read[0].shape[..], [_, 2..=usize::MAX, _]) {
+        unread.push(format!("{} after its first row", read[0].name));
     }
-    let names = settings
+    if let Some(expected) = &stated.expected {
+        if given.resize.is_none() && given.size.is_none() {
+            let (own, _) = completed(&stated.settings, &session.input, digest, model.kind)?;
+            if let Some(difference) = pattern::difference(&own, expected)? {
+                bail!(
+                    "its library prepares images in a way that is not known here; the nearest, {own}, {difference}. Choose one with --resize"
+                );
+            }
+        } else if let Some(difference) = pattern::difference(&model, expected)? {
+            note!("warning: against the model's own library, the preprocessing that you chose {difference}");
+        }
+    }
+    let mut names = settings
         .names
-        .filter(|_| model.answer() != Answer::Neighbour)
+        .filter(|_| !matches!(model.answer(), Answer::Neighbour | Answer::Numbers))
         .unwrap_or_default();
-    let (width, seconds) = tried(&mut session, &model)?;
+    // An alphabet usually leaves the blank out, and a yes-or-no model may name both answers.
+    match rules.blank {
+        Some(blank) if names.len() + 1 == width => names.insert(blank.into(), String::new()),
+        _ if width == 1 && names.len() == 2 => drop(names.remove(0)),
+        _ => {}
+    }
+    let picture = pattern::picture(&model)?;
+    let start = Instant::now();
+    session.predict(&model, &[&picture])?;
+    let seconds = start.elapsed().as_secs_f64();
     ensure!(
         names.len() <= CLASSES_MAX && (names.is_empty() || [0, names.len()].contains(&width)),
-        "it has {width} outputs, but {} names for them; --model-classes takes one for each",
+        "it has {width} outputs, but {} names for them",
         names.len()
     );
     Ok((
@@ -93,19 +127,9 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
             assumed,
             origin,
             seconds,
+            unread,
         },
         bytes,
-    ))
-}
-
-/// See [`ModelFacts::width`] and [`ModelFacts::seconds`].
-fn tried(session: &mut ModelSession, model: &Model) -> anyhow::Result<(usize, f64)> {
-    let picture = pattern::picture(model)?;
-    let start = Instant::now();
-    let prediction = session.predict(model, &[&picture])?.remove(0);
-    Ok((
-        prediction.probabilities().len().max(prediction.vector().len()),
-        start.elapsed().as_secs_f64(),
     ))
 }
 
@@ -124,7 +148,7 @@ fn completed(
     let usual = if suits { facts.frame } else { Frame::Stretch };
     let frame = settings.resize.unwrap_or(usual);
     ensure!(
-        frame.is_fixed() || input.size.is_none(),
+        frame.is_fixed() || input.size.is_none() || settings.padded.is_some(),
         "it takes pictures of only one size, which --resize {frame} does not give; use stretch, crop-N or letterbox"
     );
     let filter = settings
@@ -181,6 +205,8 @@ fn completed(
         white: None,
         whole: None,
         whole_files: false,
+        padded: settings.padded,
+        rules: Default::default(),
     };
     model.check().map_err(anyhow::Error::msg)?;
     ensure!(

@@ -11,7 +11,8 @@ use imgcalc_codec::Picture;
 use imgcalc_data::dataset;
 use imgcalc_engine::{Definition, Planes, Predictor};
 use imgcalc_host::model::softmax;
-use imgcalc_host::net::{BATCH_MAX, Net, Prediction};
+use imgcalc_host::net::{BATCH_MAX, Net};
+use imgcalc_host::prediction::Prediction;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
@@ -178,7 +179,7 @@ impl LoadedNet {
                 };
                 for prediction in served.predict(&values)? {
                     predictions.classes.extend(prediction.best());
-                    if let Prediction::Objects(objects) = prediction {
+                    if let Prediction::Objects(objects, _) = prediction {
                         predictions.objects.push(objects);
                     }
                 }

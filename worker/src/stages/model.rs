@@ -4,13 +4,19 @@ mod answers;
 mod loaded;
 pub mod pairs;
 mod probe;
+mod sketch;
 
 pub(super) use loaded::Loaded;
 
 use super::{Context, Observer, stop_if_asked};
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::Coder;
+use imgcalc_host::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::detection::rules::SCORE_MIN;
+use imgcalc_shared::detection::{self, DETECTIONS_MAX, Instance};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::model::Answer;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::task::{
     AlternatingTask, Changes, Compared, Failure, ModelStep, ModelTask, Outcome, Storage,
@@ -37,9 +43,27 @@ pub(super) fn run(
         let loaded = context.model.insert(known.map_or_else(open, Ok)?);
         match &task.step {
             ModelStep::Probe(family) => probe::run(loaded, task, *family, observer).map(Outcome::Probed),
-            ModelStep::Compare { storages, groups } => {
-                compare(loaded, task, storages, groups.as_ref(), observer).map(Outcome::Compared)
+            ModelStep::Sketch { storage, images } => {
+                let each = images
+                    .iter()
+                    .map(|&image| sketch::of(loaded, &task.model, *storage, image));
+                each.collect::<Result<_, _>>().map(Outcome::Sketches)
             }
+            ModelStep::Compare {
+                storages,
+                groups,
+                details,
+                annotated,
+            } => compare(
+                loaded,
+                task,
+                storages,
+                groups.as_ref(),
+                *details,
+                annotated,
+                observer,
+            )
+            .map(Outcome::Compared),
             ModelStep::Time { storages, .. } => time(loaded, task, storages, observer),
         }
     };
@@ -55,6 +79,8 @@ fn compare(
     task: &ModelTask,
     storages: &[Storage],
     groups: Option<&ObjectRef>,
+    details: bool,
+    annotated: &[u16],
     observer: &dyn Observer,
 ) -> anyhow::Result<Compared> {
     let model = &*task.model;
@@ -67,6 +93,17 @@ fn compare(
             .zip(&references)
             .map(|(image, own)| reader.answer(image, own)),
     );
+    let has_losses = model.partial_loss().is_some() || details && model.kind.detects();
+    let truth = loaded.instances(task.images.clone(), annotated)?;
+    let hits = |at: usize, prediction: &Prediction| {
+        let truth = truth.get(at)?.clone();
+        let mut own = prediction.clone();
+        own.undo(Fit::Model(model.resize), originals[at].size, model.size);
+        let found = answers::counted(&own, SCORE_MIN.into())
+            .iter()
+            .take(DETECTIONS_MAX);
+        Some(detection::hits(truth, found.cloned().collect()))
+    };
     let mut rows = Vec::new();
     for &storage in storages {
         stop_if_asked(observer)?;
@@ -84,12 +121,14 @@ fn compare(
         let mut row = Changes::default();
         for (at, (image, own)) in task.images.clone().zip(loaded.predict(&pictures)?).enumerate() {
             let answer = reader.answer(image, &own);
-            let [lost, gained] = reader.lost_and_gained(&references[at], &own);
-            if reader.is_changed([&before[at], &answer], [lost, gained]) {
+            let change = reader.change([&references[at], &own], [&before[at], &answer]);
+            if change.share > 0.0 {
                 row.changed.push((image, answer));
+                row.losses.extend(has_losses.then_some(change.share as f32));
             }
-            row.lost += lost;
-            row.gained += gained;
+            row.hits.extend(hits(at, &own));
+            row.lost += change.lost;
+            row.gained += change.gained;
             row.distance += answers::distance(&references[at], &own, model);
             row.bytes += bytes[at][0];
             row.file_bytes += bytes[at][1];
@@ -101,7 +140,22 @@ fn compare(
         .transpose()?
         .unwrap_or_default();
     let places = task.images.start as usize..task.images.end as usize;
+    let is_unsure =
+        |own: &Prediction| details && model.answer() == Answer::Class && own.labels(0.5).is_empty();
+    let classes = |own: &Vec<Instance>| own.iter().filter(|one| !one.crowd).map(|one| one.class).collect();
     Ok(Compared {
+        unsure: task
+            .images
+            .clone()
+            .zip(&references)
+            .filter_map(|(image, own)| is_unsure(own).then_some(image))
+            .collect(),
+        instances: truth.iter().map(classes).collect(),
+        hits: references
+            .iter()
+            .enumerate()
+            .filter_map(|(at, own)| hits(at, own))
+            .collect(),
         answers: before,
         labels: loaded.labels[places.clone()].into(),
         groups: groups
@@ -116,7 +170,7 @@ fn compare(
         bytes: originals.iter().map(|original| original.bytes).sum(),
         objects: references
             .iter()
-            .map(|own| reader.counted(own).len() as u32)
+            .map(|own| answers::counted(own, model.threshold).len() as u32)
             .sum(),
         rows,
     })

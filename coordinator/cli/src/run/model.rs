@@ -8,7 +8,7 @@ use imgcalc_data::local_files;
 use imgcalc_program::note;
 use imgcalc_shared::fit::{Filter, Frame};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, ModelFacts, Settings, Source};
+use imgcalc_shared::model::{Blank, DetectorLoss, Kind, ModelFacts, Parts, Settings, Source};
 use std::path::Path;
 
 const HEADING: &str =
@@ -40,7 +40,7 @@ pub(crate) struct ModelArgs {
     pub(crate) std: Option<[f64; 3]>,
     /// What the outputs mean.
     #[arg(long, help_heading = HEADING)]
-    #[arg(value_parser = PossibleValuesParser::new(Kind::ALL.map(Kind::name)).try_map(|name| serde_json::from_value::<Kind>(name.into())))]
+    #[arg(value_parser = one_of::<Kind>(Kind::ALL.map(Kind::name)))]
     kind: Option<Kind>,
     /// The output to read, if there are several.
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
@@ -48,9 +48,23 @@ pub(crate) struct ModelArgs {
     /// The classes in the order of the outputs: names with commas between them, or a file with one on each line.
     #[arg(long, value_name = "NAMES", help_heading = HEADING)]
     model_classes: Option<String>,
-    /// The score from which a detector's object counts [default: 0.5; for YOLO, 0.25].
+    /// The score from which an object, a label or a classifier's answer counts [default: 0.5; for Ultralytics' detectors, 0.25; for a
+    /// classifier, none].
     #[arg(long, value_name = "SCORE", value_parser = imgcalc_client::units::parse_share, help_heading = HEADING)]
     threshold: Option<f64>,
+    /// How far a value may move, in its own unit, if the model gives numbers.
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, help_heading = HEADING)]
+    tolerance: Option<f64>,
+    /// What the outputs for labels, or for a single mask, are.
+    #[arg(long, value_name = "TYPE", value_parser = ["logits", "probabilities"], help_heading = HEADING)]
+    scores: Option<String>,
+    /// The class that separates characters, if the model gives text.
+    #[arg(long, value_name = "CLASS", value_parser = one_of::<Blank>(["first", "last", "none"]), help_heading = HEADING)]
+    blank: Option<Blank>,
+    /// What --lose limits for a detector: the images in which any object changes, the share of objects that do, or the fall of
+    /// mAP@50 against your annotated boxes [default: images].
+    #[arg(long, value_parser = one_of::<DetectorLoss>(["images", "objects", "map"]), help_heading = HEADING)]
+    loss: Option<DetectorLoss>,
 }
 
 impl ModelArgs {
@@ -83,6 +97,12 @@ impl ModelArgs {
             mean: self.mean,
             std: self.std,
             threshold: self.threshold,
+            tolerance: self.tolerance,
+            logits: self.scores.as_ref().map(|scores| scores == "logits"),
+            blank: self.blank,
+            loss: self.loss,
+            parts: None,
+            padded: None,
             names: self
                 .model_classes
                 .as_deref()
@@ -101,7 +121,13 @@ impl ModelArgs {
             })?,
         )?;
         let facts: ModelFacts = worker_program::ask("add-model", [], file.path())?;
-        note!("model: {}; {}", facts.model.kind.name(), facts.model);
+        let parts = match facts.model.rules.parts {
+            Some(Parts::Masks) => " with masks",
+            Some(Parts::Points(..)) => " with key points",
+            Some(Parts::Angle) => " with turned boxes",
+            None => "",
+        };
+        note!("model: {}{parts}; {}", facts.model.kind.name(), facts.model);
         if !facts.assumed.is_empty() {
             note!(
                 "warning: its files do not say how it is run. Assumed, unless you give other values: {}",
@@ -110,6 +136,14 @@ impl ModelArgs {
         }
         Ok(facts)
     }
+}
+
+fn one_of<T: serde::de::DeserializeOwned + Clone + Send + Sync + 'static>(
+    names: impl Into<PossibleValuesParser>,
+) -> impl TypedValueParser<Value = T> {
+    names
+        .into()
+        .try_map(|name| serde_json::from_value::<T>(name.into()))
 }
 
 /// Also takes a list as it is copied from Python.

@@ -3,6 +3,7 @@
 use super::points;
 use crate::units::grouped;
 use imgcalc_planning::confirm::result::{Comparison, Confirmation, Contender, Decision, Winner};
+use imgcalc_program::printable;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::{Encoding, FileType, Files, Storage};
 
@@ -40,7 +41,10 @@ fn advice(found: &Confirmation) -> (String, String) {
                 loss(theirs, found)
             ),
         ),
-        (.., Some((name, reasons))) => (format!("Undecided: the best guess is {name}"), reasons),
+        (.., Some((name, reasons))) => (
+            "Keep your files".into(),
+            format!("Nothing cheaper is proved. The best guess is {name}. {reasons}"),
+        ),
         _ => (
             "Keep your files".into(),
             format!("The best format, {format}, {verdict}. It {}.", loss(own, found)),
@@ -55,8 +59,9 @@ pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
     let unit = if counts_changes(found) { " %" } else { "" };
     let proved = if guess.loss_proved < 1.0 && counts_changes(found) {
         format!(
-            "It is proved to change at most {} % of the answers",
-            points(guess.loss_proved)
+            "It is proved to change at most {} % of {}",
+            points(guess.loss_proved),
+            what_changes(found)
         )
     } else if guess.loss_proved < 1.0 {
         format!(
@@ -85,10 +90,18 @@ pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
         None if found.seeds > 1 => ", but only with more seeds".into(),
         None => ", but it is very close to the limit".into(),
     };
+    let picked = if points(guess.loss_proved) == points(own.difference_low) {
+        String::new()
+    } else {
+        format!(
+            " That bound allows for picking it from {} finalists; the table's is for each one alone.",
+            found.finalists.len()
+        )
+    };
     Some((
         described(one),
         format!(
-            "{proved}, where {}{unit} is allowed {}. As measured, it {}. {more} would more likely {outlook} it{needed}.",
+            "{proved}, where {}{unit} is allowed {}. As measured, it {}. {more} would more likely {outlook} it{needed}.{picked}",
             points(found.lose),
             basis(found),
             difference(own, found)
@@ -98,6 +111,11 @@ pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
 
 fn counts_changes(found: &Confirmation) -> bool {
     found.model.as_ref().is_some_and(|model| !model.labelled)
+}
+
+fn what_changes(found: &Confirmation) -> String {
+    let part = found.model.as_ref().and_then(|own| own.model.partial_loss());
+    part.map_or("the answers".into(), |part| format!("{part} on average"))
 }
 
 fn basis(found: &Confirmation) -> String {
@@ -114,12 +132,23 @@ fn basis(found: &Confirmation) -> String {
     } else {
         "equal training"
     };
-    format!("(95 %, {} {images}{groups}, {net})", grouped(found.images.into()))
+    let unread = found.model.as_ref().filter(|model| !model.unread.is_empty());
+    let unread = unread.map_or(String::new(), |model| {
+        format!("; not compared: {}", printable(model.unread.join(", ")))
+    });
+    format!(
+        "(95 %, {} {images}{groups}, {net}{unread})",
+        grouped(found.images.into())
+    )
 }
 
 fn difference(comparison: &Comparison, found: &Confirmation) -> String {
     if counts_changes(found) {
-        return format!("changes {} % of the answers", points(comparison.difference));
+        return format!(
+            "changes {} % of {}",
+            points(comparison.difference),
+            what_changes(found)
+        );
     }
     let reference = match found.reference.name {
         _ if found.model.is_some() => "your files".into(),
@@ -133,8 +162,10 @@ fn difference(comparison: &Comparison, found: &Confirmation) -> String {
     } else {
         "loses"
     };
+    let is_map = found.model.as_ref().is_some_and(|own| own.model.needs_boxes());
+    let measure = if is_map { " of mAP@50" } else { "" };
     format!(
-        "{verb} {} points against {reference}",
+        "{verb} {} points{measure} against {reference}",
         points(comparison.difference)
     )
 }

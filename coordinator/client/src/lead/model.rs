@@ -6,7 +6,8 @@ use super::{SIZE, Summary, compared, points, python};
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
-use imgcalc_shared::model::Answer;
+use imgcalc_shared::model::{Answer, DetectorLoss};
+use imgcalc_shared::task::Input;
 
 /// If one answer has this share, few answers could change, and the test says little.
 const COMMONEST_MAX: f64 = 0.9;
@@ -33,7 +34,7 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     Summary {
         confirmed: true,
         headline: headline(found),
-        warnings: [warnings(model), confirmed::warnings(found)].concat(),
+        warnings: [warnings(model), causes(found, model), confirmed::warnings(found)].concat(),
         heads,
         rows: shown.into_iter().map(|one| row(one, model)).collect(),
         notes: notes(found, model),
@@ -65,7 +66,13 @@ fn row(one: &Contender, model: &ModelFindings) -> Vec<String> {
         Some(own.map_or("your files".into(), |_| one.name.to_string())),
         Some(bytes(one.bytes)),
         Some(units::time(one.speed.time_us)),
-        effect.map(|effect| share(effect.changed)),
+        effect.map(|effect| {
+            share(if model.labelled {
+                effect.changed
+            } else {
+                effect.loss
+            })
+        }),
     ];
     if model.labelled {
         cells.extend([
@@ -92,7 +99,31 @@ fn row(one: &Contender, model: &ModelFindings) -> Vec<String> {
 fn warnings(model: &ModelFindings) -> Vec<String> {
     let assumed = (!model.assumed.is_empty()).then(|| format!("The model's files do not say how it is run, so `{}` was assumed. If your code differs, this answer is not about it; give the right options.", model.assumed.join(" ")));
     let same = (model.commonest >= COMMONEST_MAX).then(|| format!("The model gives {} of the originals the same answer, so few could change. Check its preprocessing, and that the images suit it.", percent(Some(model.commonest))));
-    assumed.into_iter().chain(same).collect()
+    let frames = model.are_frames.then(|| "The images look like frames of a few videos. The bound takes them as independent, so it may not hold for other videos; name each frame's video with `--group-column`.".into());
+    assumed.into_iter().chain(same).chain(frames).collect()
+}
+
+/// Why nothing cheaper holds, if the changes show that.
+fn causes(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
+    if found.winner != Winner::Reference && found.used().name.input() != Input::Pixels {
+        return Vec::new();
+    }
+    let cheaper = model.tested.iter().filter(|one| one.bytes < found.used().bytes);
+    let safest = model
+        .tested
+        .iter()
+        .filter(|one| one.changed > 0.0)
+        .min_by(|a, b| a.changed.total_cmp(&b.changed));
+    let rules = model.model.rules;
+    let unsure = safest.filter(|one| one.unsure >= Some(0.5) && !rules.abstains).map(|one| {
+let [changed, unsure] = [Some(one.changed), one.unsure].map(percent);
+format!("Even {} changes {changed} of the answers, and the model was less than 50 % sure of {unsure} of those. With `--threshold 0.5`, an answer counts only from that confidence.", one.name) });
+    let within = cheaper.filter(|one| one.object_loss.is_some_and(|loss| loss <= found.lose));
+    let objects = within.min_by(|a, b| a.bytes.total_cmp(&b.bytes)).or(safest);
+    let objects = objects.filter(|one| one.object_loss.is_some() && rules.loss == DetectorLoss::Images).map(|one| {
+let [lost, gained, all] = [one.objects_lost, one.objects_gained, model.objects].map(grouped);
+format!("One changed object fails its whole image. By objects, {} ({} bytes) changes {}: it loses {lost} of {all}, and gains {gained}. `--loss objects` puts the bound on that share.", one.name, bytes(one.bytes), percent(one.object_loss)) });
+    unsure.into_iter().chain(objects).collect()
 }
 
 fn notes(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
@@ -114,7 +145,15 @@ fn notes(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
             Vec::from_iter(model.other_margins.iter().map(margin)).join("; ")
         )
     });
+    let threshold = model.model.threshold;
     let claim = match model.model.answer() {
+Answer::Class if model.model.rules.abstains => format!("An answer is the most probable class if that reaches `--threshold {threshold}`, and otherwise none."),
+Answer::Labels => format!("An answer changes if any label crosses `--threshold {threshold}`."),
+Answer::Numbers => format!("An answer changes if any value moves by more than `--tolerance {}`.", model.model.rules.tolerance.unwrap_or(0.0)),
+Answer::Regions => "An image loses 1 minus the mean IoU of the classes that it has before or after. A small class counts as much as a large one.".into(),
+Answer::Text => "An answer is the decoded text. It changes if any character does.".into(),
+Answer::Objects if model.labelled => "mAP@50 compares upright boxes with the annotated ones, for up to 100 objects an image with a score of at least 0.05.".into(),
+Answer::Objects if model.model.partial_loss().is_some() => format!("An image loses (lost + gained) ÷ (kept + lost + gained) objects at `--threshold {threshold}`, or nothing if it has none. The originals have {} objects.", grouped(model.objects)),
         Answer::Class if model.labelled => worst_class(found.featured()),
         Answer::Class => {
             "An answer is the most probable class. Accuracy cannot fall by more than the share that changes."

@@ -44,6 +44,11 @@ pub fn lines(model: &Model, storage: Storage, package: &str) -> String {
         "values = (np.atleast_3d(image){} - {mean:?}) / {std:?}",
         if model.bgr { "[..., ::-1]" } else { "" }
     ));
+    if let Some(Size { height, width }) = model.padded {
+        read.push(format!(
+            "values = np.pad(values, [(0, {height} - image.height), (0, {width} - image.width), (0, 0)])"
+        ));
+    }
     read.push("return values.transpose(2, 0, 1).astype(np.float32)".into());
     let body = format!(
         "{book}\ndef write(source, target):\n    {}\n\ndef read(file):  # the model's input: channels, rows, columns\n    {}\n",

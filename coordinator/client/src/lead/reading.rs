@@ -42,7 +42,7 @@ pub fn changes(build: &Build, storage: Storage, out: &str, name: &str, is_shards
 
 /// For the conversion to `out` that an answer suggests. A build does not know whether its source has shards.
 pub fn for_answer(build: &Build, found: &Confirmation, out: &str) -> String {
-    if found.winner == Winner::Reference && found.best_guess.is_none() {
+    if found.winner == Winner::Reference {
         return String::new();
     }
     let storage = found.featured().name;
@@ -142,43 +142,32 @@ fn literal(text: &str) -> String {
 /// The commands that act on a confirmation; empty if it says to keep the files. `source` is the source and then its options,
 /// each quoted for a shell.
 pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
-    let guess = found
-        .best_guess
-        .map(|guess| guess.name)
-        .filter(|_| found.winner == Winner::Reference);
-    if found.winner == Winner::Reference && guess.is_none() {
+    if found.winner == Winner::Reference {
         return String::new();
     }
-    let storage = guess.unwrap_or(found.used().name);
-    let heading = if guess.is_some() {
-        "To act on the best guess"
-    } else {
-        "Next"
-    };
-    let chosen = |option: &str| guess.map_or(String::new(), |guess| format!(" --{option} {guess}"));
+    let storage = found.used().name;
     let id = &view.id;
     let flag = target.flag();
-    let is_unlabelled = found.model.as_ref().is_some_and(|model| !model.labelled)
+    let is_unlabelled = found
+        .model
+        .as_ref()
+        .is_some_and(|model| !model.labelled || model.model.needs_boxes())
         && storage.format().is_some()
         && source.len() == 1;
     let source = source.join(" ");
     let labels = if is_unlabelled { " --no-labels" } else { "" };
     let out = suggested_out(&view.build, target);
-    let store = format!(
-        "imgcalc convert {source}{labels} --like {id}{} --out {out} {flag}",
-        chosen("as")
-    );
+    let store = format!("imgcalc convert {source}{labels} --like {id} --out {out} {flag}");
     match storage.format() {
         Some(_) => format!(
-            "{heading}, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{} {flag}",
-            chosen("format")
+            "Next, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id} {flag}"
         ),
-        None if view.build.net.detector().is_some() => {
+        None if view.build.net.detector().is_some() || found.model.is_some() => {
             format!(
-                "{heading}, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
+                "Next, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
             )
         }
-        None => format!("{heading}, convert all images:\n  {store}"),
+        None => format!("Next, convert all images:\n  {store}"),
     }
 }
 

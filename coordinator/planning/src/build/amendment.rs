@@ -235,7 +235,8 @@ impl Build {
             "balanced_accuracy",
             "needs labels whose names are the model's",
         )?;
-        let is_measurable = request.measure.is_plain() || self.net.detector().is_none();
+        let needs_boxes = self.model.as_ref().is_some_and(|setup| setup.model.needs_boxes());
+        let is_measurable = request.measure.is_plain() || self.net.detector().is_none() && !needs_boxes;
         let allowed = "a detector is always measured by its mAP";
         ensure(is_measurable, "measure", "balanced_accuracy", allowed)?;
         let is_fair = self.design.as_ref().is_none_or(|design| design.rivals);

@@ -1,7 +1,7 @@
 //! The exact bounds of Clopper and Pearson on a share.
 
 /// The 97.5 % quantile of the normal distribution.
-const Z_TWO_SIDED: f64 = 1.959_963_985;
+pub(super) const Z_TWO_SIDED: f64 = 1.959_963_985;
 
 /// The two-sided 95 % interval of a share, from `count` of `all`.
 pub fn interval(count: f64, all: f64) -> [f64; 2] {

@@ -9,7 +9,7 @@
 use crate::design::Series;
 use imgcalc_shared::format::{BlockShape, Family, Format, Positions, Quantisation, Sampling, Size, Table};
 use imgcalc_shared::model::Model;
-use imgcalc_shared::task::{ModelAnswer, Probed, Storage};
+use imgcalc_shared::task::{ModelAnswer, Probed, Sketch, Storage};
 use serde::{Deserialize, Serialize};
 
 /// The images on which the model is probed, and on which all candidates are screened.
@@ -47,6 +47,9 @@ pub struct ModelSetup {
     /// What the spec says, if anything. Unlike [`Model::whole_files`], it is part of a build's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<Store>,
+    /// See [`imgcalc_shared::model::ModelFacts::unread`]. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<String>,
 }
 
 /// What ordinary files store of an image.
@@ -87,6 +90,12 @@ pub struct ModelFindings {
     pub other_margins: Vec<Margin>,
     /// The bytes of formats and of ordinary files at one distance, by interpolation between searched candidates.
     pub equal_distance: Option<[f64; 2]>,
+    /// The outputs that are not compared.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread: Vec<String>,
+    /// Whether the images look like frames of videos.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub are_frames: bool,
 }
 
 /// What one way to store images does to the model.
@@ -99,10 +108,16 @@ pub struct Effect {
     pub distance: f64,
     /// The share of the images whose answer changes.
     pub changed: f64,
-    /// The same, or with labels the loss of accuracy.
+    /// The mean of the images' losses, or with labels the loss of accuracy.
     pub loss: f64,
     pub objects_lost: u64,
     pub objects_gained: u64,
+    /// What a detector would lose with `--loss objects`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_loss: Option<f64>,
+    /// The share of the changed answers of which a classifier was less than half sure, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsure: Option<f64>,
 }
 
 /// The cheapest candidate for another allowed loss, as an estimate.
@@ -120,6 +135,10 @@ pub struct ImageAnswers {
     pub before: ModelAnswer,
     /// `None` if it does not change.
     pub after: Option<ModelAnswer>,
+    /// From 0 to 1, against the answer to the original.
+    pub loss: f64,
+    /// Before and after, for a few images.
+    pub sketches: Option<[Sketch; 2]>,
 }
 
 impl ModelSetup {

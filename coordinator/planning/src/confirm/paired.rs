@@ -5,12 +5,14 @@
 //! | accuracy | Tango's score bound ("Equivalence test and confidence interval for the difference in proportions for the paired-sample design", Statistics in Medicine 17, 1998), with a continuity correction |
 //! | balanced accuracy | that bound for each class, combined by the method of variance estimates recovery (MOVER) |
 //! | changed answers | the exact binomial bound |
+//! | a model's partial losses, and its mAP | [`super::mean`] |
 //! | mAP | percentiles of a paired bootstrap over the images; the margin of two classifiers that always agree is added in quadrature |
 //! | groups of images | the counts divided by the design effect, and Student's t over the groups |
 //! | several seeds | the counts of all seeds, divided by their design effect; the margin of Student's t over the seeds is added in quadrature |
 
 use super::binomial;
 use super::groups::Clustering;
+use super::mean::Losses;
 use imgcalc_shared::detection::GUESSED_MAP;
 use imgcalc_shared::task::Answers;
 use imgcalc_shared::training::Measure;
@@ -25,8 +27,9 @@ pub const SEEDS_MAX: u16 = 10;
 const STUDENT: [f64; SEEDS_MAX as usize - 1] =
     [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895, 1.860, 1.833];
 /// The normal quantiles that leave 5 % ÷ 1, 2, … above them, for as many finalists as there can be.
-const BONFERRONI: [f64; 14] = [
-    Z, 1.960, 2.128, 2.241, 2.326, 2.394, 2.450, 2.498, 2.539, 2.576, 2.609, 2.638, 2.665, 2.690,
+const BONFERRONI: [f64; 20] = [
+    Z, 1.960, 2.128, 2.241, 2.326, 2.394, 2.450, 2.498, 2.539, 2.576, 2.609, 2.638, 2.665, 2.690, 2.713,
+    2.734, 2.754, 2.773, 2.790, 2.807,
 ];
 /// [`Paired::images_needed`] looks no further.
 const NEEDED_MAX: f64 = 1e7;
@@ -65,6 +68,7 @@ enum Spread {
     Resampled([f64; 2]),
     /// The reference is always right, so the difference is a plain share.
     Binomial,
+    Mean(Losses),
 }
 
 /// Images that only our net gets right, that only the reference gets right, and all images.
@@ -112,6 +116,11 @@ impl Score {
             } => Score {
                 accuracy: *accuracy,
                 classes: classes.clone(),
+                guessing: GUESSED_MAP,
+            },
+            Answers::Means { accuracy, .. } => Score {
+                accuracy: *accuracy,
+                classes: Vec::new(),
                 guessing: GUESSED_MAP,
             },
         }
@@ -169,6 +178,9 @@ impl Paired {
         let spread = match own[0] {
             Answers::Classes { .. } if measure.is_plain() => counted(own, reference, &[images]),
             Answers::Classes { sizes, .. } => counted(own, reference, sizes),
+            Answers::Means { .. } => {
+                Losses::between(own[0], reference[0]).map_or(Spread::Resampled([2.0; 2]), Spread::Mean)
+            }
             Answers::Objects { .. } => resampled(own, reference, difference),
         };
         Paired {
@@ -232,6 +244,12 @@ impl Paired {
                     .map(|counts| counts.margin(side, z, times, correction).powi(2));
                 squares.sum::<f64>().sqrt() / groups.len() as f64
             }),
+            Spread::Mean(losses) => {
+                // For mAP, the units measure the whole area under the curves, and the difference only 101 levels. The bounds hold both.
+                let gap = self.difference + losses.mean;
+                let [worse, better] = losses.margins(z, times);
+                [worse + gap.max(0.0), better - gap.min(0.0)]
+            }
             Spread::Binomial => {
                 let all = f64::from(self.images) * times;
                 let changed = (-self.difference * f64::from(self.images)).round() * times;

@@ -234,11 +234,11 @@ pub fn compare(
 
 impl Confirm {
     pub fn paired(&self, own: &[&Answers], reference: &[&Answers], groups: &[u32]) -> Paired {
-        if self.terms.is_none() {
+        if self.release() < Release::A55b8344 {
             return Paired::uncorrected(own, reference, self.measure, self.images.total());
         }
         let paired = Paired::of(own, reference, self.measure, self.images.total(), groups);
-        if self.counts_changes() {
+        if self.counts_changes() && matches!(own[0], Answers::Classes { .. }) {
             paired.of_changes()
         } else {
             paired
@@ -266,7 +266,7 @@ pub fn beats_guessing(seeds: &[&Answers], measure: Measure, images: u32) -> bool
     let score = Score::of(seeds, measure);
     let images = match seeds[0] {
         Answers::Classes { sizes, .. } => measure.effective_images(sizes),
-        Answers::Objects { .. } => images,
+        Answers::Objects { .. } | Answers::Means { .. } => images,
     };
     measured(score.accuracy, images).low > score.guessing
 }

@@ -79,6 +79,8 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         groups: None,
         terms: Some(Reference {
             counts_changes: false,
+            has_details: false,
+            are_frames: false,
             reference: Files::Source,
             source_size: None,
             is_scaled: false,

@@ -67,9 +67,9 @@ impl Work {
         for (images, passes, avif) in [
             (PROBED_IMAGES.min(choice), 50.0, 0.0),
             (SCREENED_IMAGES.min(choice), 104.0, 16.0),
-            (choice, 20.0, 6.0),
+            (choice, 23.0, 7.0),
             (choice * u32::from(has_whole_files), 9.0, 5.0),
-            (request.images.total(), 8.0, 2.5),
+            (request.images.total(), 12.0, 4.0),
         ] {
             work.add(
                 images.into(),

@@ -116,6 +116,8 @@ impl ConfirmSpec {
                 reference: Files::Source,
                 is_scaled: false,
                 counts_changes: setup.outputs.is_empty(),
+                has_details: true,
+                are_frames: dataset.source.are_frames,
                 ..terms
             }));
             request.groups = dataset
@@ -169,6 +171,8 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
             .then(|| source.bytes as f64 / f64::from(dataset.splits.total())),
         has_avif: avif.unwrap_or(dataset.has_avif),
         counts_changes: false,
+        has_details: false,
+        are_frames: false,
     }
 }
 

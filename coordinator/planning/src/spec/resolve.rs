@@ -75,6 +75,8 @@ pub struct SourceFacts {
     pub groups: Option<ObjectRef>,
     pub class_names: Vec<String>,
     pub has_originals: bool,
+    /// See [`crate::confirm::Reference::are_frames`].
+    pub are_frames: bool,
     pub white: Option<std::num::NonZeroU16>,
 }
 
@@ -112,6 +114,7 @@ impl From<&Manifest> for DatasetFacts {
                 groups: manifest.groups.clone(),
                 class_names: manifest.classes.clone(),
                 white: manifest.fit.white(),
+                are_frames: false,
                 has_originals: !manifest.originals.is_empty(),
             },
             has_avif: false,

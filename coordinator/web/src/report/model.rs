@@ -7,14 +7,17 @@ use super::text::{count, escape};
 use super::{lead, seen, tables};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use imgcalc_client::model_answers::ModelAnswers;
+use imgcalc_client::model_answers::{ModelAnswers, NamedAnswers};
+use imgcalc_client::units::percent;
 use imgcalc_data::files::for_model::{Coder, Original};
 use imgcalc_data::{Base, dataset, decode};
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::model::{ModelFindings, SCREENED_IMAGES};
 use imgcalc_planning::design::Series;
 use imgcalc_planning::explore::{Answer, Findings};
+use imgcalc_shared::model;
 use imgcalc_shared::model::Model;
+use imgcalc_shared::task::Sketch;
 use tokio::task::block_in_place;
 
 /// Maximum number of changed images that are shown, and the bytes after which no more are added.
@@ -101,7 +104,10 @@ fn changed(build: &Build, model: &Model, findings: &Findings) -> anyhow::Result<
         return Ok(html);
     }
     let mut pairs: Vec<String> = Vec::new();
-    for one in changed.iter().take(SHOWN_MAX) {
+    let are_drawn = changed.iter().any(|one| one.sketches.is_some());
+    let mut shown = Vec::from_iter(changed.iter().filter(|one| one.sketches.is_some() == are_drawn));
+    shown.sort_by(|a, b| b.loss.total_cmp(&a.loss));
+    for one in shown.into_iter().take(SHOWN_MAX) {
         if pairs.iter().map(String::len).sum::<usize>() > SHOWN_BYTES_MAX {
             break;
         }
@@ -110,32 +116,98 @@ fn changed(build: &Build, model: &Model, findings: &Findings) -> anyhow::Result<
             model,
         )?;
         let stored = coder.read(&coder.write(&original)?, model)?;
-        let image = |png: Vec<u8>, what: &str| {
-            format!(
-                "<img alt=\"{what}\" src=\"data:image/png;base64,{}\"/>",
-                BASE64_STANDARD.encode(png)
-            )
-        };
-        let [before, after] = [&one.before, &one.after].map(|words| {
-            if words.is_empty() {
-                "nothing".into()
-            } else {
-                escape(&words.join(", "))
-            }
-        });
+        let mut figure = String::from("<figure>");
+        for (side, (what, picture)) in [("before", &original.input), ("after", &stored)]
+            .into_iter()
+            .enumerate()
+        {
+            let png = BASE64_STANDARD.encode(decode::png(picture)?);
+            let drawn = one
+                .sketches
+                .as_ref()
+                .map_or(String::new(), |both| drawing(&both[side]));
+            figure += &format!(
+                "<span class=\"drawn\"><img alt=\"{what}\" src=\"data:image/png;base64,{png}\"/>{drawn}</span>"
+            );
+        }
         pairs.push(format!(
-            "<figure>{}{}<figcaption>{}<br/><b>{before} → {after}</b></figcaption></figure>\n",
-            image(decode::png(&original.input)?, "before"),
-            image(decode::png(&stored)?, "after"),
-            escape(&one.name)
+            "{figure}<figcaption>{}<br/><b>{}</b></figcaption></figure>\n",
+            escape(&one.name),
+            escape(&caption(one, model))
         ));
     }
+    let legend = match model.answer() {
+        model::Answer::Objects if are_drawn => " Lost and gained objects have thick red outlines.",
+        model::Answer::Regions if are_drawn => " These lose most. Each class but the first has a colour.",
+        model::Answer::Numbers if are_drawn => {
+            " Each caption has the value that moves most. In a map, colour marks all that move too far."
+        }
+        _ => "",
+    };
     Ok(format!(
-        "<p>With <code>{}</code>, {} of {} answers change; {} are shown. The model's input is on the left for the original, and on the right once it is stored.</p>\n<div class=\"scenes\">{}</div>\n",
+        "<p>With <code>{}</code>, {} of {} answers change; {} are shown. The model's input is on the left for the original, and on the right once it is stored.{legend}</p>\n<div class=\"scenes\">{}</div>\n",
         answers.stored_as,
         count(changed.len() as u64),
         count(answers.images.len() as u64),
         pairs.len(),
         pairs.concat()
     ))
+}
+
+fn caption(one: &NamedAnswers, model: &Model) -> String {
+    let words = |between: &str| {
+        [&one.before, &one.after]
+            .map(|own| {
+                if own.is_empty() {
+                    "nothing".into()
+                } else {
+                    own.join(between)
+                }
+            })
+            .join(" → ")
+    };
+    match (model.answer(), &one.sketches) {
+        (model::Answer::Objects, Some(both)) => {
+            let [lost, gained] = both
+                .each_ref()
+                .map(|own| own.outlines.iter().filter(|(_, is_changed)| *is_changed).count());
+            format!("{lost} lost, {gained} gained")
+        }
+        (model::Answer::Numbers, both) => {
+            let numbers = both
+                .as_ref()
+                .and_then(|[before, after]| before.number.zip(after.number));
+            numbers.map_or("a value moves".into(), |((at, before), (_, after))| {
+                format!("value {at}: {before} → {after}")
+            })
+        }
+        (model::Answer::Regions, _) => format!("loses {}", percent(Some(one.loss))),
+        (model::Answer::Text, _) => words(" "),
+        (model::Answer::Class | model::Answer::Neighbour | model::Answer::Labels, _)
+        | (model::Answer::Objects, None) => words(", "),
+    }
+}
+
+fn drawing(sketch: &Sketch) -> String {
+    let mut paths = std::collections::BTreeMap::<u32, String>::new();
+    for [row, column, length, colour] in &sketch.runs {
+        // Steps of the golden angle keep neighbouring classes apart.
+        *paths.entry(u32::from(*colour) * 137 % 360).or_default() +=
+            &format!("M{column} {row}h{length}v1h-{length}z");
+    }
+    let scale = 1000.0 / f64::from(Sketch::SIDE);
+    let mut svg =
+        String::from("<svg viewBox=\"0 0 1000 1000\" preserveAspectRatio=\"none\" aria-hidden=\"true\">");
+    for (hue, path) in paths {
+        svg += &format!("<path transform=\"scale({scale})\" fill=\"hsl({hue} 90% 45%/.5)\" d=\"{path}\"/>");
+    }
+    for (corners, is_changed) in &sketch.outlines {
+        let points = corners.map(|[x, y]| format!("{x},{y}")).join(" ");
+        let class = if *is_changed { "changed" } else { "kept" };
+        svg += &format!("<polygon class=\"{class}\" points=\"{points}\"/>");
+    }
+    for [x, y] in &sketch.points {
+        svg += &format!("<circle cx=\"{x}\" cy=\"{y}\" r=\"8\"/>");
+    }
+    svg + "</svg>"
 }

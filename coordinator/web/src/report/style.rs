@@ -109,6 +109,12 @@ code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospac
 pre{white-space:pre-wrap;overflow-wrap:anywhere}
 .seen figure{width:224px}
 .seen img{width:100%;image-rendering:pixelated}
+.drawn{position:relative;display:inline-block;width:49%;margin-right:1%}
+.scenes .drawn img{display:block;width:100%;margin:0}
+.scenes .drawn svg{position:absolute;inset:0;width:100%;height:100%;overflow:hidden}
+.drawn polygon{fill:none;stroke:#ffd400;stroke-width:5}
+.drawn .changed{stroke:#e00;stroke-width:16}
+.drawn circle{fill:#05f}
 .scenes rect{fill:none;stroke-width:2}
 .scenes .truth{stroke:#fff;stroke-dasharray:4 3}
 .scenes .found{stroke:#ffd400}

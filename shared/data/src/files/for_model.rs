@@ -25,6 +25,8 @@ pub struct Original {
     in_whole_files: Option<Picture>,
     /// The size of its file.
     pub bytes: u64,
+    /// The size of its upright picture.
+    pub size: Size,
 }
 
 /// Writes and reads the files of one storage.
@@ -56,6 +58,7 @@ impl Original {
             whole,
             in_whole_files,
             bytes: file.len() as u64,
+            size: picture.size,
         })
     }
 

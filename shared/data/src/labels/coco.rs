@@ -152,6 +152,7 @@ pub(super) fn open<'a>(
         classes,
         options.labels.corner_boxes,
         false,
+        options,
         findings,
     )?;
     Ok(Some(Source {
@@ -167,6 +168,7 @@ fn source(
     classes: Vec<&str>,
     corner_boxes: Option<bool>,
     is_shard: bool,
+    options: &Options,
     findings: &mut Findings,
 ) -> anyhow::Result<Source> {
     ensure!(
@@ -183,6 +185,10 @@ fn source(
         corner_boxes,
     };
 
+    let training = found.iter().find(|sheet| sheet.part == Some(Part::Main));
+    if let Some(sheet) = training.filter(|_| options.originals && found.len() > 1) {
+        findings.warnings.add(super::unlabelled::POOLED, &sheet.name);
+    }
     let mut listing = Digest::of_value(&("coco", &classes));
     let (mut candidates, mut scenes) = <([Vec<Candidate>; 3], Scenes)>::default();
     let (mut skipped, mut used, is_alone) = (
@@ -197,7 +203,9 @@ fn source(
         images,
     } in found
     {
-        let part = part.filter(|_| !is_alone).unwrap_or(Part::Main);
+        let part = part
+            .filter(|_| !is_alone && !options.originals)
+            .unwrap_or(Part::Main);
         let size = |(image, found): (&Image, &Match)| {
             size_of(image, found.image().map(|found| &scan.images[found as usize]))
         };

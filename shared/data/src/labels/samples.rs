@@ -32,7 +32,7 @@ pub(super) fn open(
 ) -> anyhow::Result<Source> {
     let choice = &options.labels;
     let may_have_boxes =
-        !options.originals && !choice.none && choice.class_level.is_none() && !choice.names_a_table();
+        options.reads_boxes() && !choice.none && choice.class_level.is_none() && !choice.names_a_table();
     let per_image = may_have_boxes.then(|| PerImage::recognise(&scan)).flatten();
     if !per_image.as_ref().is_some_and(PerImage::is_voc) {
         unread::note(&scan.others, &mut findings.notes);
@@ -87,7 +87,7 @@ pub(super) fn open(
             .map(|role| role.part.filter(|_| layout.is_divided)),
     );
     let index = std::cell::LazyCell::new(|| Index::new(&scan.images, &parts));
-    if !options.originals
+    if options.reads_boxes()
         && choice.class_level.is_none()
         && choice.columns().next().is_none()
         && let Some(source) = coco::open(&scan, &|| &*index, options, findings)?

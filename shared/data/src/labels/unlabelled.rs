@@ -7,6 +7,8 @@ use crate::sources::note::Findings;
 use crate::sources::source::Part;
 use imgcalc_shared::dataset::UNLABELLED;
 
+pub(super) const POOLED: &str = "the source's splits are used alike; if the model has learned from its training images, give only the others";
+
 /// Every image, in the one class of a dataset without labels.
 pub(super) fn unlabelled(layout: &Layout, listing: &Listing) -> Vec<Meaning<'static>> {
     let parts = layout.roles.iter().zip(&listing.images).map(|(role, listed)| {
@@ -31,8 +33,9 @@ pub(super) fn pool(meanings: &mut [Meaning<'_>], findings: &mut Findings) {
         .filter(|(part, _)| *part == Part::Main)
         .count();
     if (1..meanings.iter().flatten().count()).contains(&training) {
-        let what = "the source's splits are used alike; if the model has learned from its training images, give only the others";
-        findings.warnings.add(what, format!("{training} training images"));
+        findings
+            .warnings
+            .add(POOLED, format!("{training} training images"));
     }
     meanings
         .iter_mut()

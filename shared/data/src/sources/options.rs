@@ -111,3 +111,10 @@ impl Labels {
         !self.files.is_empty() || self.columns().next().is_some() || self.file_column.is_some()
     }
 }
+
+impl Options {
+    /// The images for a model get their boxes only on request.
+    pub(crate) fn reads_boxes(&self) -> bool {
+        !self.originals || self.labels.boxes
+    }
+}

@@ -1,78 +1,185 @@
 //! The objects in a detector's outputs, as each family's own library reads them.
 
-use super::outputs::softmax;
+use super::outputs::{Array, SHAPES, sigmoid, softmax};
+use super::parts::{Part, turned_overlap};
+use crate::prediction::Prediction;
+use anyhow::{Context, ensure};
 use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, Model};
+use imgcalc_shared::model::{Kind, Model, Parts};
 
 /// Maximum number of objects in an image, as in YOLO.
 const OBJECTS_MAX: usize = 300;
+/// A position that is given as a share of the picture never gets this large.
+const SHARE_MAX: f32 = 4.0;
 
-/// The objects in one picture, the most confident first. `shape` is that of the first output. `None` if the shapes do not fit the kind.
-pub(super) fn read(model: &Model, shape: &[usize], outputs: &[&[f32]], size: Size) -> Option<Vec<Detection>> {
+/// An object before non-maximum suppression, with the values of its part.
+struct Candidate {
+    object: Detection,
+    rest: Vec<f32>,
+}
+
+/// The objects in one picture. `outputs` are its values in each of the arrays.
+pub(super) fn read(
+    model: &Model,
+    arrays: &[Array],
+    outputs: &[&[f32]],
+    size: Size,
+) -> anyhow::Result<Prediction> {
+    let last = &arrays[arrays.len() - 1].shape[..];
+    let more = match (model.rules.parts, last) {
+        (None, _) => 0,
+        (Some(Parts::Masks), &[_, _, height, width]) if model.kind == Kind::Torchvision => height * width,
+        (Some(Parts::Masks), _) => last.get(1).copied().context(SHAPES)?,
+        (Some(Parts::Points(count, each)), _) => usize::from(count) * usize::from(each),
+        (Some(Parts::Angle), _) => 1,
+    };
+    let all = candidates(model, &arrays[0].shape, outputs, more, size).context(SHAPES)?;
+    let are_most =
+        |is_odd: fn(Edges) -> bool| 2 * all.iter().filter(|one| is_odd(one.object.edges)).count() > all.len();
+    ensure!(
+        all.iter().all(|one| one.object.score <= 1.01),
+        "a score is above 1"
+    );
+    ensure!(
+        !are_most(|edges| edges.sides().iter().any(|side| *side < 0.0)),
+        "the corners of the boxes are out of order"
+    );
+    ensure!(
+        !are_most(|edges| edges.0[2].min(edges.0[3]) > SHARE_MAX),
+        "the boxes lie far outside the picture"
+    );
+    let mut objects = Vec::new();
+    let mut parts = Vec::new();
+    for Candidate { mut object, rest } in suppressed(all, model, size) {
+        match (model.rules.parts, last) {
+            (None, _) => {}
+            (Some(Parts::Masks), &[_, _, height @ 1..=usize::MAX, width @ 1..=usize::MAX]) => {
+                if model.kind == Kind::Torchvision {
+                    parts.push(Part::of_pixels(&mut object, &rest, [height, width]));
+                } else {
+                    let part = Part::of_prototypes(
+                        &mut object,
+                        &rest,
+                        outputs[outputs.len() - 1],
+                        [height, width],
+                        size,
+                    );
+                    // Ultralytics drops these.
+                    if part.is_empty() {
+                        continue;
+                    }
+                    parts.push(part);
+                }
+            }
+            (Some(Parts::Masks), _) => anyhow::bail!(SHAPES),
+            (Some(Parts::Points(_, each)), _) => parts.push(Part::of_points(&rest, each.into(), size)),
+            (Some(Parts::Angle), _) => {
+                let turned = turned(&object, rest[0], size);
+                parts.push(Part::of_turned(&mut object, turned, size));
+            }
+        }
+        objects.push(object);
+    }
+    Ok(Prediction::Objects(objects, parts))
+}
+
+/// `shape` is that of the first output, and each object has `more` values for its part. `None` if the shapes do not fit the kind.
+fn candidates(
+    model: &Model,
+    shape: &[usize],
+    outputs: &[&[f32]],
+    more: usize,
+    size: Size,
+) -> Option<Vec<Candidate>> {
     let in_pixels =
         |edges: [f32; 4]| std::array::from_fn(|at| edges[at] / [size.width, size.height][at % 2] as f32);
+    let score_min = model.score_min();
     let mut found = Vec::new();
-    let mut add = |(class, score): (u16, f32), edges: [f32; 4]| {
-        if f64::from(score) >= model.threshold / 2.0 {
-            found.push(Detection {
+    let mut add = |(class, score): (u16, f32), edges: [f32; 4], rest: &[f32]| {
+        if f64::from(score) >= score_min {
+            let object = Detection {
                 class,
                 score,
                 edges: Edges(edges),
                 mask: None,
+            };
+            found.push(Candidate {
+                object,
+                rest: rest.into(),
             });
         }
     };
     match (model.kind, shape, outputs) {
         (Kind::Detr | Kind::DetrSigmoid, &[_, queries, classes @ (1..)], [logits, boxes])
-            if boxes.len() == 4 * queries =>
+            if boxes.len() == 4 * queries && more == 0 =>
         {
             for (logits, own) in logits.chunks(classes).zip(boxes.as_chunks().0) {
                 if model.kind == Kind::Detr {
                     add(
                         best(softmax(logits).into_iter().take(classes - 1))?,
                         corners(*own),
+                        &[],
                     );
                 } else {
-                    (0..=u16::MAX)
-                        .zip(logits)
-                        .for_each(|(class, logit)| add((class, 1.0 / (1.0 + (-logit).exp())), corners(*own)));
+                    for (class, &logit) in (0..=u16::MAX).zip(logits) {
+                        add((class, sigmoid(logit)), corners(*own), &[]);
+                    }
                 }
             }
         }
-        (Kind::Torchvision, _, [boxes, labels, scores])
+        (Kind::Torchvision, _, [boxes, labels, scores, ..])
             if [boxes.len(), 4 * labels.len()] == [4 * scores.len(); 2] =>
         {
             for (at, own) in boxes.as_chunks().0.iter().enumerate() {
-                add((labels[at] as u16, scores[at]), in_pixels(*own));
+                let rest = outputs.last()?.get(at * more..(at + 1) * more)?;
+                add((labels[at] as u16, scores[at]), in_pixels(*own), rest);
             }
         }
-        (Kind::Yolo, &[_, rows @ (5..), anchors], [values]) => {
+        (Kind::Yolo, &[_, rows, anchors], [values, ..]) if rows > 4 + more => {
             for anchor in 0..anchors {
                 let row = |row: usize| values[row * anchors + anchor];
-                add(
-                    best((4..rows).map(row))?,
-                    in_pixels(corners(std::array::from_fn(row))),
-                );
+                let best = best((4..rows - more).map(row))?;
+                if f64::from(best.1) >= score_min {
+                    let rest: Vec<_> = (rows - more..rows).map(row).collect();
+                    add(best, in_pixels(corners(std::array::from_fn(row))), &rest);
+                }
             }
         }
-        (Kind::Yolov5, &[_, _, columns @ (6..)], [values]) => {
+        (Kind::Yolov5, &[_, _, columns], [values, ..]) if columns > 5 + more => {
             for row in values.chunks_exact(columns) {
+                let (row, rest) = row.split_at(columns - more);
+                let best = best(row[5..].iter().map(|score| score * row[4]))?;
+                add(best, in_pixels(corners(*row.first_chunk()?)), rest);
+            }
+        }
+        (Kind::YoloNms | Kind::Rtdetr, &[.., columns], [values, ..]) if columns == 6 + more => {
+            for row in values.chunks_exact(columns) {
+                let (&[edges @ .., score, class], rest) = row.split_first_chunk::<6>()?;
+                let edges = if model.kind == Kind::Rtdetr {
+                    corners(edges)
+                } else if model.rules.parts == Some(Parts::Angle) {
+                    in_pixels(corners(edges))
+                } else {
+                    in_pixels(edges)
+                };
                 add(
-                    best(row[5..].iter().map(|score| score * row[4]))?,
-                    in_pixels(corners(*row.first_chunk()?)),
+                    ((class.fract() == 0.0).then_some(class as u16)?, score),
+                    edges,
+                    rest,
                 );
             }
         }
-        (Kind::YoloNms, [.., 6], [values]) => {
-            for &[edges @ .., score, class] in values.as_chunks::<6>().0 {
-                add((class as u16, score), in_pixels(edges));
+        (Kind::RtdetrScores, &[_, _, columns @ (5..)], [values]) if more == 0 => {
+            for row in values.chunks_exact(columns) {
+                add(best(row[4..].iter().copied())?, corners(*row.first_chunk()?), &[]);
             }
         }
-        (Kind::Classifier | Kind::Embedder | Kind::Detr | Kind::DetrSigmoid, ..)
+        (Kind::Classifier | Kind::Embedder | Kind::Labels | Kind::Numbers | Kind::Segmenter, ..)
+        | (Kind::Text | Kind::Detr | Kind::DetrSigmoid | Kind::Rtdetr | Kind::RtdetrScores, ..)
         | (Kind::Torchvision | Kind::Yolo | Kind::Yolov5 | Kind::YoloNms, ..) => return None,
     }
-    Some(suppressed(found, model.kind))
+    Some(found)
 }
 
 fn best(scores: impl Iterator<Item = f32>) -> Option<(u16, f32)> {
@@ -88,19 +195,35 @@ fn corners([x, y, width, height]: [f32; 4]) -> [f32; 4] {
     ]
 }
 
-/// Non-maximum suppression within each class, with the default of the kind's library.
-fn suppressed(mut all: Vec<Detection>, kind: Kind) -> Vec<Detection> {
-    let overlap_max = kind.facts().overlap_max;
-    all.sort_by(|a, b| b.score.total_cmp(&a.score));
-    let mut kept: Vec<Detection> = Vec::new();
-    for one in all {
-        if kept.len() < OBJECTS_MAX
-            && !kept
-                .iter()
-                .any(|other| other.class == one.class && other.edges.overlap(one.edges) > overlap_max)
-        {
-            kept.push(one);
+/// Centre and sides in pixels, and the angle.
+fn turned(object: &Detection, angle: f32, size: Size) -> [f32; 5] {
+    let [x, y] = object.edges.cell(1, 0, 0);
+    let [width, height] = object.edges.sides();
+    let [across, down] = [size.width as f32, size.height as f32];
+    [x * across, y * down, width * across, height * down, angle]
+}
+
+/// Non-maximum suppression within each class, with the default of the kind's library. The most confident come first.
+fn suppressed(mut all: Vec<Candidate>, model: &Model, size: Size) -> impl Iterator<Item = Candidate> {
+    let overlap_max = model.kind.facts().overlap_max;
+    all.sort_by(|a, b| b.object.score.total_cmp(&a.object.score));
+    let turned = |one: &Candidate| turned(&one.object, one.rest[0], size);
+    let mut kept: Vec<usize> = Vec::new();
+    for (at, one) in all.iter().enumerate() {
+        let is_rival = |other: &&Candidate| other.object.class == one.object.class;
+        let is_suppressed = if model.rules.parts == Some(Parts::Angle) {
+            // Among turned boxes, Ultralytics lets a suppressed one suppress others.
+            let mut rivals = all[..at].iter().filter(is_rival);
+            rivals.any(|other| turned_overlap(turned(one), turned(other)) > overlap_max)
+        } else {
+            let mut rivals = kept.iter().map(|&other| &all[other]).filter(is_rival);
+            rivals.any(|other| other.object.edges.overlap(one.object.edges) > overlap_max)
+        };
+        kept.extend((!is_suppressed).then_some(at));
+        if kept.len() == OBJECTS_MAX {
+            break;
         }
     }
-    kept
+    let all = all.into_iter().enumerate();
+    all.filter_map(move |(at, one)| kept.binary_search(&at).is_ok().then_some(one))
 }

@@ -1,13 +1,16 @@
 //! From a model's arrays to predictions.
 
 use super::objects;
-use crate::net::Prediction;
-use anyhow::Context;
+use crate::prediction::{ClassMap, Prediction};
+use anyhow::{Context, bail, ensure};
 use imgcalc_shared::dataset::CLASSES_MAX;
+use imgcalc_shared::detection::Edges;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::model::{Answer, Model, Scores};
 use ort::value::{DynValue, PrimitiveTensorElementType};
 use std::fmt;
+
+pub(super) const SHAPES: &str = "their shapes do not fit";
 
 /// One output.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,6 +25,9 @@ impl Array {
     /// `None` unless it is a tensor of common numbers.
     pub(super) fn of(name: &str, value: &DynValue) -> Option<Array> {
         Array::of_type::<f32>(name, value, false, |value| value)
+            .or_else(|| Array::of_type(name, value, false, half::f16::to_f32))
+            .or_else(|| Array::of_type::<u8>(name, value, true, f32::from))
+            .or_else(|| Array::of_type::<bool>(name, value, true, f32::from))
             .or_else(|| Array::of_type::<f64>(name, value, false, |value| value as f32))
             .or_else(|| Array::of_type::<i64>(name, value, true, |value| value as f32))
             .or_else(|| Array::of_type::<i32>(name, value, true, |value| value as f32))
@@ -71,30 +77,146 @@ pub(super) fn read(
         }));
         let first = arrays
             .first()
-            .filter(|first| images == 1 || first.shape.len() > 1 && first.shape[0] == images)?;
-        let vector = Some(own[0]).filter(|own| Some(own.len()) == first.vector_length());
-        match (model.answer(), &first.shape[..]) {
-            (Answer::Class, _) => Some(Prediction::Probabilities(probabilities(vector?))),
-            (Answer::Neighbour, &[_, _, length @ 2..=CLASSES_MAX]) => {
-                Some(Prediction::Vector(own[0].get(..length)?.into()))
+            .filter(|first| images == 1 || first.shape.first() == Some(&images));
+        let first =
+            first.context("their first axis must count the images; export the model for one image")?;
+        let vector = || {
+            Some(own[0])
+                .filter(|own| Some(own.len()) == first.vector_length())
+                .context(SHAPES)
+        };
+        Ok(match (model.answer(), &first.shape[..]) {
+            (Answer::Class, _) => Prediction::Probabilities(probabilities(vector()?)),
+            (Answer::Neighbour, &[_, 1..=usize::MAX, length @ 2..=CLASSES_MAX]) => {
+                Prediction::Vector(own[0][..length].into())
             }
-            (Answer::Neighbour, _) => Some(Prediction::Vector(vector?.into())),
-            (Answer::Objects, shape) => objects::read(model, shape, &own, size).map(Prediction::Objects),
-        }
+            (Answer::Neighbour, _) => Prediction::Vector(vector()?.into()),
+            (Answer::Objects, _) => objects::read(model, arrays, &own, size)?,
+            (Answer::Labels, _) => Prediction::Probabilities(independent(model, own[0])?),
+            (Answer::Numbers, shape) => {
+                Prediction::Numbers(own.concat(), shape.get(1..).unwrap_or_default().into())
+            }
+            (Answer::Regions, shape) => Prediction::Regions(regions(model, shape, own[0])?),
+            (Answer::Text, shape) => text(model, shape, own[0])?,
+        })
     };
-    (0..images).map(one).collect::<Option<_>>().with_context(|| {
-        format!(
-            "the outputs {} are not those of --kind {}",
-            Vec::from_iter(arrays.iter().map(Array::to_string)).join(", "),
-            model.kind.name()
-        )
+    (0..images)
+        .map(one)
+        .collect::<anyhow::Result<_>>()
+        .with_context(|| {
+            let all: Vec<_> = arrays.iter().map(Array::to_string).collect();
+            format!(
+                "the outputs {} are not those of the kind {}",
+                all.join(", "),
+                model.kind.name()
+            )
+        })
+}
+
+/// The probabilities of scores that do not exclude each other.
+fn independent(model: &Model, values: &[f32]) -> anyhow::Result<Vec<f32>> {
+    if model.rules.scores == Some(Scores::Logits) {
+        return Ok(values.iter().copied().map(sigmoid).collect());
+    }
+    if let Some(value) = values.iter().find(|value| !(-1e-3..=1.001).contains(*value)) {
+        bail!(
+            "{value} is no probability; they may be logits (--scores logits) or plain numbers (--tolerance)"
+        );
+    }
+    Ok(values.iter().map(|value| value.clamp(0.0, 1.0)).collect())
+}
+
+fn class_numbers(values: &[f32]) -> anyhow::Result<Vec<u16>> {
+    let number = |&value: &f32| {
+        ensure!(
+            f32::from(value as u16) == value,
+            "{value} is not the number of a class"
+        );
+        Ok(value as u16)
+    };
+    values.iter().map(number).collect()
+}
+
+/// The best class at each position. Among equal ones the first wins, as in `argmax`.
+fn best_classes(values: &[f32], classes: usize, are_last: bool) -> Vec<u16> {
+    let positions = values.len() / classes;
+    let [across, between] = if are_last { [classes, 1] } else { [1, positions] };
+    let best = |position: usize| {
+        let own = &values[position * across..];
+        let mut best = 0;
+        for class in 1..classes {
+            if own[class * between] > own[best * between] {
+                best = class;
+            }
+        }
+        best as u16
+    };
+    (0..positions).map(best).collect()
+}
+
+fn regions(model: &Model, shape: &[usize], values: &[f32]) -> anyhow::Result<ClassMap> {
+    let [classes, height, width] = match *shape {
+        [_, height, width, classes] if model.rules.classes_last => [classes, height, width],
+        [_, classes, height, width] => [classes, height, width],
+        [_, height, width] | [height, width] => [1, height, width],
+        _ => bail!(SHAPES),
+    };
+    ensure!(
+        !values.is_empty() && values.len() == classes * height * width,
+        SHAPES
+    );
+    let classes = if model.rules.scores == Some(Scores::Classes) {
+        class_numbers(values)?
+    } else if classes == 1 {
+        let shares = independent(model, values)?.into_iter();
+        shares
+            .map(|share| (f64::from(share) >= model.threshold).into())
+            .collect()
+    } else {
+        best_classes(values, classes, model.rules.classes_last)
+    };
+    let [height, width] = [height as u32, width as u32];
+    Ok(ClassMap {
+        size: Size { height, width },
+        classes,
+        edges: Edges::WHOLE,
     })
 }
 
-/// Some models end with a softmax, and most do not.
+/// Decodes greedily.
+fn text(model: &Model, shape: &[usize], values: &[f32]) -> anyhow::Result<Prediction> {
+    let are_last = model.rules.classes_last;
+    let mut shares = Vec::new();
+    let mut steps = if model.rules.scores == Some(Scores::Classes) {
+        class_numbers(values)?
+    } else {
+        let classes = if are_last { shape.last() } else { shape.get(1) };
+        let classes = *classes.filter(|classes| **classes > 1).context(SHAPES)?;
+        let steps = values.len() / classes;
+        let [across, between] = if are_last { [classes, 1] } else { [1, steps] };
+        for step in 0..steps {
+            let own: Vec<_> = (0..classes)
+                .map(|class| values[step * across + class * between])
+                .collect();
+            shares.extend(probabilities(&own));
+        }
+        best_classes(values, classes, are_last)
+    };
+    if let Some(blank) = model.rules.blank {
+        steps.dedup();
+        steps.retain(|&class| class != blank);
+    }
+    Ok(Prediction::Text(steps, shares))
+}
+
+pub(super) fn sigmoid(logit: f32) -> f32 {
+    1.0 / (1.0 + (-logit).exp())
+}
+
+/// Some models end with a softmax, and most do not. In float16, its sum is not exact.
 fn probabilities(values: &[f32]) -> Vec<f32> {
     let are_shares =
-        values.iter().all(|value| *value >= 0.0) && (values.iter().sum::<f32>() - 1.0).abs() < 1e-4;
+        values.iter().all(|value| *value >= 0.0) && (values.iter().sum::<f32>() - 1.0).abs() < 2e-3;
     if are_shares {
         values.into()
     } else {

@@ -15,7 +15,6 @@ use axum::http::{HeaderValue, StatusCode, Uri, header};
 use axum::response::Response;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use imgcalc_shared::detection::Detection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -177,12 +176,7 @@ async fn classify(State(nets): State<Arc<Nets>>, Path(model): Path<Model>, reque
     };
     let served = find(&nets, &model.name, &model.version)?;
     let answer = answer(&nets, served, &request, arrived(&head.extensions)).await?;
-    let object = |one: &Detection| json!({ "class": answer.class(one.class), "confidence": one.score, "box": one.edges });
-    Ok(Json(match answer.predictions[0].best() {
-        Some((class, confidence)) => json!({ "class": answer.class(class), "confidence": confidence }),
-        None if answer.net.package.embeds() => json!({ "embedding": answer.predictions[0].vector() }),
-        None => json!({ "objects": Value::from_iter(answer.predictions[0].objects().iter().map(object)) }),
-    }))
+    Ok(Json(answer.plain()))
 }
 
 async fn infer(

@@ -2,11 +2,14 @@
 
 use super::answer::Answer;
 use super::tensor::{self, Request, Requested};
-use crate::net::Prediction;
+use crate::prediction::Prediction;
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, MASK_SIDE};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::{self, Parts};
 use imgcalc_shared::package::Package;
 use serde::Serialize;
+use serde_json::{Value, json};
 use std::borrow::Cow;
 
 /// A model's input or output. In its metadata, a side of −1 can have any length.
@@ -45,17 +48,37 @@ enum Kind {
     Count,
     Masks,
     Embedding,
+    Points,
+    Labels,
+    Values,
+    Shape,
+    Map,
+    Extent,
+    Text,
 }
 
 impl Kind {
     fn all(package: &Package) -> &'static [Kind] {
         use Kind::*;
-        match package.variant.finds {
-            _ if package.embeds() => &[Embedding],
-            Truth::Classes if package.first.is_some() => &[Class, Confidence, Probabilities, Sure],
-            Truth::Classes => &[Class, Confidence, Probabilities],
-            Truth::Boxes => &[ObjectClasses, ObjectConfidences, Boxes, Count],
-            Truth::Masks => &[ObjectClasses, ObjectConfidences, Boxes, Count, Masks],
+        let model = package.model.as_ref();
+        let rules = model.map(|model| model.rules).unwrap_or_default();
+        match package.answer() {
+            model::Answer::Class if package.first.is_some() => &[Class, Confidence, Probabilities, Sure],
+            model::Answer::Class => &[Class, Confidence, Probabilities],
+            model::Answer::Objects => match rules.parts {
+                None if package.variant.finds != Truth::Masks => {
+                    &[ObjectClasses, ObjectConfidences, Boxes, Count]
+                }
+                None | Some(Parts::Masks) => &[ObjectClasses, ObjectConfidences, Boxes, Count, Masks],
+                Some(Parts::Points(..) | Parts::Angle) => {
+                    &[ObjectClasses, ObjectConfidences, Boxes, Count, Points]
+                }
+            },
+            model::Answer::Neighbour => &[Embedding],
+            model::Answer::Labels => &[Labels, Probabilities],
+            model::Answer::Numbers => &[Values, Shape],
+            model::Answer::Regions => &[Map, Extent],
+            model::Answer::Text => &[Text],
         }
     }
 
@@ -69,6 +92,13 @@ impl Kind {
             Kind::Count => "count",
             Kind::Masks => "masks",
             Kind::Embedding => "embedding",
+            Kind::Points => "points",
+            Kind::Labels => "labels",
+            Kind::Values => "values",
+            Kind::Shape => "shape",
+            Kind::Map => "map",
+            Kind::Extent => "extent",
+            Kind::Text => "text",
         }
     }
 
@@ -81,10 +111,15 @@ impl Kind {
 
     fn head(self, package: &Package, images: i64, objects: i64) -> Head {
         let (datatype, shape) = match self {
-            Kind::Class => ("BYTES", vec![images]),
+            Kind::Class | Kind::Text => ("BYTES", vec![images]),
             Kind::Confidence => ("FP32", vec![images]),
             Kind::Probabilities => ("FP32", vec![images, package.classes.len() as i64]),
-            Kind::Embedding => ("FP32", vec![images, objects]),
+            Kind::Embedding | Kind::Values => ("FP32", vec![images, objects]),
+            Kind::Labels => ("BOOL", vec![images, package.classes.len() as i64]),
+            Kind::Points => ("FP32", vec![images, objects, points(package) as i64, 3]),
+            Kind::Shape => ("INT32", vec![images, -1]),
+            Kind::Map => ("INT32", vec![images, -1, -1]),
+            Kind::Extent => ("FP32", vec![images, 4]),
             Kind::Sure => ("BOOL", vec![images]),
             Kind::ObjectClasses => ("BYTES", vec![images, objects]),
             Kind::ObjectConfidences => ("FP32", vec![images, objects]),
@@ -185,6 +220,62 @@ impl Answer {
             .map_or_else(|| class.to_string().into(), Cow::from)
     }
 
+    fn threshold(&self) -> f64 {
+        self.net
+            .package
+            .model
+            .as_ref()
+            .map_or(0.0, |model| model.threshold)
+    }
+
+    /// Without names, the classes' numbers stand apart.
+    fn text(&self, image: &Prediction) -> String {
+        let all: Vec<_> = image.text().iter().map(|&class| self.class(class)).collect();
+        all.join(if self.net.package.classes.is_empty() {
+            " "
+        } else {
+            ""
+        })
+    }
+
+    /// The answer to the first image, as `/classify` gives it.
+    pub(super) fn plain(&self) -> Value {
+        let image = &self.predictions[0];
+        let object = |(at, one): (usize, &Detection)| {
+            let mut value =
+                json!({ "class": self.class(one.class), "confidence": one.score, "box": one.edges });
+            match (image.part(at), one.mask) {
+                (Some(_), Some(mask)) => value["mask"] = json!(mask),
+                (Some(part), None) => value["points"] = json!(part.points),
+                (None, _) => {}
+            }
+            value
+        };
+        match self.net.package.answer() {
+            model::Answer::Class => {
+                let (class, confidence) = image.best().unwrap_or_default();
+                json!({ "class": self.class(class), "confidence": confidence })
+            }
+            model::Answer::Neighbour => json!({ "embedding": image.vector() }),
+            model::Answer::Objects => {
+                json!({ "objects": Value::from_iter(image.objects().iter().enumerate().map(object)) })
+            }
+            model::Answer::Labels => {
+                let labels = image
+                    .labels(self.threshold())
+                    .into_iter()
+                    .map(|label| self.class(label));
+                json!({ "labels": Value::from_iter(labels), "probabilities": image.probabilities() })
+            }
+            model::Answer::Numbers => json!({ "values": image.vector(), "shape": image.shape() }),
+            model::Answer::Regions => image.map().map_or(Value::Null, |map| {
+                let rows: Vec<_> = map.classes.chunks(map.size.width as usize).collect();
+                json!({ "map": rows, "extent": map.edges })
+            }),
+            model::Answer::Text => json!({ "text": self.text(image) }),
+        }
+    }
+
     fn output(&self, kind: Kind, is_binary: bool) -> Output<'_> {
         let images = || self.predictions.iter();
         let best = images().filter_map(Prediction::best);
@@ -198,6 +289,9 @@ impl Answer {
             (0..MASK_SIDE * MASK_SIDE)
                 .map(move |at| mask.is_some_and(|mask| mask.has(at / MASK_SIDE, at % MASK_SIDE)))
         };
+        let package = &self.net.package;
+        let mut head = kind.head(package, images().len() as i64, most as i64);
+        let maps = images().filter_map(Prediction::map);
         let data = match kind {
             Kind::Class => Data::Strings(best.map(|(class, _)| self.class(class)).collect()),
             Kind::Confidence => Data::Numbers(best.map(|(_, confidence)| confidence).collect()),
@@ -219,11 +313,48 @@ impl Answer {
                     .collect(),
             ),
             Kind::Count => Data::Counts(images().map(|image| image.objects().len() as i32).collect()),
-            Kind::Embedding => Data::Numbers(Vec::from_iter(images().map(Prediction::vector)).concat()),
+            Kind::Embedding | Kind::Values => {
+                Data::Numbers(images().flat_map(|image| filled(image.vector(), most)).collect())
+            }
+            Kind::Shape => {
+                head.shape[1] = self.predictions[0].shape().len() as i64;
+                Data::Counts(
+                    images()
+                        .flat_map(Prediction::shape)
+                        .map(|&side| side as i32)
+                        .collect(),
+                )
+            }
+            Kind::Labels => {
+                let shares = images().flat_map(Prediction::probabilities);
+                Data::Flags(
+                    shares
+                        .map(|&share| f64::from(share) >= self.threshold())
+                        .collect(),
+                )
+            }
+            Kind::Text => Data::Strings(images().map(|image| self.text(image).into()).collect()),
+            Kind::Points => {
+                let parts = images().flat_map(|image| {
+                    (0..most).map(|at| image.part(at).filter(|_| at < image.objects().len()))
+                });
+                let values = parts.map(|part| part.map_or(&[][..], |part| part.points.as_flattened()));
+                Data::Numbers(values.flat_map(|own| filled(own, 3 * points(package))).collect())
+            }
+            Kind::Extent => Data::Numbers(maps.flat_map(|map| map.edges.0).collect()),
+            Kind::Map => {
+                let height = maps.clone().map(|map| map.size.height).fold(1, u32::max);
+                let width = maps.clone().map(|map| map.size.width).fold(1, u32::max);
+                head.shape[1..].copy_from_slice(&[height.into(), width.into()]);
+                let classes = maps.flat_map(|map| {
+                    (0..height * width).map(move |at| map.at(at / width, at % width, Size { height, width }))
+                });
+                Data::Counts(classes.map(i32::from).collect())
+            }
             Kind::Masks => Data::Flags(objects.flat_map(cells).collect()),
         };
         Output {
-            head: kind.head(&self.net.package, images().len() as i64, most as i64),
+            head,
             data,
             is_binary,
         }
@@ -240,4 +371,19 @@ impl Answer {
         };
         Data::Strings(self.predictions.iter().flat_map(of_image).collect())
     }
+}
+
+/// The number of an object's key points, or else of its corners.
+fn points(package: &Package) -> usize {
+    let parts = package.model.as_ref().and_then(|model| model.rules.parts);
+    if let Some(Parts::Points(count, _)) = parts {
+        count.into()
+    } else {
+        4
+    }
+}
+
+/// These values, and then zeros.
+fn filled(values: &[f32], length: usize) -> impl Iterator<Item = f32> {
+    values.iter().copied().chain(std::iter::repeat(0.0)).take(length)
 }

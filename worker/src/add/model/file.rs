@@ -1,7 +1,7 @@
 //! Gets a model as one ONNX file, and reads what its metadata says.
 
 use crate::python;
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, hub, local_files, nets};
 use imgcalc_host::model::ModelSession;
@@ -9,7 +9,7 @@ use imgcalc_program::{note, printable_path};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::{Filter, Frame};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, MODEL_BYTES_MAX, Settings, Source};
+use imgcalc_shared::model::{Answer, Kind, MODEL_BYTES_MAX, Parts, Settings, Source};
 use serde::Deserialize;
 use std::path::Path;
 
@@ -17,6 +17,9 @@ use std::path::Path;
 const KEY: &str = "imgcalc-model";
 /// How the entry starts by which an array refers to another file.
 const EXTERNAL: &[u8] = b"\x0a\x08location\x12";
+/// The heads of Ultralytics whose outputs are known.
+const HEADS: &str = "Classify Depth Detect OBB OBB26 Pose Pose26 RTDETRDecoder Segment Segment26 SemanticSegment \
+    v10Detect WorldDetect YOLOEDetect YOLOESegment YOLOESegment26";
 
 #[derive(Default, Deserialize)]
 pub(super) struct Stated {
@@ -24,6 +27,44 @@ pub(super) struct Stated {
     pub(super) settings: Settings,
     /// What the model's library makes of the test picture.
     pub(super) expected: Option<Vec<f32>>,
+    /// Its two kinds are told apart by their outputs.
+    #[serde(skip)]
+    pub(super) is_rtdetr: bool,
+    /// Why its architecture cannot be judged.
+    refused: Option<String>,
+}
+
+impl Stated {
+    /// Refuses a kind that would miss changes of what the files say that the model answers.
+    pub(super) fn check(&self, given: &Settings) -> anyhow::Result<()> {
+        if let Some(why) = self.refused.as_ref().filter(|_| given.kind.is_none()) {
+            bail!("{why}");
+        }
+        let own = self.settings.kind.or(self.is_rtdetr.then_some(Kind::Rtdetr));
+        let Some((own, kind)) = own.zip(given.kind) else {
+            return Ok(());
+        };
+        // Libraries call many things classifiers or embedders, a second output can mean something else, and numbers miss nothing.
+        let is_allowed = given.output.is_some()
+            || kind == own
+            || kind == Kind::Numbers
+            || match own.facts().answer {
+                Answer::Class | Answer::Neighbour => true,
+                Answer::Objects => !self.is_rtdetr || kind == Kind::RtdetrScores,
+                Answer::Labels => {
+                    kind == Kind::Classifier
+                        && self.settings.names.as_ref().is_some_and(|names| names.len() == 1)
+                }
+                Answer::Numbers | Answer::Regions | Answer::Text => false,
+            };
+        ensure!(
+            is_allowed,
+            "its files say that its kind is {}, not {}; leave the option out",
+            own.name(),
+            kind.name()
+        );
+        Ok(())
+    }
 }
 
 /// The file, and a digest of what it was made from. What the base has under this name from the same origin is not converted again.
@@ -106,7 +147,8 @@ fn has_settings(folder: &Path) -> bool {
             .any(|key| config.contains(key))
 }
 
-pub(super) fn stated(session: &ModelSession) -> anyhow::Result<Stated> {
+/// `size` is the one that the user gives.
+pub(super) fn stated(session: &ModelSession, size: Option<Size>) -> anyhow::Result<Stated> {
     ensure!(
         session.metadata("imgcalc").is_none(),
         "it is a package from `imgcalc deploy`; give the model that it was made from"
@@ -126,34 +168,73 @@ pub(super) fn stated(session: &ModelSession) -> anyhow::Result<Stated> {
     let Some((task, sides)) = session.metadata("task").zip(session.metadata("imgsz")) else {
         return Ok(Stated {
             settings,
-            expected: None,
+            ..Stated::default()
         });
     };
+    let text = |key: &str| session.metadata(key).unwrap_or_default();
+    let head = text("head");
     ensure!(
-        ["detect", "classify"].contains(&&*task),
-        "its task is {task:?}, but only those that detect or classify are supported"
+        head.is_empty() || HEADS.split(' ').any(|known| known == head),
+        "its head is {head:?}, but only the outputs of these are known: {HEADS}"
     );
+    let is_rtdetr = head == "RTDETRDecoder"
+        || head.is_empty()
+            && text("description")
+                .to_lowercase()
+                .replace('-', "")
+                .contains("rtdetr");
+    let (kind, parts) = match &*task {
+        "detect" => (None, None),
+        "segment" => (None, Some(Parts::Masks)),
+        "obb" => (None, Some(Parts::Angle)),
+        "pose" => {
+            let shape = text("kpt_shape").replace('(', "[").replace(')', "]");
+            let (count, each) = serde_json::from_str(&shape).context("its `kpt_shape` is not understood")?;
+            (None, Some(Parts::Points(count, each)))
+        }
+        "classify" => (Some(Kind::Classifier), None),
+        "semantic" => (Some(Kind::Segmenter), None),
+        "depth" => (Some(Kind::Numbers), None),
+        _ => bail!("its task is {task:?}, which is not known here"),
+    };
     let [height, width]: [u16; 2] = serde_json::from_str(&sides).context("its `imgsz` is not understood")?;
-    let detects = task == "detect";
+    let classifies = kind == Some(Kind::Classifier);
+    let frame = if is_rtdetr || classifies && height != width {
+        Frame::Stretch
+    } else if classifies {
+        Frame::Crop(height)
+    } else if session.input.size.is_none() && text("args").contains("'dynamic': True") {
+        let [height, width] = size.map_or([height, width], |size| [size.height as u16, size.width as u16]);
+        let stride = text("stride").parse().context("its `stride` is not understood")?;
+        Frame::Strided {
+            height,
+            width,
+            stride,
+        }
+    } else {
+        Frame::Letterbox
+    };
     let settings = Settings {
-        kind: (!detects).then_some(Kind::Classifier),
+        kind,
+        parts,
         size: Some(Size {
             height: height.into(),
             width: width.into(),
         }),
-        resize: Some(if detects {
-            Frame::Letterbox
+        resize: Some(frame),
+        filter: Some(if classifies {
+            Filter::Bilinear
         } else {
-            Frame::Crop(height)
+            Filter::OpenCv
         }),
-        filter: Some(if detects { Filter::OpenCv } else { Filter::Bilinear }),
         mean: Some([0.0; 3]),
         std: Some([1.0; 3]),
         ..settings
     };
     Ok(Stated {
         settings,
-        expected: None,
+        is_rtdetr,
+        ..Stated::default()
     })
 }
 

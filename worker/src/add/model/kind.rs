@@ -1,12 +1,14 @@
 //! Tells from a model's outputs what they mean.
 
+use super::rules::Evidence;
 use anyhow::bail;
 use imgcalc_host::model::Array;
-use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Kind, Settings};
+use imgcalc_shared::model::{Kind, Parts, Settings};
 
 /// Common lengths of embeddings. An output of such a length may as well be a classifier's, so its name or the user has to decide.
 const EMBEDDING_LENGTHS: [usize; 11] = [64, 128, 192, 256, 384, 512, 768, 1024, 1280, 1536, 2048];
+const EMBEDDING_WORDS: [&str; 5] = ["embed", "feat", "pool", "hidden", "vector"];
+const SCORE_WORDS: [&str; 5] = ["logit", "prob", "score", "class", "softmax"];
 
 #[derive(Debug, PartialEq)]
 pub(super) struct Reading {
@@ -16,19 +18,34 @@ pub(super) struct Reading {
     pub(super) is_guess: bool,
 }
 
-/// `arrays` are all outputs for a picture of this size.
-pub(super) fn of(arrays: &[Array], settings: &Settings, size: Size) -> anyhow::Result<Reading> {
+/// `arrays` are all outputs for the test pictures.
+pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> anyhow::Result<Reading> {
     let chosen = Vec::from_iter(
         arrays
             .iter()
             .filter(|array| settings.output.as_ref().is_none_or(|name| array.name == *name)),
     );
-    let kind = settings
-        .kind
+    let all = Vec::from_iter(arrays.iter().map(Array::to_string)).join(", ");
+    if let Some(name) = settings.output.as_ref().filter(|_| chosen.is_empty()) {
+        bail!("it has no output {name:?}; its outputs are {all}");
+    }
+    let implied = settings
+        .tolerance
+        .and(Some(Kind::Numbers))
+        .or(settings.blank.and(Some(Kind::Text)));
+    let named = settings.kind.or(implied).map(|kind| {
+        let is_binary = matches!(chosen[..], [one] if evidence.width(one) == 1);
+        if kind == Kind::Classifier && is_binary {
+            Kind::Labels
+        } else {
+            kind
+        }
+    });
+    let kind = named
         .map(|kind| (kind, false))
-        .or_else(|| recognised(&chosen, settings, size));
+        .or_else(|| recognised(&chosen, settings, evidence));
     if let Some((kind, is_guess)) = kind
-        && let Some(outputs) = outputs(kind, &chosen)
+        && let Some(outputs) = outputs(kind, &chosen, evidence)
     {
         return Ok(Reading {
             kind,
@@ -36,15 +53,29 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, size: Size) -> anyhow::R
             is_guess,
         });
     }
-    bail!(
-        "its outputs are {}; say what they mean with --kind ({}), and choose among several with --model-output NAME",
-        Vec::from_iter(arrays.iter().map(Array::to_string)).join(", "),
-        Kind::ALL.map(Kind::name).join(", ")
-    )
+    let fits = |kind: &Kind| {
+        outputs(*kind, &chosen, evidence).is_some()
+            || chosen
+                .iter()
+                .any(|one| outputs(*kind, &[one], evidence).is_some())
+    };
+    let kinds = Vec::from_iter(Kind::ALL.into_iter().filter(fits).map(Kind::name)).join(", ");
+    match named {
+        Some(kind) if fits(&kind) => bail!("its outputs are {all}; choose one with --model-output NAME"),
+        Some(kind) => bail!(
+            "its outputs are {all}, which cannot be those of the kind {}; their shapes fit: {kinds}",
+            kind.name()
+        ),
+        None => bail!("its outputs are {all}; say what they mean with --kind ({kinds})"),
+    }
+}
+
+pub(super) fn is_named(array: &Array, words: &[&str]) -> bool {
+    words.iter().any(|word| array.name.to_lowercase().contains(word))
 }
 
 /// The arrays that a kind reads, if there is no doubt about them.
-fn outputs<'a>(kind: Kind, arrays: &[&'a Array]) -> Option<Vec<&'a Array>> {
+fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<Vec<&'a Array>> {
     let only = |fits: &dyn Fn(&Array) -> bool| {
         let [one] = Vec::from_iter(arrays.iter().copied().filter(|array| fits(array)))[..] else {
             return None;
@@ -53,11 +84,14 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array]) -> Option<Vec<&'a Array>> {
     };
     let is_boxes = |array: &Array| array.shape.len() > 1 && array.shape.last() == Some(&4);
     let boxes = only(&is_boxes).or_else(|| only(&|array| is_boxes(array) && array.name.contains("box")));
-    let vector = only(&|array| array.vector_length().is_some());
-    let table = only(&|array| array.shape.len() == 3);
+    let vector = only(&|array| array.vector_length() == Some(evidence.width(array)));
+    let table = only(&|array| array.shape.len() == 3 && !array.is_integer);
+    let planes = only(&|array| array.shape.len() == 4);
     Some(match kind {
         Kind::Classifier => vec![vector?],
-        Kind::Embedder => vec![vector.or(table.filter(|_| arrays.len() == 1))?],
+        Kind::Embedder => vec![vector.or(table.filter(|one| {
+            arrays.len() == 1 && (!evidence.is_map(&one.shape[1..]) || is_named(one, &EMBEDDING_WORDS))
+        }))?],
         Kind::Detr | Kind::DetrSigmoid => {
             let boxes = boxes.filter(|boxes| boxes.shape.len() == 3)?;
             let is_logits = |array: &Array| {
@@ -73,19 +107,44 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array]) -> Option<Vec<&'a Array>> {
             let objects = boxes?.shape.split_last()?.1;
             let column =
                 |is_integer: bool| only(&|array| array.shape == objects && array.is_integer == is_integer);
-            vec![boxes?, column(true)?, column(false)?]
+            let masks = planes.filter(|one| one.shape[..1] == *objects && one.shape[1] == 1);
+            let points = table.filter(|one| one.shape[..1] == *objects && one.shape[2] == 3);
+            [boxes?, column(true)?, column(false)?]
+                .into_iter()
+                .chain(masks.or(points))
+                .collect()
         }
-        Kind::Yolo | Kind::Yolov5 | Kind::YoloNms => vec![table?],
+        Kind::Yolo | Kind::Yolov5 | Kind::YoloNms => {
+            let prototypes = planes.filter(|one| is_named(one, &["output1", "proto"]));
+            [table?].into_iter().chain(prototypes).collect()
+        }
+        Kind::Rtdetr => vec![table.filter(|one| one.shape[2] == 6)?],
+        Kind::RtdetrScores => vec![table?],
+        Kind::Labels => vec![only(&|array| {
+            array.vector_length().is_some() || evidence.width(array) == 1
+        })?],
+        Kind::Numbers => Some(arrays.to_vec()).filter(|all| !all.is_empty())?,
+        Kind::Segmenter => {
+            let is_map = |array: &Array| match array.shape[..] {
+                [_, _, 2..=usize::MAX, _] => true,
+                [_, height, width] | [height, width] => evidence.is_map(&[height, width]),
+                _ => false,
+            };
+            vec![only(&is_map).or_else(|| only(&|array| is_map(array) && !is_named(array, &["aux"])))?]
+        }
+        Kind::Text => vec![table.or_else(|| only(&|array| array.is_integer && array.shape.len() == 2))?],
     })
 }
 
 /// The kind, and whether that is a guess.
-fn recognised(arrays: &[&Array], settings: &Settings, size: Size) -> Option<(Kind, bool)> {
+fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Option<(Kind, bool)> {
+    let size = evidence.size;
+    let outputs = |kind| outputs(kind, arrays, evidence);
     let classes = settings.names.as_ref().map(Vec::len);
-    if outputs(Kind::Torchvision, arrays).is_some() {
+    if outputs(Kind::Torchvision).is_some() {
         return Some((Kind::Torchvision, false));
     }
-    if let Some(found) = outputs(Kind::Detr, arrays) {
+    if let Some(found) = outputs(Kind::Detr) {
         // Independent logits are mostly far below zero, while "no object" is above it.
         let is_sigmoid = classes.map_or_else(
             || found[0].values.iter().all(|logit| *logit < 0.0),
@@ -96,33 +155,67 @@ fn recognised(arrays: &[&Array], settings: &Settings, size: Size) -> Option<(Kin
             classes.is_none(),
         ));
     }
-    let array = outputs(Kind::Embedder, arrays)?[0];
-    let is_named = |words: &[&str]| words.iter().any(|word| array.name.to_lowercase().contains(word));
-    if is_named(&["embed", "feat", "pool", "hidden", "vector"]) {
+    if let Some(found) = outputs(Kind::Embedder)
+        && is_named(found[0], &EMBEDDING_WORDS)
+    {
         return Some((Kind::Embedder, false));
     }
-    if let Some(length) = array.vector_length() {
-        let is_sure = classes.is_some() || is_named(&["logit", "prob", "score", "class", "softmax"]);
+    if let Some(found) = outputs(Kind::Classifier).or_else(|| outputs(Kind::Labels)) {
+        let array = found[0];
+        let length = evidence.width(array);
+        let is_sure = classes.is_some() || is_named(array, &SCORE_WORDS);
+        // Positions also end in a sigmoid, and a regression's output may be called `logits`.
+        if evidence.are_independent(array, length) {
+            return Some((Kind::Labels, !is_sure));
+        }
+        if length == 1 {
+            return is_named(array, &["logit"]).then_some((Kind::Labels, true));
+        }
         return (is_sure || arrays.len() == 1 && !EMBEDDING_LENGTHS.contains(&length))
             .then_some((Kind::Classifier, !is_sure));
+    }
+    if let Some(found) = outputs(Kind::Segmenter) {
+        if is_named(found[0], &["depth"]) {
+            return Some((Kind::Numbers, false));
+        }
+        if found[0].is_integer || found[0].name == "out" || is_named(found[0], &["logit", "seg", "mask"]) {
+            return Some((Kind::Segmenter, true));
+        }
+    }
+    let found = outputs(Kind::Yolo).filter(|found| found.len() == arrays.len())?;
+    let array = found[0];
+    let more = match settings.parts {
+        Some(Parts::Points(count, each)) => usize::from(count) * usize::from(each),
+        Some(Parts::Angle) => 1,
+        Some(Parts::Masks) | None => found.get(1).map_or(0, |prototypes| prototypes.shape[1]),
+    };
+    let rows = || array.values.chunks_exact(array.shape[2].max(6));
+    let has_classes = array.shape[2] == 6 + more && rows().all(|row| row[5].fract() == 0.0);
+    let are_shares = rows().all(|row| row[..4].iter().all(|value| (0.0..=1.0).contains(value)));
+    let are_centres = are_shares && rows().any(|row| row[2] < row[0]);
+    if evidence.is_rtdetr || are_centres && (has_classes || array.name == "output0" && array.shape[1] == 300)
+    {
+        return Some((
+            if has_classes {
+                Kind::Rtdetr
+            } else {
+                Kind::RtdetrScores
+            },
+            !evidence.is_rtdetr,
+        ));
     }
     let cells = [8, 16, 32]
         .iter()
         .map(|&stride| size.height.div_ceil(stride) * size.width.div_ceil(stride))
         .sum::<u32>() as usize;
     match array.shape[1..] {
-        [rows @ (5..), anchors] if anchors == cells || classes == Some(rows - 4) => Some((Kind::Yolo, false)),
-        [anchors, (6..)] if anchors == 3 * cells => Some((Kind::Yolov5, false)),
-        [_, 6]
-            if array
-                .values
-                .iter()
-                .skip(5)
-                .step_by(6)
-                .all(|class| class.fract() == 0.0) =>
+        [rows @ (5..), anchors]
+            if anchors == cells || classes.is_some_and(|classes| rows == 4 + classes + more) =>
         {
-            Some((Kind::YoloNms, false))
+            Some((Kind::Yolo, false))
         }
+        [anchors, (6..)] if anchors == 3 * cells => Some((Kind::Yolov5, false)),
+        _ if has_classes => Some((Kind::YoloNms, false)),
         [rows @ (5..), columns @ (6..)] if array.name == "output0" => {
             Some((if rows < columns { Kind::Yolo } else { Kind::Yolov5 }, true))
         }
@@ -133,18 +226,24 @@ fn recognised(arrays: &[&Array], settings: &Settings, size: Size) -> Option<(Kin
 #[cfg(test)]
 mod tests {
     use super::*;
+    use imgcalc_shared::format::Size;
 
     fn read(outputs: &[(&str, &[usize])], settings: &Settings) -> Result<String, String> {
         let array = |&(name, shape): &(&str, &[usize])| Array {
             name: name.into(),
             shape: shape.into(),
-            values: vec![1.0; 12],
+            values: vec![if name == "probs" { 0.25 } else { 2.0 }; 12],
             is_integer: name == "labels",
         };
         let found = of(
             &Vec::from_iter(outputs.iter().map(array)),
             settings,
-            Size::square(640),
+            &Evidence {
+                size: Size::square(640),
+                batch: 1,
+                file: b"",
+                is_rtdetr: false,
+            },
         )
         .map_err(|why| why.to_string())?;
         Ok(format!(
@@ -178,6 +277,13 @@ mod tests {
         assert_eq!(
             kind(&[("b", &[0, 4]), ("s", &[0]), ("labels", &[0])]),
             "torchvision b labels s"
+        );
+        assert_eq!(kind(&[("probs", &[1, 4])]), "classifier probs");
+        assert_eq!(kind(&[("probs", &[1, 6])]), "labels probs");
+        assert_eq!(kind(&[("probs", &[1, 1])]), "labels probs");
+        assert_eq!(
+            kind(&[("out", &[1, 21, 640, 640]), ("aux", &[1, 21, 640, 640])]),
+            "segmenter? out"
         );
         assert_eq!(kind(&[("o", &[1, 84, 8400])]), "yolo o");
         assert_eq!(kind(&[("o", &[1, 25200, 6])]), "yolov5 o");

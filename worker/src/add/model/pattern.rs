@@ -1,8 +1,7 @@
 //! A test picture with sharp edges. `worker/export/preprocessing.py` gives the same one to the model's own library.
 
-use anyhow::ensure;
 use imgcalc_codec::Picture;
-use imgcalc_host::model::normalise;
+use imgcalc_host::model::{Array, ModelSession, normalise};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 
@@ -26,8 +25,8 @@ pub(super) fn picture(model: &Model) -> anyhow::Result<Picture> {
         .resized(model.resize, model.size))
 }
 
-/// Fails unless the model's preprocessing gives the values that its library gave.
-pub(super) fn check(model: &Model, expected: &[f32]) -> anyhow::Result<()> {
+/// How the model's preprocessing differs from the values that its library gave, in words; `None` if it does not.
+pub(super) fn difference(model: &Model, expected: &[f32]) -> anyhow::Result<Option<String>> {
     let mut values = Vec::new();
     normalise(&picture(model)?, model, false, &mut values);
     let own = values.iter().step_by(STRIDE);
@@ -37,9 +36,31 @@ pub(super) fn check(model: &Model, expected: &[f32]) -> anyhow::Result<()> {
         .map(|(own, theirs)| (own - theirs).abs())
         .sum();
     let levels = f64::from(sum) * model.std[0] / expected.len() as f64;
-    ensure!(
-        own.len() == expected.len() && levels <= DIFFERENCE_MAX,
-        "its library prepares images in a way that is not known here; the nearest, {model}, is off by {levels:.1} levels. Choose one with --resize"
-    );
-    Ok(())
+    if own.len() != expected.len() {
+        return Ok(Some("gives another size".into()));
+    }
+    Ok((levels > DIFFERENCE_MAX).then(|| format!("is off by {levels:.1} levels")))
+}
+
+/// All outputs for a picture. Those that may be scores also get their values for three more pictures, so that their range shows.
+pub(super) fn outputs(
+    session: &mut ModelSession,
+    model: &Model,
+    picture: &Picture,
+) -> anyhow::Result<Vec<Array>> {
+    let mut arrays = session.outputs(model, &[picture])?;
+    let changes: [fn(u8) -> u8; 3] = [|level| !level, |level| level / 8, |level| !(level / 8)];
+    for change in changes {
+        if arrays.iter().all(|array| array.shape.len() == 3) {
+            break;
+        }
+        let other = Picture {
+            samples: picture.samples.iter().copied().map(change).collect(),
+            ..*picture
+        };
+        for (array, more) in arrays.iter_mut().zip(session.outputs(model, &[&other])?) {
+            array.values.extend(more.values);
+        }
+    }
+    Ok(arrays)
 }

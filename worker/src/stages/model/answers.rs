@@ -1,40 +1,49 @@
-//! What counts as a model's answer, and how far two of its predictions are apart.
+//! What counts as a model's answer, and what an image loses if two of its predictions differ.
 
-use imgcalc_host::net::Prediction;
+use imgcalc_host::prediction::{ClassMap, Prediction};
 use imgcalc_shared::detection::Detection;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Compared, ModelAnswer};
 
-/// Boxes of one class show the same object from this intersection over union.
-const OVERLAP_MIN: f32 = 0.5;
+/// Objects of one class are the same from this similarity.
+const SIMILARITY_MIN: f32 = 0.5;
+/// Numbers that move by this many tolerances have a distance of a half.
+const FAR: f64 = 10.0;
 
-pub(super) struct Reader {
-    answer: Answer,
-    threshold: f64,
+pub(super) struct Reader<'a> {
+    model: &'a Model,
     /// Vectors of length 1.
     gallery: Vec<Vec<f64>>,
 }
 
-impl Reader {
-    pub(super) fn new(model: &Model, gallery: &[Prediction]) -> Reader {
+/// How one image's answer changes.
+#[derive(Default)]
+pub(super) struct Change {
+    /// From 0 to 1. For a detector it is the share of the objects, whatever `--loss` says.
+    pub(super) share: f64,
+    pub(super) lost: u32,
+    pub(super) gained: u32,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(model: &'a Model, gallery: &[Prediction]) -> Reader<'a> {
         Reader {
-            answer: model.answer(),
-            threshold: model.threshold,
+            model,
             gallery: gallery.iter().map(direction).collect(),
         }
     }
 
     /// An image of the gallery is never its own neighbour.
     pub(super) fn answer(&self, image: u32, prediction: &Prediction) -> ModelAnswer {
-        match prediction {
-            Prediction::Probabilities(_) => Vec::from_iter(prediction.best().map(|(class, _)| class)),
-            Prediction::Objects(_) => self
-                .counted(prediction)
-                .iter()
-                .take(Compared::OBJECTS_MAX)
-                .map(|one| one.class)
-                .collect(),
-            Prediction::Vector(_) => {
+        let model = self.model;
+        match model.answer() {
+            Answer::Class => {
+                let best = prediction
+                    .best()
+                    .filter(|&(_, share)| !model.rules.abstains || f64::from(share) >= model.threshold);
+                Vec::from_iter(best.map(|(class, _)| class))
+            }
+            Answer::Neighbour => {
                 let own = direction(prediction);
                 let others = (0..=u16::MAX)
                     .zip(&self.gallery)
@@ -44,46 +53,76 @@ impl Reader {
                     .min_by(|a, b| a.1.total_cmp(&b.1));
                 Vec::from_iter(nearest.map(|(other, _)| other))
             }
+            Answer::Objects => {
+                let classes = counted(prediction, model.threshold).iter().map(|one| one.class);
+                classes.take(Compared::OBJECTS_MAX).collect()
+            }
+            Answer::Labels => prediction.labels(model.threshold),
+            Answer::Numbers => Vec::new(),
+            Answer::Regions => {
+                let mut classes = prediction.map().map_or(Vec::new(), |map| map.classes.clone());
+                // Merging the runs first leaves little to sort.
+                classes.dedup();
+                classes.sort_unstable();
+                classes.dedup();
+                classes.truncate(Compared::OBJECTS_MAX);
+                classes
+            }
+            Answer::Text => prediction.text().into(),
         }
     }
 
-    /// A detector's objects may come in any order.
-    pub(super) fn is_changed(&self, [before, after]: [&ModelAnswer; 2], lost_and_gained: [u32; 2]) -> bool {
-        match self.answer {
-            Answer::Objects => lost_and_gained != [0, 0],
-            Answer::Class | Answer::Neighbour => before != after,
+    /// From the predictions before and after, and their answers.
+    pub(super) fn change(&self, both: [&Prediction; 2], [before, after]: [&ModelAnswer; 2]) -> Change {
+        let share = match self.model.answer() {
+            Answer::Class | Answer::Neighbour | Answer::Labels | Answer::Text => f64::from(before != after),
+            Answer::Numbers => f64::from(tolerances(both, self.model) > 1.0),
+            Answer::Regions => region_loss(both),
+            Answer::Objects => {
+                let kept = pairs(both, self.model.threshold).len() as u32;
+                let [lost, gained] = both.map(|own| counted(own, self.model.threshold).len() as u32 - kept);
+                let share = f64::from(lost + gained) / f64::from((kept + lost + gained).max(1));
+                return Change { share, lost, gained };
+            }
+        };
+        Change {
+            share,
+            ..Change::default()
         }
-    }
-
-    /// The objects that reach the threshold.
-    pub(super) fn counted<'a>(&self, prediction: &'a Prediction) -> &'a [Detection] {
-        let all = prediction.objects();
-        &all[..all.partition_point(|one| f64::from(one.score) >= self.threshold)]
-    }
-
-    pub(super) fn lost_and_gained(&self, before: &Prediction, after: &Prediction) -> [u32; 2] {
-        let both = [before, after].map(|own| self.counted(own));
-        let kept = pairs(both[0], both[1]).len();
-        both.map(|own| (own.len() - kept) as u32)
     }
 }
 
+/// The objects that reach a score.
+pub(super) fn counted(prediction: &Prediction, least: f64) -> &[Detection] {
+    let all = prediction.objects();
+    &all[..all.partition_point(|one| f64::from(one.score) >= least)]
+}
+
 /// From 0 to 1: Hellinger's distance for probabilities, the same for the directions of vectors, and for objects the share of
-/// their scores and boxes that is not common to both.
+/// their scores and boxes that is not common to both. Unlike most losses, it grows smoothly.
 pub(super) fn distance(before: &Prediction, after: &Prediction, model: &Model) -> f64 {
-    if !model.kind.detects() {
-        return (squares(&direction(before), &direction(after)) / 2.0)
-            .sqrt()
-            .min(1.0);
+    let both = [before, after];
+    let between = |[a, b]: [Vec<f64>; 2]| (squares(&a, &b) / 2.0).sqrt().min(1.0);
+    match model.answer() {
+        Answer::Text if before.probabilities().is_empty() => f64::from(before != after),
+        Answer::Class | Answer::Neighbour | Answer::Text => between(both.map(direction)),
+        Answer::Labels => between(both.map(|own| {
+            let shares = own.probabilities().iter().flat_map(|&share| [share, 1.0 - share]);
+            direction(&Prediction::Probabilities(shares.collect()))
+        })),
+        Answer::Numbers => 1.0 - FAR / (FAR + tolerances(both, model)),
+        Answer::Regions => region_loss(both),
+        Answer::Objects => {
+            // An object fades in from the lowest score that is listed.
+            let weight = |one: &Detection| f64::from(one.score) - model.score_min();
+            let all: f64 = before.objects().iter().chain(after.objects()).map(weight).sum();
+            let shared = |([a, b], similarity): ([usize; 2], f32)| {
+                2.0 * weight(&before.objects()[a]).min(weight(&after.objects()[b])) * f64::from(similarity)
+            };
+            let common: f64 = pairs(both, 0.0).into_iter().map(shared).sum();
+            ((all - common) / all.max(1.0)).abs().min(1.0)
+        }
     }
-    // An object fades in from the lowest score that is listed.
-    let weight = |one: &Detection| f64::from(one.score) - model.threshold / 2.0;
-    let all: f64 = before.objects().iter().chain(after.objects()).map(weight).sum();
-    let common: f64 = pairs(before.objects(), after.objects())
-        .into_iter()
-        .map(|(a, b)| 2.0 * weight(a).min(weight(b)) * f64::from(overlap(a, b)))
-        .sum();
-    ((all - common) / all.max(1.0)).abs().min(1.0)
 }
 
 fn direction(prediction: &Prediction) -> Vec<f64> {
@@ -105,28 +144,70 @@ fn squares(one: &[f64], other: &[f64]) -> f64 {
     one.iter().zip(other).map(|(a, b)| (a - b) * (a - b)).sum()
 }
 
-/// Even a box without an area is the same as itself.
-fn overlap(one: &Detection, other: &Detection) -> f32 {
-    if one.edges == other.edges {
-        1.0
-    } else {
-        one.edges.overlap(other.edges)
+/// The largest move of any number, in tolerances. It is infinite if the shape changes.
+fn tolerances([before, after]: [&Prediction; 2], model: &Model) -> f64 {
+    if before.shape() != after.shape() || before.vector().len() != after.vector().len() {
+        return f64::INFINITY;
     }
+    let moves = before
+        .vector()
+        .iter()
+        .zip(after.vector())
+        .map(|(a, b)| (a - b).abs());
+    f64::from(moves.fold(0.0, f32::max)) / model.rules.tolerance.unwrap_or(f64::MIN_POSITIVE)
 }
 
-/// Each object, the most confident first, takes the remaining one of its class that overlaps it most.
-fn pairs<'a>(before: &'a [Detection], after: &'a [Detection]) -> Vec<(&'a Detection, &'a Detection)> {
-    let mut left = Vec::from_iter(after);
-    let pair = |one: &'a Detection| {
-        let overlaps = left
+/// One minus the mean intersection over union of the classes that either map has.
+fn region_loss(both: [&Prediction; 2]) -> f64 {
+    let [Some(ClassMap { size, classes, .. }), Some(after)] = both.map(Prediction::map) else {
+        return 1.0;
+    };
+    // For each class, the pixels that have it in only one map, and in both.
+    let mut counts: Vec<[u32; 2]> = Vec::new();
+    for (at, &own) in (0..).zip(classes) {
+        let other = after.at(at / size.width, at % size.width, *size) as usize;
+        let own = own as usize;
+        if counts.len() <= own.max(other) {
+            counts.resize(own.max(other) + 1, [0, 0]);
+        }
+        if own == other {
+            counts[own][1] += 1;
+        } else {
+            counts[own][0] += 1;
+            counts[other][0] += 1;
+        }
+    }
+    counts.retain(|own| *own != [0, 0]);
+    let losses = counts
+        .iter()
+        .map(|&[apart, common]| f64::from(apart) / f64::from(apart + common));
+    losses.sum::<f64>() / counts.len() as f64
+}
+
+/// Each object that reaches a score, the most confident first, takes the most similar remaining one of its class. Returns their
+/// places and their similarity.
+pub(super) fn pairs([before, after]: [&Prediction; 2], least: f64) -> Vec<([usize; 2], f32)> {
+    let mut left: Vec<_> = counted(after, least).iter().enumerate().collect();
+    let pair = |(at, one): (usize, &Detection)| {
+        let similarity = |place: usize, other: &Detection| match (before.part(at), after.part(place)) {
+            // Even a box without an area is the same as itself.
+            (own, theirs) if one.edges == other.edges && own == theirs => 1.0,
+            (Some(own), Some(theirs)) => own.similarity(theirs, [one, other]),
+            _ => one.edges.overlap(other.edges),
+        };
+        let alike = left
             .iter()
             .enumerate()
-            .filter(|(_, other)| other.class == one.class)
-            .map(|(at, other)| (at, overlap(one, other)));
-        let (at, _) = overlaps
-            .filter(|(_, overlap)| *overlap >= OVERLAP_MIN)
+            .filter(|(_, (_, other))| other.class == one.class);
+        let (taken, similarity) = alike
+            .map(|(taken, &(place, other))| (taken, similarity(place, other)))
+            .filter(|(_, similarity)| *similarity >= SIMILARITY_MIN)
             .min_by(|a, b| b.1.total_cmp(&a.1))?;
-        Some((one, left.remove(at)))
+        Some(([at, left.remove(taken).0], similarity))
     };
-    before.iter().filter_map(pair).collect()
+    counted(before, least)
+        .iter()
+        .enumerate()
+        .filter_map(pair)
+        .collect()
 }

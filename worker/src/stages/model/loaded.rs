@@ -1,13 +1,16 @@
 //! What a worker keeps between the tasks of one model. A search returns to the same images many times.
 
 use crate::onnx_runtime;
+use anyhow::{Context, ensure};
 use imgcalc_codec::Picture;
 use imgcalc_data::files::for_model::{Coder, Original, codebook_images};
 use imgcalc_data::{Base, dataset, nets};
 use imgcalc_host::model::ModelSession;
-use imgcalc_host::net::Prediction;
+use imgcalc_host::prediction::Prediction;
 use imgcalc_shared::dataset::Manifest;
+use imgcalc_shared::detection::Instance;
 use imgcalc_shared::digest::Digest;
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Failure, FailureClass, ModelTask, Storage};
 use rayon::prelude::*;
@@ -15,7 +18,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// No further pictures are kept beyond this many bytes.
+/// No further pictures, or predictions, are kept beyond this many bytes.
 const KEPT_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Debug)]
@@ -23,6 +26,8 @@ pub(crate) struct Loaded {
     pub(super) base: Base,
     pub(super) manifest: Manifest,
     pub(super) labels: Vec<u16>,
+    /// The annotated objects of all images, if the model is judged by them.
+    instances: Option<Vec<Vec<Instance>>>,
     model: Model,
     gallery: u32,
     session: ModelSession,
@@ -47,6 +52,11 @@ impl Loaded {
         Ok(Loaded {
             base: base.clone(),
             labels: dataset::load_labels(base, &manifest)?,
+            instances: if model.needs_boxes() {
+                dataset::load_instances(base, &manifest)?
+            } else {
+                None
+            },
             manifest,
             model: model.clone(),
             gallery,
@@ -95,10 +105,42 @@ impl Loaded {
             return Ok(known);
         }
         let predictions = self.predict(originals.iter().map(|original| &original.input))?;
-        if images.end <= self.manifest.splits.train {
+        let bytes = |own: &Prediction| {
+            size_of_val(own.vector())
+                + size_of_val(own.probabilities())
+                + own.map().map_or(0, |map| size_of_val(&map.classes[..]))
+        };
+        let kept: usize = self.references.values().map(bytes).sum();
+        if images.end <= self.manifest.splits.train && kept < KEPT_BYTES_MAX {
             self.references.extend(images.zip(predictions.clone()));
         }
         Ok(predictions)
+    }
+
+    /// The annotated objects in some images. `classes` has the model's class for each of the dataset's; without any, the result is empty.
+    pub(super) fn instances(
+        &self,
+        images: Range<u32>,
+        classes: &[u16],
+    ) -> anyhow::Result<Vec<Vec<Instance>>> {
+        if classes.is_empty() {
+            return Ok(Vec::new());
+        }
+        ensure!(
+            self.manifest.fit.with_white(None) == Fit::Stretch,
+            "mAP needs a dataset that was imported with --fit stretch"
+        );
+        let all = self
+            .instances
+            .as_ref()
+            .and_then(|all| all.get(images.start as usize..images.end as usize));
+        let mut own = all.context("the dataset has no boxes")?.to_vec();
+        for one in own.iter_mut().flatten() {
+            one.class = *classes
+                .get(usize::from(one.class))
+                .context("a class has no output")?;
+        }
+        Ok(own)
     }
 
     /// Empty unless the model is an embedder.

@@ -24,8 +24,8 @@ pub struct Args {
     folder: PathBuf,
 }
 
-/// For each pair, whether the answer changes.
-pub fn changed(args: &Args, threads: u16) -> anyhow::Result<Vec<bool>> {
+/// The loss of each pair, from 0 to 1.
+pub fn changed(args: &Args, threads: u16) -> anyhow::Result<Vec<f64>> {
     let (dataset, model, gallery): (Digest, Model, u32) = serde_json::from_str(&args.build)?;
     let mut loaded = Loaded::open(
         &Base::open_existing(&args.base)?,
@@ -37,7 +37,7 @@ pub fn changed(args: &Args, threads: u16) -> anyhow::Result<Vec<bool>> {
     let vectors = loaded.gallery()?;
     let gallery = loaded.originals(0..vectors.len() as u32)?;
     let reader = Reader::new(&model, &vectors);
-    let is_changed = |pair: usize| {
+    let loss = |pair: usize| {
         let read = |side: &str| {
             let file = std::fs::read(args.folder.join(format!("{pair}-{side}.png")))?;
             let decoded = image_file::decode(&file, None, Some(model.channels));
@@ -51,7 +51,8 @@ pub fn changed(args: &Args, threads: u16) -> anyhow::Result<Vec<bool>> {
             .unwrap_or(gallery.len());
         let both = loaded.predict(&inputs)?;
         let answers = [0, 1].map(|side| reader.answer(image as u32, &both[side]));
-        Ok(reader.is_changed(answers.each_ref(), reader.lost_and_gained(&both[0], &both[1])))
+        let share = reader.change([&both[0], &both[1]], answers.each_ref()).share;
+        Ok(model.partial_loss().map_or(share.ceil(), |_| share))
     };
-    (0..args.pairs).map(is_changed).collect()
+    (0..args.pairs).map(loss).collect()
 }

@@ -13,6 +13,7 @@ use imgcalc_proto::inference::RepositoryIndexRequest;
 use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServiceClient;
 use imgcalc_proto::security::{Bearer, Line, Token};
 use imgcalc_shared::dataset::Truth;
+use imgcalc_shared::model;
 use net::{Image, Net};
 use std::sync::Arc;
 
@@ -101,8 +102,11 @@ pub(crate) async fn run(arguments: Args) -> anyhow::Result<()> {
     };
     let net = Arc::new(Net::of(client, model, arguments.prefetch).await?);
     ensure!(
-        !net.package.embeds(),
-        "{0} gives vectors, not classes; post a file to /v2/models/{0}/classify to get one",
+        matches!(
+            net.package.answer(),
+            model::Answer::Class | model::Answer::Objects
+        ),
+        "{0} gives neither one class nor objects; post a file to /v2/models/{0}/classify to get its answer",
         printable(&net.package.name)
     );
     let mut all = Vec::new();

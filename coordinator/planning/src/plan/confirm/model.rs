@@ -6,18 +6,20 @@ mod runs;
 use super::{Confirming, Finalists, Nets, Pending, Sides};
 use crate::confirm::Goal;
 use crate::confirm::curve::EqualAccuracy;
-use crate::confirm::model::{Effect, ModelFindings, ModelSetup};
+use crate::confirm::model::{Effect, ImageAnswers, ModelFindings, ModelSetup};
 use crate::confirm::result::{Avif, Confirmation};
 use crate::plan::Work;
 use choice::Choice;
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::Model;
+use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Evaluated, Files, ModelStep, Outcome, Storage};
 use runs::{Run, Runner};
 use std::collections::BTreeMap;
 
 /// Maximum number of images on which decoding is timed.
 const TIMED_IMAGES: u32 = 16;
+/// Maximum number of images whose answers are drawn.
+const SKETCHED_IMAGES: usize = 12;
 
 impl Confirming<'_, '_> {
     /// The size of a typical image in ordinary files that are not scaled further.
@@ -94,7 +96,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         labelled: !request.counts_changes(),
         unused_labels: setup.unused_labels.clone(),
         choice_images: request.search_images.total(),
-        commonest: commonest(&originals),
+        commonest: commonest(&originals, &setup.model),
         objects: originals.parts.iter().map(|part| u64::from(part.objects)).sum(),
         tested: tested
             .iter()
@@ -106,13 +108,16 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         screened: choice.screened,
         only_shrunk: choice.only_shrunk,
         other_margins,
+        unread: setup.unread.clone(),
+        are_frames: request.terms.is_some_and(|terms| terms.are_frames),
     };
-    let findings = &mut confirming.draft.findings;
-    findings.model_answers = tested
+    let run = tested
         .iter()
-        .filter(|run| run.storage == featured)
-        .flat_map(Run::answers)
-        .collect();
+        .find(|run| run.storage == featured)
+        .ok_or(Pending::Waits)?;
+    let answers = sketched(&mut Runner { confirming, setup }, run)?;
+    let findings = &mut confirming.draft.findings;
+    findings.model_answers = answers;
     findings.confirmation = Some(Confirmation {
         guessing: if model.labelled {
             found.guessing
@@ -120,6 +125,11 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
             model.commonest
         },
         model: Some(model),
+        measure: if setup.model.needs_boxes() {
+            "mAP@50".into()
+        } else {
+            found.measure.clone()
+        },
         epochs: 0,
         train_images: 0,
         tuning_images: 0,
@@ -128,10 +138,46 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     Ok(())
 }
 
-fn commonest(run: &Run) -> f64 {
+/// The answers of a run. Where words do not show a change, the images that lose most get sketches.
+fn sketched(runner: &mut Runner, run: &Run) -> Result<Vec<ImageAnswers>, Pending> {
+    let model = &runner.setup.model;
+    let mut answers = run.answers(model);
+    let is_drawn = match model.answer() {
+        Answer::Objects | Answer::Regions | Answer::Numbers => runner.has_details(),
+        Answer::Class | Answer::Neighbour | Answer::Labels | Answer::Text => false,
+    };
+    let mut worst: Vec<_> = answers
+        .iter_mut()
+        .filter(|one| is_drawn && one.loss > 0.0)
+        .collect();
+    worst.sort_by(|a, b| b.loss.total_cmp(&a.loss));
+    worst.truncate(SKETCHED_IMAGES);
+    if !worst.is_empty() {
+        let step = ModelStep::Sketch {
+            storage: run.storage,
+            images: worst.iter().map(|one| one.image).collect(),
+        };
+        match runner.outcome(model, step, 0..worst.len() as u32) {
+            Ok((_, Outcome::Sketches(all))) => {
+                for (one, sketches) in worst.into_iter().zip(all) {
+                    one.sketches = Some(sketches.clone());
+                }
+            }
+            Ok(_) | Err(Pending::Waits) => return Err(Pending::Waits),
+            // The answer does not depend on them.
+            Err(Pending::Missing(_)) => {}
+        }
+    }
+    Ok(answers)
+}
+
+fn commonest(run: &Run, model: &Model) -> f64 {
     let mut counts = BTreeMap::new();
     for answer in run.parts.iter().flat_map(|part| &part.answers) {
-        *counts.entry(answer).or_insert(0.0) += 1.0;
+        // Equal lists do not mean equal numbers, or equal regions.
+        let is_whole =
+            model.answer() != Answer::Numbers && (model.answer() != Answer::Regions || answer.len() == 1);
+        *counts.entry(answer).or_insert(0.0) += f64::from(is_whole);
     }
     counts.into_values().fold(0.0, f64::max) / run.images.len() as f64
 }

@@ -29,6 +29,8 @@ fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> 
         white: None,
         whole: None,
         whole_files: false,
+        padded: None,
+        rules: Default::default(),
     };
     let source = SourceFacts {
         class_names: classes.iter().map(|class| class.to_string()).collect(),
@@ -64,6 +66,7 @@ fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> 
             assumed: Vec::new(),
             origin: digest,
             seconds: 1.0,
+            unread: Vec::new(),
         }),
     };
     let spec = Spec::parse(&format!(
@@ -308,4 +311,19 @@ fn a_spec_continues_its_build_of_stored_inputs_unless_it_says_what_to_store() {
     earlier.model.as_mut().unwrap().model.whole_files = false;
     assert!(usual != earlier && usual.id() == earlier.id());
     assert!(whole.id() != usual.id() && input.id() != usual.id() && input.id() != whole.id());
+}
+
+#[test]
+fn luck_on_the_images_for_choosing_leaves_no_gap_among_the_finalists() {
+    let build = resolved("confirm.lose = '2%'", 800, &["unlabelled"]).unwrap();
+    for seed in 0..8 {
+        // About 800 bytes can be proved.
+        let found = confirmed(&build, |storage| 8.0 / bytes(storage), seed);
+        let formats = found.finalists.iter().filter(|one| one.name.format().is_some());
+        let sizes: Vec<f64> = formats.map(|one| one.bytes).collect();
+        assert!(
+            sizes.iter().any(|bytes| (620.0..1030.0).contains(bytes)),
+            "{seed}: {sizes:?}"
+        );
+    }
 }

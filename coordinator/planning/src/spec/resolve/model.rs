@@ -45,6 +45,11 @@ impl Spec {
             allowed,
         )?;
         let setup = setup(facts, dataset, self.store);
+        if facts.model.needs_boxes() {
+            let allowed = "mAP needs annotated boxes; import them with --originals --boxes";
+            ensure(dataset.truth != Truth::Classes, "dataset", &named, allowed)?;
+            match_labels(facts, &dataset.source.class_names).map_err(refused)?;
+        }
 
         // The rest of a build is that of the default spec on pictures of the stored size.
         let mut spec = Spec {
@@ -115,8 +120,8 @@ fn space(setup: &ModelSetup) -> SpaceSpec {
 /// The output for each class, or why these labels say nothing about the model.
 pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, String> {
     match facts.names.first() {
-        _ if facts.model.answer() != Answer::Class => {
-            Err("only a classifier is scored against labels".into())
+        _ if facts.model.answer() != Answer::Class && !facts.model.needs_boxes() => {
+            Err("only a classifier, or a detector with --loss map, is scored against labels".into())
         }
         None => Err("the model does not name its classes; --model-classes does".into()),
         Some(first) => outputs_of(&facts.names, classes).map_err(|class| {
@@ -130,7 +135,8 @@ pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, 
 
 fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>) -> ModelSetup {
     let classes = &dataset.source.class_names;
-    let outputs = if *classes == [UNLABELLED] {
+    let outputs = if *classes == [UNLABELLED] || dataset.truth != Truth::Classes && !facts.model.needs_boxes()
+    {
         Ok(Vec::new())
     } else {
         match_labels(facts, classes)
@@ -147,7 +153,18 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>) -> Mo
     ModelSetup {
         model,
         store,
-        names: facts.names.iter().map(|name| short_name(name).into()).collect(),
+        unread: facts.unread.clone(),
+        names: facts
+            .names
+            .iter()
+            .map(|name| {
+                if facts.model.answer() == Answer::Text {
+                    name.clone()
+                } else {
+                    short_name(name).into()
+                }
+            })
+            .collect(),
         width: facts.width,
         assumed: facts.assumed.clone(),
         unused_labels: outputs.clone().err(),

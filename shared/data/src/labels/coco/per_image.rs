@@ -228,7 +228,7 @@ impl PerImage {
         )?;
         Ok(Source {
             are_numbered: !self.is_voc || !options.labels.order.is_empty(),
-            ..source(scan, sheets, classes, Some(true), false, findings)?
+            ..source(scan, sheets, classes, Some(true), false, options, findings)?
         })
     }
 

@@ -31,7 +31,7 @@ pub(in crate::labels) fn are_meant(files: &[(Entry, usize, Rows)], options: &Opt
         })
     };
     let are_wanted = choice.boxes || choice.corner_boxes.is_some();
-    !options.originals
+    options.reads_boxes()
         && !choice.none
         && choice.class_level.is_none()
         && choice.files.is_empty()
@@ -164,6 +164,7 @@ pub(in crate::labels) fn open(
             classes,
             corner_boxes.or(Some(false)),
             options.continues.is_some(),
+            options,
             findings,
         )?
     })

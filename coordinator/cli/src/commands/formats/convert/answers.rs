@@ -7,6 +7,7 @@ use imgcalc_codec::Picture;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::decode;
 use imgcalc_planning::confirm::binomial::interval;
+use imgcalc_planning::confirm::mean;
 use serde::Serialize;
 
 /// The field names are part of the public interface.
@@ -16,7 +17,9 @@ pub(super) struct Answers {
     changed: usize,
     /// The images whose answers change.
     names: Vec<String>,
-    /// The exact, two-sided 95 % interval of the share that changes.
+    /// The mean loss, if an answer can change in part.
+    loss: Option<f64>,
+    /// The two-sided 95 % interval of that, or else of the share that changes.
     interval: [f64; 2],
     /// The largest share that agrees with the build; `None` if it has promised nothing.
     allowed: Option<f64>,
@@ -47,13 +50,21 @@ pub(super) fn compare(view: &BuildView, sample: &[(String, [Picture; 2])]) -> an
         ("build", serde_json::to_string(&facts)?),
         ("pairs", sample.len().to_string()),
     ];
-    let changed: Vec<bool> = worker_program::ask("compare-pairs", options, folder.path())?;
+    let losses: Vec<f64> = worker_program::ask("compare-pairs", options, folder.path())?;
     let names = sample
         .iter()
-        .zip(changed)
-        .filter(|(_, is_changed)| *is_changed)
+        .zip(&losses)
+        .filter(|(_, loss)| **loss > 0.0)
         .map(|((name, _), _)| name.clone());
-    Ok(Answers::new(sample.len(), names.collect(), allowed(view)))
+    let mut answers = Answers::new(sample.len(), names.collect(), allowed(view));
+    if setup.model.partial_loss().is_some() {
+        answers.loss = Some(losses.iter().sum::<f64>() / losses.len() as f64);
+        answers.interval = mean::interval(&losses);
+        answers.contradicts = answers
+            .allowed
+            .is_some_and(|allowed| answers.interval[0] > allowed);
+    }
+    Ok(answers)
 }
 
 /// With labels, the margin is one of accuracy, and more answers than that may change: as many as with any finalist that holds.
@@ -79,6 +90,7 @@ impl Answers {
             images,
             changed: names.len(),
             names,
+            loss: None,
             interval,
             allowed,
             contradicts: allowed.is_some_and(|allowed| interval[0] > allowed),
@@ -88,6 +100,9 @@ impl Answers {
     pub(super) fn sentence(&self) -> String {
         let [changed, images] = [self.changed, self.images].map(|count| grouped(count as u64));
         let [low, high] = self.interval.map(Some).map(percent);
+        let loss = self.loss.map_or(String::new(), |_| {
+            format!(", with a mean loss of {}", percent(self.loss))
+        });
         let verb = if self.contradicts {
             "contradicts"
         } else {
@@ -97,7 +112,7 @@ impl Answers {
             format!("That {verb} the build, which allows {}", percent(self.allowed))
         });
         format!(
-            "The model's answer changes for {changed} of {images} random images (95 % interval: {low} to {high}). {verdict}."
+            "The model's answer changes for {changed} of {images} random images{loss} (95 % interval: {low} to {high}). {verdict}."
         )
     }
 }

@@ -1,4 +1,4 @@
-//! Packages a model as it is, behind a format that its build has tested.
+//! Packages a model as it is, behind a format or for ordinary files that its build has tested.
 
 use super::Args;
 use super::publish::write;
@@ -14,8 +14,9 @@ use imgcalc_planning::explore::Query;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::fit::Fit;
-use imgcalc_shared::model::Answer;
-use imgcalc_shared::package::{Hex, Package, Variant};
+use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::package::{Hex, InputType, Package, Variant};
+use imgcalc_shared::task::{Files, Storage};
 
 pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> anyhow::Result<()> {
     let build = &view.build;
@@ -23,12 +24,8 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     let answer = view.plan().answer(build);
     let has_limits = arguments.limits.query(&answer).ok() != Some(Query::default());
     ensure!(
-        !(has_limits
-            || arguments.has_levers()
-            || arguments.all_images
-            || arguments.files.is_some()
-            || arguments.lose.is_some()),
-        "build {id} tests a model, which is packaged as it is; only --format and --out apply"
+        !(has_limits || arguments.has_levers() || arguments.all_images || arguments.lose.is_some()),
+        "build {id} tests a model, which is packaged as it is; only --format, --files and --out apply"
     );
     let (found, lead) = answer
         .confirmation
@@ -39,16 +36,21 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         .format
         .or(found.format.name.format())
         .context("the confirmation names no format")?;
-    let own = found
-        .finalists
-        .iter()
-        .find(|one| one.name.format() == Some(format))
-        .with_context(|| {
-            format!("{format} has not been tested; `imgcalc confirm {id} --formats {format}` does that")
-        })?;
+    let storage = arguments.files.map_or(Storage::Format(format), Storage::Files);
+    let tested = found.finalists.iter().chain([&found.reference]);
+    let own = tested.clone().find(|one| one.name == storage).with_context(|| {
+        if arguments.files.is_none() {
+            return format!(
+                "{format} has not been tested; `imgcalc confirm {id} --formats {format}` does that"
+            );
+        }
+        let files = tested.filter(|one| one.name.format().is_none());
+        let names: Vec<_> = files.map(|one| one.name.to_string()).collect();
+        format!("{storage} has not been tested; these have: {}", names.join(", "))
+    })?;
     if own.name != found.used().name {
         note!(
-            "warning: deploying {format}, although the confirmation does not recommend it. {}",
+            "warning: deploying {storage}, although the confirmation does not recommend it. {}",
             lead.headline
         );
     }
@@ -56,26 +58,49 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         .iter()
         .for_each(|warning| note!("warning: {warning}"));
 
-    // A package holds a format, so earlier hosts can serve it too.
-    let model = &setup.model.like_formats();
+    let model = &match arguments.files {
+        Some(Files::Source) => Model {
+            whole_files: true,
+            ..setup.model.clone()
+        },
+        Some(_) => setup.model.clone(),
+        // Earlier hosts can then serve it too.
+        None => setup.model.like_formats(),
+    };
     let base = Base::open_existing(&build.base)?;
-    let manifest = dataset::load_manifest(&base, &build.dataset)?;
-    let sample = dataset::load_originals(
-        &base,
-        &manifest,
-        0..codebook_images(model, build.gallery_images()),
-    )?;
-    let sample: Vec<Original> = sample
-        .iter()
-        .map(|file| Original::decode(file, model))
-        .collect::<Result<_, _>>()?;
+    let (size, resize, input, codebook) = if arguments.files.is_some() {
+        if model.files_store_input() {
+            note!(
+                "send the host only converted files: they hold the model's input, which is not cropped or padded again"
+            );
+        }
+        (model.size, model.reading_files(), InputType::Pixels, None)
+    } else {
+        let manifest = dataset::load_manifest(&base, &build.dataset)?;
+        let sample = dataset::load_originals(
+            &base,
+            &manifest,
+            0..codebook_images(model, build.gallery_images()),
+        )?;
+        let sample: Vec<Original> = sample
+            .iter()
+            .map(|file| Original::decode(file, model))
+            .collect::<Result<_, _>>()?;
+        let codebook = Hex(codebook(format, model, &sample)?.to_bytes());
+        (
+            model.stored_size(),
+            model.storing(),
+            InputType::Int16,
+            Some(codebook),
+        )
+    };
     let package = Package {
         name: build.name.clone(),
         format,
-        size: model.stored_size(),
-        fit: Fit::Model(model.storing()).with_white(model.white),
+        size,
+        fit: Fit::Model(resize).with_white(model.white),
         channels: model.channels,
-        classes: if model.answer() == Answer::Class {
+        classes: if matches!(model.answer(), Answer::Class | Answer::Labels) {
             (0..setup.width as u16).map(|class| setup.class(class)).collect()
         } else {
             setup.names.clone()
@@ -85,13 +110,14 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         dataset: build.dataset,
         task: own.task,
         first: None,
-        codebook: Some(Hex(codebook(format, model, &sample)?.to_bytes())),
+        codebook,
         variant: Variant {
             finds: if model.kind.detects() {
                 Truth::Boxes
             } else {
                 Truth::Classes
             },
+            input,
             ..Variant::default()
         },
         model: Some(model.clone()),
@@ -103,7 +129,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         .print(&write(package, &bytes, &out)?, |written| {
             let facts = [
                 ("package", printable_path(&out)),
-                ("format", format.to_string()),
+                ("format", storage.to_string()),
                 (
                     &found.measure,
                     format!("{} of {} images", percent(Some(own.accuracy)), found.images),

@@ -9,6 +9,7 @@ use imgcalc_data::import::{Options, is_about_fit, preview};
 use imgcalc_planning::spec::match_labels;
 use imgcalc_planning::spec::preset::NO_AVIF;
 use imgcalc_program::{note, printable};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, ModelFacts};
 use std::path::{Path, PathBuf};
@@ -83,6 +84,12 @@ impl Args {
             originals: true,
             ..self.images.options(String::new())
         };
+        options.labels.boxes = facts.model.needs_boxes();
+        anyhow::ensure!(
+            !(options.labels.boxes && options.labels.none),
+            "mAP needs the labels; leave --no-labels out"
+        );
+        options.fit = options.labels.boxes.then_some(Fit::Stretch);
         options.labels.none = options.labels.none || !has_labels(base, &options, facts)?;
         options.name = format!(
             "{name:.55}-{}",
@@ -129,12 +136,15 @@ impl Args {
 /// Whether the source has labels that are the model's classes. That is an error only if an option has named labels.
 fn has_labels(base: &Base, options: &Options, facts: &ModelFacts) -> anyhow::Result<bool> {
     let labels = &options.labels;
-    let is_wanted = !labels.label_columns.is_empty()
+    let is_wanted = labels.boxes
+        || !labels.label_columns.is_empty()
         || labels.class_level.is_some()
         || !options.classes.is_empty()
         || !labels.files.is_empty() && labels.group_column.is_none();
     if !is_wanted && facts.model.answer() != Answer::Class {
-        note!("labels are not used: only a classifier is scored against them");
+        note!(
+            "labels are not used: only a classifier, or a detector with --loss map, is scored against them"
+        );
         return Ok(false);
     }
     let why = match preview(imgcalc_program::arguments::local(base.url()).ok(), options, &())

@@ -14,12 +14,15 @@ use crate::plan::confirm::{Pending, Side, Sides, all, both};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Codec, Encoding, Files, Storage};
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A smaller size is screened with all codecs unless it alone loses this much more than is allowed.
 const HOPELESS: f64 = 0.05;
 /// See [`Choice::level`].
 const LEVELLED_MAX: usize = 5;
+/// See [`Choice::fitted`]: the most finalists that it adds to a side, and the ratio of bytes that counts as a gap.
+const FITTED_MAX: usize = 4;
+const GAP_MAX: f64 = 1.45;
 /// The allowed losses for which there are estimates.
 const MARGINS: [f64; 5] = [0.005, 0.01, 0.02, 0.05, 0.1];
 
@@ -50,6 +53,13 @@ impl Choice {
         let mut sides = Sides { formats, files };
         all(sides.iter().flatten().map(|&name| choice.run(runner, name)))?;
         choice.level(runner, &mut sides)?;
+        if runner.has_details() {
+            for side in [Side::Formats, Side::Files] {
+                let more = choice.fitted(runner, side, sides.of(side));
+                sides.of(side).extend(more);
+            }
+            all(sides.iter().flatten().map(|&name| choice.run(runner, name)))?;
+        }
         for finalists in [&mut sides.formats, &mut sides.files] {
             finalists.sort_by(|&a, &b| choice.safer(a, b));
             finalists.dedup();
@@ -91,6 +101,51 @@ impl Choice {
         found.map(|name| self.run(runner, name)).transpose()?;
         sides.of(behind).extend(found);
         Ok(())
+    }
+
+    /// A bisection follows the luck of single runs. A line through the losses of all runs, against their distances, is much steadier.
+    /// Returns the rung at which that line reaches the allowed loss, and further rungs that close the gaps among the finalists.
+    fn fitted(&mut self, runner: &Runner, side: Side, finalists: &[Storage]) -> Vec<Storage> {
+        let request = runner.confirming.request;
+        // Far beyond the limit, the loss is no longer proportional to the distance.
+        let near = self
+            .searched
+            .values()
+            .filter(|one| one.loss <= 2.0 * request.lose + HOPELESS);
+        let slope = near.clone().map(|one| one.loss).sum::<f64>() / near.map(|one| one.distance).sum::<f64>();
+        let estimates: BTreeMap<_, _> = filled(estimated(&self.screened, runner))
+            .into_iter()
+            .map(|(one, estimate)| (one.storage, (-estimate).exp()))
+            .collect();
+        let ladder = &*self.ladders.of(side);
+        let is_within = |rung: &Candidate| {
+            slope > 0.0
+                && estimates
+                    .get(&rung.storage)
+                    .is_some_and(|distance| slope * distance <= request.search_loss())
+        };
+        let mut places: BTreeSet<usize> = (0..ladder.len())
+            .filter(|&at| finalists.contains(&ladder[at].storage))
+            .collect();
+        let mut more = Vec::from_iter(ladder.iter().position(is_within).filter(|&at| places.insert(at)));
+        let edge = more.first().or(places.first()).copied().unwrap_or(0);
+        while more.len() < FITTED_MAX {
+            let gaps = places
+                .iter()
+                .zip(places.iter().skip(1))
+                .map(|(&low, &high)| (low, high));
+            let wide = gaps
+                .filter(|&(low, high)| high > low + 1 && ladder[high].bytes > GAP_MAX * ladder[low].bytes);
+            let Some(middle) = wide
+                .map(|(low, high)| low.midpoint(high))
+                .min_by_key(|middle| middle.abs_diff(edge))
+            else {
+                break;
+            };
+            places.insert(middle);
+            more.push(middle);
+        }
+        more.into_iter().map(|at| ladder[at].storage).collect()
     }
 
     /// The order of the tests. Both have been searched.

@@ -1,12 +1,15 @@
 //! Divides a run of the model into tasks, and joins their outcomes.
 
+use crate::confirm::mean;
 use crate::confirm::model::{Effect, ImageAnswers, ModelSetup, PROBED_IMAGES};
 use crate::confirm::paired::Score;
 use crate::plan::confirm::{Confirming, Pending, all};
 use crate::plan::{Stage, Work};
 use imgcalc_shared::dataset::class_sizes;
+use imgcalc_shared::detection::Ranked;
 use imgcalc_shared::format::{Positions, Table};
 use imgcalc_shared::model::Model;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     Answers, Bits, Changes, Compared, Evaluated, Files, ImageBytes, ModelStep, ModelTask, Outcome, Probed,
     Storage, Task, TaskId,
@@ -33,6 +36,11 @@ pub(super) struct Run<'a> {
 }
 
 impl<'a> Runner<'_, '_, 'a> {
+    /// See [`crate::confirm::Reference::has_details`].
+    pub(super) fn has_details(&self) -> bool {
+        self.confirming.request.release() >= Release::V0_3
+    }
+
     /// At most this many of the images for choosing.
     pub(super) fn first(&self, most: u32) -> Range<u32> {
         0..self.confirming.request.search_images.total().min(most)
@@ -122,6 +130,12 @@ impl<'a> Runner<'_, '_, 'a> {
             &ModelStep::Compare {
                 storages: storages.into(),
                 groups,
+                details: self.has_details(),
+                annotated: if model.needs_boxes() {
+                    self.setup.outputs.clone()
+                } else {
+                    Vec::new()
+                },
             },
             1 + storages.len(),
             images.clone(),
@@ -157,13 +171,16 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn answers(&self) -> Vec<ImageAnswers> {
+    pub(super) fn answers(&self, model: &Model) -> Vec<ImageAnswers> {
         let mut changed = BTreeMap::from_iter(self.rows.iter().flat_map(|row| row.changed.clone()));
         let before = self.parts.iter().flat_map(|part| part.answers.clone());
         self.images
             .clone()
             .zip(before)
-            .map(|(image, before)| ImageAnswers {
+            .zip(self.losses(model))
+            .map(|((image, before), loss)| ImageAnswers {
+                loss,
+                sketches: None,
                 image,
                 before,
                 after: changed.remove(&image),
@@ -171,8 +188,44 @@ impl<'a> Run<'a> {
             .collect()
     }
 
-    /// Which images get their label; or without labels, which keep their answer.
+    /// That of each image, against the answer to its original.
+    fn losses(&self, model: &Model) -> Vec<f64> {
+        let mut losses = vec![0.0; self.images.len()];
+        for row in &self.rows {
+            for (at, (image, _)) in row.changed.iter().enumerate() {
+                let share = model.partial_loss().and(row.losses.get(at));
+                losses[(image - self.images.start) as usize] = share.map_or(1.0, |&share| share.into());
+            }
+        }
+        losses
+    }
+
+    fn ranked(&self) -> Ranked {
+        let images = self.parts.iter().enumerate().flat_map(|(at, part)| {
+            let hits = self.rows.get(at).map_or(&part.hits, |row| &row.hits);
+            part.instances.iter().zip(hits)
+        });
+        Ranked::of(images)
+    }
+
     pub(super) fn evaluated(&self, setup: &ModelSetup) -> Evaluated {
+        let groups: Vec<u32> = self.parts.iter().flat_map(|part| part.groups.clone()).collect();
+        let answers = if setup.model.needs_boxes() {
+            mean::of_hits(&self.ranked(), self.images.len(), &groups)
+        } else if setup.model.partial_loss().is_some() {
+            mean::of_losses(&self.losses(&setup.model), &groups)
+        } else {
+            return self.right_or_wrong(setup, &groups);
+        };
+        Evaluated {
+            answers,
+            names: Vec::new(),
+            groups,
+        }
+    }
+
+    /// Which images get their label; or without labels, which keep their answer.
+    fn right_or_wrong(&self, setup: &ModelSetup, groups: &[u32]) -> Evaluated {
         let is_labelled = !setup.outputs.is_empty();
         let labels = Vec::from_iter(
             self.parts
@@ -180,8 +233,7 @@ impl<'a> Run<'a> {
                 .flat_map(|part| &part.labels)
                 .map(|&label| if is_labelled { label } else { 0 }),
         );
-        let groups = Vec::from_iter(self.parts.iter().flat_map(|part| &part.groups));
-        let answers = self.answers();
+        let answers = self.answers(&setup.model);
         let is_right = |&at: &usize| {
             let ImageAnswers { before, after, .. } = &answers[at];
             if is_labelled {
@@ -198,15 +250,14 @@ impl<'a> Run<'a> {
                 right: Bits::of(&Vec::from_iter(order.iter().map(is_right))),
             },
             names: setup.outputs.iter().map(|&output| setup.class(output)).collect(),
-            groups: order
-                .iter()
-                .filter_map(|&at| groups.get(at).copied())
-                .copied()
-                .collect(),
+            groups: order.iter().filter_map(|&at| groups.get(at).copied()).collect(),
         }
     }
 
     pub(super) fn accuracy(&self, setup: &ModelSetup, measure: Measure) -> f64 {
+        if setup.model.needs_boxes() {
+            return self.ranked().mean(&vec![1; self.images.len()]);
+        }
         Score::of(&[&self.evaluated(setup).answers], measure).accuracy
     }
 
@@ -233,7 +284,17 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn effect(&self, setup: &ModelSetup, measure: Measure) -> Effect {
+        let changed = self
+            .rows
+            .iter()
+            .zip(&self.parts)
+            .flat_map(|(row, part)| row.changed.iter().map(|(image, _)| part.unsure.contains(image)));
+        let unsure = changed.clone().filter(|is_unsure| *is_unsure).count();
+        let has_shares = self.rows.iter().any(|row| !row.losses.is_empty());
         Effect {
+            unsure: (unsure > 0).then(|| unsure as f64 / changed.count() as f64),
+            object_loss: (has_shares && setup.model.kind.detects())
+                .then(|| self.mean(|row| row.losses.iter().copied().map(f64::from).sum())),
             name: self.storage,
             bytes: self.bytes().in_dataset,
             distance: self.mean(|row| row.distance),

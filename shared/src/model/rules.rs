@@ -1,0 +1,101 @@
+//! How a model's outputs are read and compared, where its kind leaves a choice.
+
+use super::{Answer, Model};
+use crate::detection::rules::SCORE_MIN;
+use serde::{Deserialize, Serialize};
+
+/// Fields that do not apply to a kind have their defaults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Rules {
+    /// What the values of labels, of a segmenter or of text are.
+    pub scores: Option<Scores>,
+    /// Whether the classes of a segmenter or of text are on the last axis, and not on the second.
+    pub classes_last: bool,
+    /// The class that CTC decoding removes. Without one, every step counts.
+    pub blank: Option<u16>,
+    /// How far a number may move.
+    pub tolerance: Option<f64>,
+    /// Whether a classifier gives no answer below the threshold.
+    pub abstains: bool,
+    /// What a detector finds besides boxes.
+    pub parts: Option<Parts>,
+    /// How a detector is judged.
+    pub loss: DetectorLoss,
+}
+
+/// What the values of an output are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Scores {
+    /// From 0 to 1.
+    Probabilities,
+    /// Before a sigmoid or a softmax.
+    Logits,
+    /// The numbers of classes.
+    Classes,
+}
+
+/// What each object has besides its box.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Parts {
+    /// The pixels that it covers.
+    Masks,
+    /// This many key points, with this many values each: x, y and perhaps a score.
+    Points(u16, u8),
+    /// The angle by which the box is turned.
+    Angle,
+}
+
+/// The values of `--loss`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DetectorLoss {
+    /// An image loses 1 if any object is lost or gained.
+    #[default]
+    Images,
+    /// It loses the share of its objects that are.
+    Objects,
+    /// The fall of mAP@50 against annotated boxes.
+    Map,
+}
+
+/// The values of `--blank`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "the option's help explains them")]
+pub enum Blank {
+    First,
+    Last,
+    None,
+}
+
+impl Rules {
+    pub(super) fn are_default(&self) -> bool {
+        *self == Rules::default()
+    }
+}
+
+impl Model {
+    /// What an image's loss is a share of; `None` if it is always 0 or 1.
+    pub fn partial_loss(&self) -> Option<&'static str> {
+        match self.answer() {
+            Answer::Regions => Some("a class's region"),
+            Answer::Objects if self.rules.loss == DetectorLoss::Objects => Some("an image's objects"),
+            Answer::Objects | Answer::Class | Answer::Neighbour => None,
+            Answer::Labels | Answer::Numbers | Answer::Text => None,
+        }
+    }
+
+    /// Whether it is judged against annotated boxes.
+    pub fn needs_boxes(&self) -> bool {
+        self.rules.loss == DetectorLoss::Map
+    }
+
+    /// The score down to which a detector's objects are listed.
+    pub fn score_min(&self) -> f64 {
+        let most = if self.needs_boxes() { SCORE_MIN } else { 1.0 };
+        (self.threshold / 2.0).min(most.into())
+    }
+}

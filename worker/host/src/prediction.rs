@@ -1,0 +1,138 @@
+//! What a net finds in one image.
+
+use crate::model::Part;
+use imgcalc_shared::detection::{Detection, Edges};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Prediction {
+    /// One for each class or label.
+    Probabilities(Vec<f32>),
+    /// The most confident first, and the part of each if the model finds any.
+    Objects(Vec<Detection>, Vec<Part>),
+    /// An embedder's.
+    Vector(Vec<f32>),
+    /// All outputs one after the other, and the shape of the first.
+    Numbers(Vec<f32>, Vec<usize>),
+    Regions(ClassMap),
+    /// The decoded classes, and the probabilities of all classes at all steps, if the model gives them.
+    Text(Vec<u16>, Vec<f32>),
+}
+
+/// A class for each pixel of a segmenter's output.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClassMap {
+    pub size: Size,
+    /// Row by row.
+    pub classes: Vec<u16>,
+    /// Where it lies in the image.
+    pub edges: Edges,
+}
+
+impl ClassMap {
+    /// The class at a pixel, if the map had this size.
+    pub fn at(&self, row: u32, column: u32, size: Size) -> u16 {
+        let row = (2 * row + 1) * self.size.height / (2 * size.height);
+        let column = (2 * column + 1) * self.size.width / (2 * size.width);
+        self.classes[(row * self.size.width + column) as usize]
+    }
+}
+
+/// Each accessor gives nothing for the other variants.
+impl Prediction {
+    pub fn probabilities(&self) -> &[f32] {
+        let (Prediction::Probabilities(all) | Prediction::Text(_, all)) = self else {
+            return &[];
+        };
+        all
+    }
+
+    pub fn objects(&self) -> &[Detection] {
+        let Prediction::Objects(all, _) = self else {
+            return &[];
+        };
+        all
+    }
+
+    /// That of the object at this place.
+    pub fn part(&self, at: usize) -> Option<&Part> {
+        let Prediction::Objects(_, parts) = self else {
+            return None;
+        };
+        parts.get(at)
+    }
+
+    pub fn vector(&self) -> &[f32] {
+        let (Prediction::Vector(all) | Prediction::Numbers(all, _)) = self else {
+            return &[];
+        };
+        all
+    }
+
+    pub fn shape(&self) -> &[usize] {
+        let Prediction::Numbers(_, shape) = self else {
+            return &[];
+        };
+        shape
+    }
+
+    pub fn map(&self) -> Option<&ClassMap> {
+        let Prediction::Regions(map) = self else {
+            return None;
+        };
+        Some(map)
+    }
+
+    pub fn text(&self) -> &[u16] {
+        let Prediction::Text(classes, _) = self else {
+            return &[];
+        };
+        classes
+    }
+
+    /// A classifier's most probable class, with its probability.
+    pub fn best(&self) -> Option<(u16, f32)> {
+        (0..=u16::MAX)
+            .zip(self.probabilities().iter().copied())
+            .max_by(|a, b| a.1.total_cmp(&b.1))
+    }
+
+    /// The labels that reach a threshold.
+    pub fn labels(&self, threshold: f64) -> Vec<u16> {
+        let all = (0..=u16::MAX).zip(self.probabilities());
+        all.filter_map(|(label, &share)| (f64::from(share) >= threshold).then_some(label))
+            .collect()
+    }
+
+    /// Moves objects and maps back to the image of the size `original`. Objects in the padding are dropped.
+    pub fn undo(&mut self, fit: Fit, original: Size, mut fitted: Size) {
+        if let Fit::Model(resize) = fit.with_white(None) {
+            fitted = resize.frame.steps(original, fitted).result;
+        }
+        let back = |x: f32, y: f32| fit.placement(original, fitted).before([x, y], original, fitted);
+        match self {
+            Prediction::Objects(objects, parts) => {
+                let moved: Vec<_> = objects
+                    .iter()
+                    .map(|one| one.before(fit, original, fitted))
+                    .collect();
+                let mut are_kept = moved.iter().map(Option::is_some);
+                parts.retain(|_| are_kept.next() == Some(true));
+                for [x, y, _] in parts.iter_mut().flat_map(|part| &mut part.points) {
+                    [*x, *y] = back(*x, *y);
+                }
+                *objects = moved.into_iter().flatten().collect();
+            }
+            Prediction::Regions(map) => {
+                for [x, y] in map.edges.0.as_chunks_mut().0 {
+                    [*x, *y] = back(*x, *y);
+                }
+            }
+            Prediction::Probabilities(_)
+            | Prediction::Vector(_)
+            | Prediction::Numbers(..)
+            | Prediction::Text(..) => {}
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Decides how the outputs of a known kind are read, and refuses those that contradict it.
+
+use super::kind::is_named;
+use anyhow::{Context, ensure};
+use imgcalc_host::model::Array;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::{Answer, Blank, Kind, Parts, Rules, Scores, Settings};
+
+/// Probabilities of classes that exclude each other add up to 1 within this, even after quantisation.
+const SUM_TOLERANCE: f32 = 0.1;
+
+/// What is known about a model besides its settings and its outputs.
+pub(super) struct Evidence<'a> {
+    /// Of the test pictures.
+    pub(super) size: Size,
+    /// The number of images in each run.
+    pub(super) batch: usize,
+    pub(super) file: &'a [u8],
+    /// Whether Ultralytics says so.
+    pub(super) is_rtdetr: bool,
+}
+
+impl Evidence<'_> {
+    /// The number of an image's values.
+    pub(super) fn width(&self, array: &Array) -> usize {
+        array.shape.iter().product::<usize>() / self.batch
+    }
+
+    /// Whether this height and width have about the proportions of the input.
+    pub(super) fn is_map(&self, sides: &[usize]) -> bool {
+        let factor = sides[0] as f64 / f64::from(self.size.height);
+        sides[0] > 1 && (factor * f64::from(self.size.width) - sides[1] as f64).abs() < 2.0
+    }
+
+    /// Whether a sigmoid gives this output. A node lists its output, perhaps its name, and then its operator.
+    fn is_sigmoid(&self, array: &Array) -> bool {
+        let output = [&[0x12, array.name.len() as u8], array.name.as_bytes()].concat();
+        memchr::memmem::find_iter(self.file, &output).any(|at| {
+            let rest = match &self.file[at + output.len()..] {
+                [0x1a, length, rest @ ..] => rest.get(usize::from(*length)..).unwrap_or_default(),
+                rest => rest,
+            };
+            rest.starts_with(b"\x22\x07Sigmoid")
+        })
+    }
+
+    /// Whether the values are probabilities of `classes` classes that do not exclude each other.
+    pub(super) fn are_independent(&self, array: &Array, classes: usize) -> bool {
+        let mean =
+            array.values.iter().map(|&value| f64::from(value)).sum::<f64>() / array.values.len() as f64;
+        let is_softmax = classes > 1 && (mean as f32 * classes as f32 - 1.0).abs() < SUM_TOLERANCE;
+        self.is_sigmoid(array) || are_shares(array) && !is_softmax && !is_named(array, &["logit", "softmax"])
+    }
+
+    /// What one score for each label or pixel is. A guess is added to `assumed`.
+    fn scores(
+        &self,
+        array: &Array,
+        settings: &Settings,
+        assumed: &mut Vec<String>,
+    ) -> anyhow::Result<Scores> {
+        if self.is_sigmoid(array) {
+            return Ok(Scores::Probabilities);
+        }
+        let are_logits = settings
+            .logits
+            .unwrap_or(!are_shares(array) || is_named(array, &["logit"]));
+        ensure!(
+            are_logits || are_shares(array),
+            "its output {array} has values outside 0 to 1, so they are no probabilities"
+        );
+        if settings.logits.is_none() && !are_logits && !is_named(array, &["prob", "sigmoid"]) {
+            assumed.push("--scores probabilities".into());
+        }
+        Ok(if are_logits {
+            Scores::Logits
+        } else {
+            Scores::Probabilities
+        })
+    }
+}
+
+fn are_shares(array: &Array) -> bool {
+    array.values.iter().all(|value| (0.0..=1.0).contains(value))
+}
+
+/// The rules for the arrays that a kind reads, and the number of classes or values; 0 if the arrays do not show it.
+pub(super) fn of(
+    kind: Kind,
+    arrays: &[&Array],
+    settings: &Settings,
+    evidence: &Evidence,
+    assumed: &mut Vec<String>,
+) -> anyhow::Result<(Rules, usize)> {
+    let answer = kind.facts().answer;
+    for (option, is_set, needed) in [
+        ("--tolerance", settings.tolerance.is_some(), Answer::Numbers),
+        ("--blank", settings.blank.is_some(), Answer::Text),
+        ("--loss", settings.loss.is_some(), Answer::Objects),
+    ] {
+        ensure!(
+            !is_set || answer == needed,
+            "{option} does not apply to its kind, {}",
+            kind.name()
+        );
+    }
+    let array = arrays[0];
+    let shape = &array.shape[..];
+    let names = settings.names.as_ref().map(Vec::len);
+    let mut rules = Rules::default();
+    let width = match answer {
+        Answer::Class => {
+            ensure!(
+                !evidence.is_sigmoid(array),
+                "its output {array} comes from a sigmoid, so its classes do not exclude each other; its kind is `labels`"
+            );
+            rules.abstains = settings.threshold.is_some();
+            evidence.width(array)
+        }
+        Answer::Neighbour => array.vector_length().unwrap_or(shape[shape.len() - 1]),
+        Answer::Labels => {
+            rules.scores = Some(evidence.scores(array, settings, assumed)?);
+            evidence.width(array)
+        }
+        Answer::Numbers => {
+            let [least, most] =
+                [f32::min, f32::max].map(|pick| array.values.iter().copied().fold(f32::NAN, pick));
+            rules.tolerance = Some(settings.tolerance.with_context(|| format!("it gives numbers, from {least} to {most} on test pictures; say with --tolerance how far one may move"))?);
+            0
+        }
+        Answer::Regions => {
+            rules.classes_last =
+                shape.len() == 4 && evidence.is_map(&shape[1..3]) && !evidence.is_map(&shape[2..]);
+            let classes = if shape.len() < 4 {
+                1
+            } else {
+                shape[if rules.classes_last { 3 } else { 1 }]
+            };
+            let are_whole = array
+                .values
+                .iter()
+                .all(|value| value.fract() == 0.0 && *value >= 0.0);
+            if classes > 1 {
+                ensure!(
+                    !evidence.is_sigmoid(array),
+                    "its output {array} comes from a sigmoid, so its regions can overlap; compare them as `numbers`, with --tolerance"
+                );
+                classes
+            } else {
+                let are_classes =
+                    array.is_integer || are_whole && settings.logits.is_none() && !evidence.is_sigmoid(array);
+                rules.scores = Some(if are_classes {
+                    Scores::Classes
+                } else {
+                    evidence.scores(array, settings, assumed)?
+                });
+                0
+            }
+        }
+        Answer::Text => {
+            rules.scores = array.is_integer.then_some(Scores::Classes);
+            let has_names =
+                |axis: usize| names.is_some_and(|names| (names..=names + 1).contains(&shape[axis]));
+            rules.classes_last = array.is_integer || has_names(2) || !has_names(1);
+            let classes = if array.is_integer {
+                names.unwrap_or(0)
+            } else {
+                shape[1 + usize::from(rules.classes_last)]
+            };
+            if names.is_none() && !array.is_integer {
+                assumed.push(format!("--model-classes ({classes} of them, on the last axis)"));
+            }
+            assumed.extend(settings.blank.is_none().then(|| "--blank first".into()));
+            rules.blank = match settings.blank.unwrap_or(Blank::First) {
+                Blank::First => Some(0),
+                Blank::Last => Some(
+                    classes
+                        .checked_sub(1)
+                        .context("its last class is not known; name all with --model-classes")?
+                        as u16,
+                ),
+                Blank::None => None,
+            };
+            classes
+        }
+        Answer::Objects => {
+            rules.loss = settings.loss.unwrap_or_default();
+            let shown = match arrays[arrays.len() - 1].shape[..] {
+                [_, _, _, _] => Some(Parts::Masks),
+                [_, count, 3] if arrays.len() == 4 => Some(Parts::Points(count as u16, 3)),
+                _ => None,
+            };
+            rules.parts = shown.or(settings.parts);
+            ensure!(
+                rules.parts != Some(Parts::Masks) || shown.is_some(),
+                "it finds masks, which need both of its outputs"
+            );
+            0
+        }
+    };
+    Ok((rules, width))
+}
