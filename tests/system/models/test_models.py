@@ -93,8 +93,8 @@ def host(answer):
     lines = {}
     exec(answer["lead"]["code"], lines)  # noqa: S102
 
-    def post(photo):
-        lines["write"](Path("photos", photo), "sent.ic")
+    def post(photo, as_it_is=False):
+        (shutil.copy if as_it_is else lines["write"])(Path("photos", photo), "sent.ic")
         with urllib.request.urlopen(f"http://{address}/v2/models/{name}/classify", Path("sent.ic").read_bytes(), 60) as response:
             return json.load(response)
 
@@ -120,6 +120,9 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     assert answer["rival"]["input_bytes"] < answer["rival"]["bytes"]
     with host(answer) as post:
         assert all([post(image["name"])["class"]] == image["after"] for image in listing(answer)["images"])
+    run("deploy photos-model --files jpeg-source")
+    with host(answer) as post:
+        assert all([post(image["name"], as_it_is=True)["class"]] == image["before"] for image in listing(answer)["images"])
     again = run("find photos --model classifier --lose 20%")
     assert "converting" not in again.stderr and "shorter side to 36 (bicubic), centre crop of 32×32" in run("explore").stdout
     assert ask("plan data/specs/photos-model.toml")["hours"] > 0

@@ -208,3 +208,60 @@ pub(super) fn turned_overlap(one: [f32; 5], other: [f32; 5]) -> f32 {
     let shapes = (one[2] * one[3] * other[2] * other[3]).abs() / (36.0 * determinant);
     1.0 - (1.0 - shapes.sqrt() * (-apart).exp()).max(0.0).sqrt()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::f32::consts::FRAC_PI_2;
+
+    fn similarity(part: impl Fn(&mut Detection, bool) -> Part) -> f32 {
+        let mut object = Detection {
+            class: 0,
+            score: 1.0,
+            edges: Edges::WHOLE,
+            mask: None,
+        };
+        let [own, other] = [false, true].map(|is_other| part(&mut object, is_other));
+        own.similarity(&other, [&object; 2])
+    }
+
+    #[test]
+    fn objects_in_one_box_differ_by_their_masks_points_and_angles() {
+        let size = Size::square(8);
+        // The left half, and the upper half.
+        let prototypes = [1.0, -1.0, 1.0, -1.0, 1.0, 1.0, -1.0, -1.0];
+        let masks = similarity(|object, is_other| {
+            let part = Part::of_prototypes(
+                object,
+                &[!is_other, is_other].map(f32::from),
+                &prototypes,
+                [2, 2],
+                size,
+            );
+            assert_eq!(
+                object.mask,
+                Some(Mask::of(|row, column| if is_other {
+                    row < 16
+                } else {
+                    column < 16
+                }))
+            );
+            part
+        });
+        let points = similarity(|_, is_other| Part::of_points(&[0.8 * f32::from(is_other), 0.0], 2, size));
+        let angles = similarity(|object, is_other| {
+            Part::of_turned(
+                object,
+                [4.0, 4.0, 4.0, 2.0, FRAC_PI_2 * f32::from(is_other)],
+                size,
+            )
+        });
+        for (found, expected) in [
+            (masks, 1.0 / 3.0),
+            (points, (-0.5_f32).exp()),
+            (angles, 1.0 - 0.2_f32.sqrt()),
+        ] {
+            assert!((found - expected).abs() < 1e-4, "{found}, not {expected}");
+        }
+    }
+}
