@@ -153,8 +153,11 @@ pub enum Outcome {
     Probed(Probed),
     /// Outcome of [`ModelStep::Compare`].
     Compared(Compared),
-    /// Of [`ModelStep::Sketch`]: before and after, for each image.
-    Sketches(Vec<[Sketch; 2]>),
+    /// Of [`ModelStep::Sketch`].
+    Sketches {
+        /// Before and after, for each image.
+        rows: Vec<[Sketch; 2]>,
+    },
     /// Outcome of [`Task::Convert`].
     Converted,
 }
@@ -343,7 +346,7 @@ impl Outcome {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
-            | Outcome::Sketches(_)
+            | Outcome::Sketches { .. }
             | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => Vec::new(),
@@ -367,7 +370,7 @@ impl Outcome {
             | Outcome::Score(_)
             | Outcome::Probed(_)
             | Outcome::Compared(_)
-            | Outcome::Sketches(_)
+            | Outcome::Sketches { .. }
             | Outcome::Converted
             | Outcome::Table { .. }
             | Outcome::ProfileAlternating { .. } => 0,

@@ -220,7 +220,7 @@ impl Kind for ModelTask {
                 responses.len() == usize::from(self.model.channels)
                     && responses.as_flattened().iter().chain(regions).all(is_sum)
             }
-            (ModelStep::Sketch { .. }, Outcome::Sketches(all)) => all.len() == images,
+            (ModelStep::Sketch { .. }, Outcome::Sketches { rows }) => rows.len() == images,
             (
                 ModelStep::Compare {
                     storages,
@@ -271,7 +271,9 @@ impl Kind for ModelTask {
                 regions: [0.0; Positions::REGIONS],
                 like_source: Encoding::divided(Codec::Jpeg(90), 1),
             }),
-            ModelStep::Sketch { .. } => Outcome::Sketches(vec![Default::default(); images]),
+            ModelStep::Sketch { .. } => Outcome::Sketches {
+                rows: vec![Default::default(); images],
+            },
             ModelStep::Compare { storages, groups, .. } => Outcome::Compared(Compared {
                 instances: vec![Vec::new(); judged],
                 hits: vec![Vec::new(); judged],

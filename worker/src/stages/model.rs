@@ -47,7 +47,8 @@ pub(super) fn run(
                 let each = images
                     .iter()
                     .map(|&image| sketch::of(loaded, &task.model, *storage, image));
-                each.collect::<Result<_, _>>().map(Outcome::Sketches)
+                each.collect::<Result<_, _>>()
+                    .map(|rows| Outcome::Sketches { rows })
             }
             ModelStep::Compare {
                 storages,

@@ -173,8 +173,12 @@ fn names(given: &str) -> anyhow::Result<Vec<String>> {
         Some(file) => {
             let bytes = local_files::read(&file, NAMES_BYTES_MAX)?;
             let text = spec_file::text(&bytes)?;
-            serde_json::from_str(text)
-                .unwrap_or_else(|_| text.split(['\r', '\n']).map(String::from).collect())
+            match serde_json::from_str::<Vec<String>>(text) {
+                // An alphabet can have a space.
+                Ok(names) if names.iter().any(|name| name == " ") => return Ok(names),
+                Ok(names) => names,
+                Err(_) => text.split(['\r', '\n']).map(String::from).collect(),
+            }
         }
         None => Vec::from_iter(given.split(',').map(String::from)),
     };

@@ -49,6 +49,11 @@ pub(super) fn read(
         !are_most(|edges| edges.0[2].min(edges.0[3]) > SHARE_MAX),
         "the boxes lie far outside the picture"
     );
+    // Clipping can leave a single box without an area.
+    ensure!(
+        all.len() < 3 || !are_most(|edges| edges.area() == 0.0),
+        "the boxes have no area"
+    );
     let mut objects = Vec::new();
     let mut parts = Vec::new();
     for Candidate { mut object, rest } in suppressed(all, model, size) {

@@ -158,8 +158,8 @@ fn sketched(runner: &mut Runner, run: &Run) -> Result<Vec<ImageAnswers>, Pending
             images: worst.iter().map(|one| one.image).collect(),
         };
         match runner.outcome(model, step, 0..worst.len() as u32) {
-            Ok((_, Outcome::Sketches(all))) => {
-                for (one, sketches) in worst.into_iter().zip(all) {
+            Ok((_, Outcome::Sketches { rows })) => {
+                for (one, sketches) in worst.into_iter().zip(rows) {
                     one.sketches = Some(sketches.clone());
                 }
             }
