@@ -195,6 +195,11 @@ def test_detr_gets_each_image_at_its_own_size():
     answer = one_format("--model detr --threshold 0.4", "objects")
     assert answer["model"]["resize"] == "shorter-32-43:torch-bilinear"
     assert_reproduced(oracle.Library("detr", answer["model"]), answer)
+    run("deploy objects --files jpeg-source")
+    with host(answer) as post:
+        image = max(listing(answer)["images"], key=lambda image: len(image["before"]))
+        upright(image["name"]).save("photos/exact.png")
+        assert [one["class"] for one in post("exact.png", as_it_is=True)["objects"]] == image["before"]
 
 
 @pytest.mark.parametrize("kind", ["yolo", "yolov5", "yolo-nms", "torchvision"])

@@ -17,6 +17,8 @@ use ort::value::{DynValue, Tensor, TensorElementType};
 
 /// The input with which DETR is told which pixels are not padding.
 const MASK: &str = "pixel_mask";
+/// The width and height to which RT-DETR and D-FINE scale their boxes.
+const SIZES: &str = "orig_target_sizes";
 /// Maximum number of images in a batch whose size the model fixes.
 const FIXED_BATCH_MAX: i64 = 1024;
 
@@ -40,7 +42,10 @@ pub struct ImageInput {
     is_interleaved: bool,
     /// Whether it takes levels as they are, instead of floats.
     pub takes_bytes: bool,
-    takes_halves: bool,
+    element: TensorElementType,
+    takes_sizes: bool,
+    /// Its type and shape, in words.
+    pub described: String,
     /// The shape of [`MASK`], if the model has that input.
     mask: Option<Vec<i64>>,
 }
@@ -49,6 +54,7 @@ impl ImageInput {
     fn of(session: &Session) -> Option<ImageInput> {
         let (masks, others): (Vec<_>, Vec<_>) =
             session.inputs().iter().partition(|input| input.name() == MASK);
+        let (sizes, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|input| input.name() == SIZES);
         let [input] = others[..] else { return None };
         let (batch, sides) = match input.dtype().tensor_shape()?[..] {
             [a, b, c] => (None, [a, b, c]),
@@ -70,10 +76,12 @@ impl ImageInput {
             is_interleaved,
             takes_bytes: match input.dtype().tensor_type()? {
                 TensorElementType::Float32 | TensorElementType::Float16 => false,
-                TensorElementType::Uint8 => true,
+                TensorElementType::Uint8 | TensorElementType::Int32 => true,
                 _ => return None,
             },
-            takes_halves: input.dtype().tensor_type()? == TensorElementType::Float16,
+            element: input.dtype().tensor_type()?,
+            takes_sizes: !sizes.is_empty(),
+            described: input.dtype().to_string(),
             mask: masks
                 .first()
                 .and_then(|mask| Some(mask.dtype().tensor_shape()?.to_vec())),
@@ -118,7 +126,7 @@ impl ModelSession {
                     .map(|input| format!("{:?} {}", input.name(), input.dtype())),
             );
             bail!(
-                "its inputs are {}; export it with one input of float32, float16 or uint8, such as images × 3 × height × width",
+                "its inputs are {}; export it with one input of float32, float16, uint8 or int32, such as images × 3 × height × width",
                 inputs.join(", ")
             );
         };
@@ -220,7 +228,10 @@ impl ModelSession {
             let each = if input.is_interleaved { channels } else { 1 };
             values = padded(&values, [own[0], each * own[1]], [height, each * width]);
         }
-        let tensor = if input.takes_halves {
+        let tensor = if input.element == TensorElementType::Int32 {
+            let levels: Vec<_> = values.into_iter().map(|value| value.round() as i32).collect();
+            Tensor::from_array((shape, levels))?.into_dyn()
+        } else if input.element == TensorElementType::Float16 {
             let halves: Vec<_> = values.into_iter().map(half::f16::from_f32).collect();
             Tensor::from_array((shape, halves))?.into_dyn()
         } else if input.takes_bytes {
@@ -233,6 +244,10 @@ impl ModelSession {
             Tensor::from_array((shape, values))?.into_dyn()
         };
         let mut inputs = vec![(input.name.clone(), tensor)];
+        if input.takes_sizes {
+            let sizes = [width as i64, height as i64].repeat(images);
+            inputs.push((SIZES.into(), Tensor::from_array(([images, 2], sizes))?.into_dyn()));
+        }
         if let Some(stated) = &input.mask {
             let shape = Vec::from_iter(
                 stated

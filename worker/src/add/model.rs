@@ -6,7 +6,7 @@ mod pattern;
 mod rules;
 
 use crate::onnx_runtime;
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
 use imgcalc_host::model::ImageInput;
@@ -63,10 +63,16 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     // Its outputs show its kind, on which the usual preprocessing depends.
     let (trial, _) = completed(&settings, &session.input, digest, Kind::Classifier)?;
     let picture = pattern::picture(&trial)?;
-    let arrays = pattern::outputs(&mut session, &trial, &picture).context(if given.size.is_none() {
-        "it fails on a test picture; if it needs another size, set --size"
-    } else {
-        "it fails on a test picture of that size"
+    let advice = given
+        .size
+        .map_or("; if it needs another size, set --size HEIGHTxWIDTH", |_| "");
+    let arrays = pattern::outputs(&mut session, &trial, &picture).map_err(|why| {
+        let Size { height, width } = picture.size;
+        let why = why.to_string().replace('\n', " ");
+        anyhow!(
+            "it takes {}, and fails on a test picture of {height}×{width}{advice}: {why}",
+            session.input.described
+        )
     })?;
     let evidence = rules::Evidence {
         size: picture.size,
@@ -116,8 +122,12 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     let seconds = start.elapsed().as_secs_f64();
     ensure!(
         names.len() <= CLASSES_MAX && (names.is_empty() || [0, names.len()].contains(&width)),
-        "it has {width} outputs, but {} names for them",
-        names.len()
+        "it has {width} outputs, but {} names for them{}",
+        names.len(),
+        rules.blank.map_or(
+            "",
+            |_| "; only the blank may be left out, and a space needs a JSON list"
+        )
     );
     Ok((
         ModelFacts {

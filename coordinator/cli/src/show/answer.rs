@@ -15,6 +15,7 @@ use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::explore::{Answer, Recommendation};
 use imgcalc_planning::plan::Plan;
 use imgcalc_program::note;
+use imgcalc_program::printable;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -252,8 +253,10 @@ pub(crate) fn print_confirmation(
     let plan = after.plan();
     let answer = plan.answer(&after.build);
     let (confirmation, lead) = answer.confirmation.as_ref().zip(Summary::of(&answer)).with_context(|| {
+        let flag = target.flag();
+        let cause = cause(after).unwrap_or_default();
         format!(
-            "build {id} lacks {}; `imgcalc status {id} --tasks` shows why, and `imgcalc retry {id}` tries again",
+            "build {id} lacks {}{cause}; `imgcalc status {id} --tasks {flag}` shows more, and `imgcalc retry {id} {flag}` tries again",
             answer.missing.last().map_or("its confirmation", String::as_str)
         )
     })?;
@@ -275,4 +278,12 @@ fn next(view: &BuildView, found: &Confirmation, source: &[String], target: &Targ
     let out = reading::suggested_out(&view.build, target);
     let commands = lead::commands(&reading::next_steps(view, found, source, target));
     output::sections([reading::for_answer(&view.build, found, &out), commands])
+}
+
+/// Why a task was abandoned, after a colon.
+fn cause(view: &BuildView) -> Option<String> {
+    let abandoned = view.quarantined().next()?;
+    let task = view.attempts.iter().find(|own| own.task == *abandoned)?;
+    let failure = task.attempts.last()?.failure.as_ref()?;
+    Some(format!(": {}", printable(&failure.message)))
 }

@@ -34,7 +34,12 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     Summary {
         confirmed: true,
         headline: headline(found),
-        warnings: [warnings(model), causes(found, model), confirmed::warnings(found)].concat(),
+        warnings: [
+            warnings(found, model),
+            causes(found, model),
+            confirmed::warnings(found),
+        ]
+        .concat(),
         heads,
         rows: shown.into_iter().map(|one| row(one, model)).collect(),
         notes: notes(found, model),
@@ -96,9 +101,11 @@ fn row(one: &Contender, model: &ModelFindings) -> Vec<String> {
     cells.into_iter().map(Option::unwrap_or_default).collect()
 }
 
-fn warnings(model: &ModelFindings) -> Vec<String> {
+fn warnings(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
     let assumed = (!model.assumed.is_empty()).then(|| format!("The model's files do not say how it is run, so `{}` was assumed. If your code differs, this answer is not about it; give the right options.", model.assumed.join(" ")));
-    let same = (model.commonest >= COMMONEST_MAX).then(|| format!("The model gives {} of the originals the same answer, so few could change. Check its preprocessing, and that the images suit it.", percent(Some(model.commonest))));
+    // Objects of the same classes can still be in other places.
+    let has_objects = 2 * model.objects > found.images.into();
+    let same = (model.commonest >= COMMONEST_MAX && !has_objects).then(|| format!("The model gives {} of the originals the same answer, so few could change. Check its preprocessing, and that the images suit it.", percent(Some(model.commonest))));
     let frames = model.are_frames.then(|| "The images look like frames of a few videos. The bound takes them as independent, so it may not hold for other videos; name each frame's video with `--group-column`.".into());
     assumed.into_iter().chain(same).chain(frames).collect()
 }

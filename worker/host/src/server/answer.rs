@@ -13,6 +13,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use imgcalc_codec::batch::{Batch, is_batch};
 use imgcalc_codec::encoded::is_encoded;
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use std::sync::Arc;
 use std::time::Instant;
@@ -94,8 +95,10 @@ pub(super) async fn answer(
         sizes = parse_sizes(text, answer.predictions.len())?;
     }
     let package = &answer.net.package;
+    let model = package.model.as_ref().filter(|_| package.reads_pixels());
+    let fit = model.map_or(package.fit, |model| Fit::Model(model.reading_files()));
     for (prediction, size) in answer.predictions.iter_mut().zip(sizes) {
-        prediction.undo(package.fit, size, package.size);
+        prediction.undo(fit, size, package.size);
     }
     Ok(answer)
 }

@@ -1,6 +1,6 @@
 //! Tells from a model's outputs what they mean.
 
-use super::rules::Evidence;
+use super::rules::{Evidence, are_shares};
 use anyhow::bail;
 use imgcalc_host::model::Array;
 use imgcalc_shared::model::{Kind, Parts, Settings};
@@ -8,6 +8,8 @@ use imgcalc_shared::model::{Kind, Parts, Settings};
 /// Common lengths of embeddings. An output of such a length may as well be a classifier's, so its name or the user has to decide.
 const EMBEDDING_LENGTHS: [usize; 11] = [64, 128, 192, 256, 384, 512, 768, 1024, 1280, 1536, 2048];
 const EMBEDDING_WORDS: [&str; 5] = ["embed", "feat", "pool", "hidden", "vector"];
+const OTHER: &str =
+    "If it is none of these, its layout is not supported; the guide to models lists those that are";
 const SCORE_WORDS: [&str; 5] = ["logit", "prob", "score", "class", "softmax"];
 
 #[derive(Debug, PartialEq)]
@@ -59,14 +61,20 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> 
                 .iter()
                 .any(|one| outputs(*kind, &[one], evidence).is_some())
     };
-    let kinds = Vec::from_iter(Kind::ALL.into_iter().filter(fits).map(Kind::name)).join(", ");
+    // A detector whose boxes, scores and classes are in several outputs is none of the kinds that read just one.
+    let is_likely = |kind: &Kind| {
+        fits(kind)
+            && (!kind.detects()
+                || outputs(*kind, &chosen, evidence).is_some_and(|own| own.len() > 1 || chosen.len() == 1))
+    };
+    let kinds = Vec::from_iter(Kind::ALL.into_iter().filter(is_likely).map(Kind::name)).join(", ");
     match named {
         Some(kind) if fits(&kind) => bail!("its outputs are {all}; choose one with --model-output NAME"),
         Some(kind) => bail!(
-            "its outputs are {all}, which cannot be those of the kind {}; their shapes fit: {kinds}",
+            "its outputs are {all}, which cannot be those of the kind {}; their shapes fit: {kinds}. {OTHER}",
             kind.name()
         ),
-        None => bail!("its outputs are {all}; say what they mean with --kind ({kinds})"),
+        None => bail!("its outputs are {all}; say what they mean with --kind ({kinds}). {OTHER}"),
     }
 }
 
@@ -83,7 +91,8 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
         Some(one)
     };
     let is_boxes = |array: &Array| array.shape.len() > 1 && array.shape.last() == Some(&4);
-    let boxes = only(&is_boxes).or_else(|| only(&|array| is_boxes(array) && array.name.contains("box")));
+    let boxes =
+        only(&is_boxes).or_else(|| only(&|array| is_boxes(array) && is_named(array, &["box", "dets"])));
     let vector = only(&|array| array.vector_length() == Some(evidence.width(array)));
     let table = only(&|array| array.shape.len() == 3 && !array.is_integer);
     let planes = only(&|array| array.shape.len() == 4);
@@ -95,7 +104,10 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
         Kind::Detr | Kind::DetrSigmoid => {
             let boxes = boxes.filter(|boxes| boxes.shape.len() == 3)?;
             let is_logits = |array: &Array| {
-                array.name != boxes.name && array.shape.len() == 3 && array.shape[..2] == boxes.shape[..2]
+                (!are_shares(array) || is_named(array, &["logit"]))
+                    && array.name != boxes.name
+                    && array.shape.len() == 3
+                    && array.shape[..2] == boxes.shape[..2]
             };
             vec![
                 only(&is_logits)
@@ -145,10 +157,10 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
         return Some((Kind::Torchvision, false));
     }
     if let Some(found) = outputs(Kind::Detr) {
-        // Independent logits are mostly far below zero, while "no object" is above it.
+        // Independent logits are mostly far below zero, while "no object" is above it. RF-DETR calls its boxes `dets`.
         let is_sigmoid = classes.map_or_else(
-            || found[0].values.iter().all(|logit| *logit < 0.0),
-            |classes| classes == found[0].shape[2],
+            || found[1].name == "dets" || found[0].values.iter().all(|logit| *logit < 0.0),
+            |classes| classes == found[0].shape[2] || found[1].name == "dets",
         );
         return Some((
             if is_sigmoid { Kind::DetrSigmoid } else { Kind::Detr },

@@ -8,6 +8,8 @@ use imgcalc_shared::model::{Answer, Blank, Kind, Parts, Rules, Scores, Settings}
 
 /// Probabilities of classes that exclude each other add up to 1 within this, even after quantisation.
 const SUM_TOLERANCE: f32 = 0.1;
+/// Values that are all above this would be certain on every test picture, if they were logits.
+const LOGIT_MAX: f32 = 10.0;
 
 /// What is known about a model besides its settings and its outputs.
 pub(super) struct Evidence<'a> {
@@ -69,8 +71,17 @@ impl Evidence<'_> {
             are_logits || are_shares(array),
             "its output {array} has values outside 0 to 1, so they are no probabilities"
         );
-        if settings.logits.is_none() && !are_logits && !is_named(array, &["prob", "sigmoid"]) {
-            assumed.push("--scores probabilities".into());
+        let (name, words) = if are_logits {
+            ("logits", &["logit"][..])
+        } else {
+            ("probabilities", &["prob", "sigmoid"][..])
+        };
+        if settings.logits.is_none() && !is_named(array, words) {
+            ensure!(
+                array.values.iter().any(|value| *value < LOGIT_MAX),
+                "all values of its output {array} are above {LOGIT_MAX}, so its kind is probably `numbers`; if not, add --scores logits"
+            );
+            assumed.push(format!("--scores {name}"));
         }
         Ok(if are_logits {
             Scores::Logits
@@ -80,7 +91,7 @@ impl Evidence<'_> {
     }
 }
 
-fn are_shares(array: &Array) -> bool {
+pub(super) fn are_shares(array: &Array) -> bool {
     array.values.iter().all(|value| (0.0..=1.0).contains(value))
 }
 
@@ -184,6 +195,18 @@ pub(super) fn of(
             classes
         }
         Answer::Objects => {
+            let widths: Vec<f32> = match (kind, shape) {
+                (Kind::Yolo, &[_, 5..=usize::MAX, anchors]) => array.values[2 * anchors..4 * anchors].into(),
+                (Kind::Yolov5, &[_, _, columns @ 6..=usize::MAX]) => {
+                    array.values.chunks(columns).map(|row| row[2]).collect()
+                }
+                _ => Vec::new(),
+            };
+            let negative = widths.iter().filter(|width| **width < 0.0).count();
+            ensure!(
+                5 * negative <= widths.len(),
+                "many boxes in its output {array} have a negative width; export it with decoded boxes"
+            );
             rules.loss = settings.loss.unwrap_or_default();
             let shown = match arrays[arrays.len() - 1].shape[..] {
                 [_, _, _, _] => Some(Parts::Masks),

@@ -128,7 +128,10 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         measure: if setup.model.needs_boxes() {
             "mAP@50".into()
         } else {
-            found.measure.clone()
+            setup
+                .model
+                .partial_loss()
+                .map_or(found.measure.clone(), |part| format!("share kept of {part}"))
         },
         epochs: 0,
         train_images: 0,

@@ -68,13 +68,13 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         None => setup.model.like_formats(),
     };
     let base = Base::open_existing(&build.base)?;
-    let (size, resize, input, codebook) = if arguments.files.is_some() {
+    let (size, fit, input, codebook) = if arguments.files.is_some() {
         if model.files_store_input() {
             note!(
                 "send the host only converted files: they hold the model's input, which is not cropped or padded again"
             );
         }
-        (model.size, model.reading_files(), InputType::Pixels, None)
+        (model.size, Fit::Stretch, InputType::Pixels, None)
     } else {
         let manifest = dataset::load_manifest(&base, &build.dataset)?;
         let sample = dataset::load_originals(
@@ -89,7 +89,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         let codebook = Hex(codebook(format, model, &sample)?.to_bytes());
         (
             model.stored_size(),
-            model.storing(),
+            Fit::Model(model.storing()),
             InputType::Int16,
             Some(codebook),
         )
@@ -98,7 +98,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         name: build.name.clone(),
         format,
         size,
-        fit: Fit::Model(resize).with_white(model.white),
+        fit: fit.with_white(model.white),
         channels: model.channels,
         classes: if matches!(model.answer(), Answer::Class | Answer::Labels) {
             (0..setup.width as u16).map(|class| setup.class(class)).collect()

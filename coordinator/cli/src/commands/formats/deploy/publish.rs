@@ -75,7 +75,8 @@ pub(super) fn all(
 
 pub(super) fn write(mut package: Package, bytes: &[u8], out: &Path) -> anyhow::Result<File> {
     local_files::write_keeping(out, bytes)?;
-    let beside = (out.is_file() && !local_files::is_stdout(out)).then(|| codebook_of(out));
+    let beside = (package.codebook.is_some() && out.is_file() && !local_files::is_stdout(out))
+        .then(|| codebook_of(out));
     if let Some((beside, codebook)) = beside.as_ref().zip(package.codebook.take()) {
         local_files::write_keeping(beside, &codebook.0)?;
     }
