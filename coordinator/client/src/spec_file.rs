@@ -69,7 +69,7 @@ pub(crate) fn facts(base: &Base, manifest: &Manifest) -> Result<DatasetFacts, Fa
     let mut facts = DatasetFacts::from(manifest);
     facts.source.are_frames = facts.source.has_originals
         && manifest.groups.is_none()
-        && dataset::looks_like_frames(base, manifest)?;
+        && imgcalc_data::looks_like_frames(base, manifest)?;
     Ok(DatasetFacts {
         labels: dataset::load_labels(base, manifest)?,
         has_avif: imgcalc_data::files::avif::is_available(),

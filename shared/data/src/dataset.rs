@@ -4,7 +4,6 @@ pub mod append;
 pub(crate) mod catalogue;
 pub mod columns;
 pub(crate) mod commit;
-mod frames;
 mod groups;
 mod keep;
 pub(crate) mod named_format;
@@ -16,7 +15,6 @@ pub mod sizes;
 mod snapshot;
 
 pub use commit::Replaced;
-pub use frames::looks_like_frames;
 pub use groups::load_groups_by_class;
 pub use keep::{Copied, copy, keep_formats};
 pub use named_format::{NamedFormat, format_for, name_format};
@@ -189,7 +187,7 @@ pub(crate) fn is_damage(failure: &Failure) -> bool {
     failure.class == FailureClass::BadData
 }
 
-fn unless_damaged<T>(read: Result<T, Failure>) -> Result<Option<T>, Failure> {
+pub(crate) fn unless_damaged<T>(read: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match read {
         Err(failure) if is_damage(&failure) => Ok(None),
         read => read.map(Some),

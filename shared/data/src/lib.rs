@@ -40,6 +40,7 @@ pub use files::encode::encode;
 pub use files::{baseline, decode, encode, image_file, local_files, npy};
 pub use import::import;
 pub use observer::{Observer, Progress};
+pub use upkeep::frames::looks_like_frames;
 pub use upkeep::inspect::{inspect, inspect_file};
 pub use upkeep::stats::stats;
 pub use upkeep::verify::verify;

@@ -2,6 +2,7 @@
 
 mod check;
 pub mod export;
+pub mod frames;
 pub mod inspect;
 pub mod show;
 pub mod space;

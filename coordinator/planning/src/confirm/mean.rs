@@ -173,10 +173,9 @@ mod tests {
         let runs = bounds.len() as f64;
         let wrong = bounds.iter().filter(|bound| **bound < truth).count() as f64 / runs;
         let mean = bounds.iter().sum::<f64>() / runs;
-        println!("{name}: loss {truth:.4}, mean bound {mean:.4}, wrong in {wrong:.3} of {runs}");
         assert!(
             wrong <= 0.05 + 2.0 * (0.05 * 0.95 / runs).sqrt() && mean < truth + widest,
-            "{name}"
+            "{name}: loss {truth:.4}, mean bound {mean:.4}, wrong in {wrong:.3}"
         );
     }
 

@@ -1,7 +1,7 @@
 //! Recognises the frames of videos, which are not the independent samples that a bound assumes.
 
-use super::{load_image_names, load_picture, pixels, unless_damaged};
 use crate::base::Base;
+use crate::dataset::{load_image_names, load_picture, pixels, unless_damaged};
 use crate::sources::names::{is_number, words};
 use imgcalc_codec::Picture;
 use imgcalc_shared::dataset::Manifest;
