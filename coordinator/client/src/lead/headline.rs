@@ -94,7 +94,7 @@ pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
         String::new()
     } else {
         format!(
-            " That bound allows for picking it from {} finalists; the table's is for each one alone.",
+            " Its bound is wider than in the table, because it was picked from {} finalists after the test.",
             found.finalists.len()
         )
     };

@@ -199,7 +199,7 @@ fn drawing(sketch: &Sketch) -> String {
     let mut svg =
         String::from("<svg viewBox=\"0 0 1000 1000\" preserveAspectRatio=\"none\" aria-hidden=\"true\">");
     for (hue, path) in paths {
-        svg += &format!("<path transform=\"scale({scale})\" fill=\"hsl({hue} 90% 45%/.5)\" d=\"{path}\"/>");
+        svg += &format!("<path transform=\"scale({scale})\" color=\"hsl({hue} 90% 45%/.5)\" d=\"{path}\"/>");
     }
     for (corners, is_changed) in &sketch.outlines {
         let points = corners.map(|[x, y]| format!("{x},{y}")).join(" ");

@@ -114,6 +114,7 @@ pre{white-space:pre-wrap;overflow-wrap:anywhere}
 .scenes .drawn svg{position:absolute;inset:0;width:100%;height:100%;overflow:hidden}
 .drawn polygon{fill:none;stroke:#ffd400;stroke-width:5}
 .drawn .changed{stroke:#e00;stroke-width:16}
+.drawn path{fill:currentColor}
 .drawn circle{fill:#05f}
 .scenes rect{fill:none;stroke-width:2}
 .scenes .truth{stroke:#fff;stroke-dasharray:4 3}
