@@ -255,7 +255,7 @@ impl Task {
             Task::ProfileAlternating(task) => net(&task.net).max(storages(&task.storages)),
             Task::Sizes(task) => storages(&task.storages),
             Task::Proxies(task) => images(task.images),
-            Task::Embed(task) => images(task.images),
+            Task::Embed(task) => images(task.images).max(V0_3.when(task.embedding.pictures)),
             Task::Supernet(task) => images(task.images).max(E82cca72.when(!task.hyper.measure.is_plain())),
             Task::Score(task) => task.input.release().max(A55b8344.when(task.counts_scored_images)),
             Task::Table(task) => A55b8344.when(task.steps == 0),

@@ -119,7 +119,8 @@ impl Forecast {
             unseen: request.is_unseen(build.images),
             images_wanted: request.images_wanted(),
             model_runs: build.model.as_ref().map(|_| model_runs(build, request) as u64),
-            cost_epochs_max: request.trainings_max() as f64
+            cost_epochs_max: request.trainings_max() as f64 * f64::from((1_u32 << build.lookahead()) - 1)
+                / f64::from(build.lookahead())
                 * f64::from(build.model.is_none())
                 * f64::from(build.confirm_epochs())
                 * f64::from(build.confirm_images())

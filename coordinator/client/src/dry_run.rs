@@ -12,6 +12,7 @@ use crate::{classes, progress};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Build;
+use imgcalc_planning::plan::Scaling;
 use imgcalc_planning::plan::{
     Plan, Planned, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse,
 };
@@ -29,6 +30,8 @@ use summary::ResolvedBudget;
 
 /// A dry run starts no further step after this time.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
+/// After this further time, it does without the speed-up.
+const SCALING_TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// What a build would do.
 pub struct DryRun {
@@ -41,10 +44,11 @@ pub struct DryRun {
 type Earlier<'a> = (&'a Plan, &'a BuildView);
 
 /// Plans a build for its dataset, or for images of `size`. `earlier` is the latest build of the same name.
-/// Gives up once `stop` returns true.
+/// `workers` is the size of the pool, if not that of the spec. Gives up once `stop` returns true.
 pub fn dry_run(
     file: &SpecFile,
     size: Option<Size>,
+    workers: Option<usize>,
     earlier: Option<Earlier>,
     stop: &dyn Fn() -> bool,
 ) -> anyhow::Result<DryRun> {
@@ -60,7 +64,8 @@ pub fn dry_run(
         let dataset = &mut surroundings.dataset;
         (dataset.channels, dataset.classes) = (script.channels, script.classes.into());
     }
-    let build = file.spec.resolve(&surroundings)?;
+    let workers = workers.unwrap_or(file.spec.workers.count.into());
+    let build = file.spec.resolve(&surroundings)?.on_workers(workers);
     let space = build.space.formats().len();
     let (feasible, infeasible) = build.space.split(build.size);
     let Rehearsal {
@@ -106,7 +111,11 @@ pub fn dry_run(
         .or_else(|| hours(&build, &whole, earlier?));
     let confirmation = build.confirmation().map(|request| Forecast::of(&build, request));
     let confirming = confirmation.iter().flat_map(Forecast::lines).collect::<Vec<_>>();
+    let start = Instant::now();
+    let scaling = Scaling::of(&build, &|| stop() || start.elapsed() > SCALING_TIME_LIMIT).ok();
+    let on_pools = words::scaling(scaling, of_model);
     let value = Summary {
+        scaling,
         formats: space,
         feasible: feasible.len(),
         infeasible: infeasible.len(),
@@ -129,7 +138,7 @@ pub fn dry_run(
         trainings_compared: compared,
         trainings_baselines: baselines,
         cost_epochs_baselines: baselines_cost,
-        segments: build.segments,
+        segments: build.chain_segments() as u16,
         nets_candidates: nets.map_or(0, |facts| facts.candidates.len()),
         nets_trainings: nets.map_or(0, |facts| facts.chosen().len()),
         nets_epochs: nets.map_or(0, |facts| facts.chosen().len() as u64 * u64::from(facts.epochs)),
@@ -151,6 +160,7 @@ pub fn dry_run(
     if let Some((setup, seconds)) = build.model.as_ref().zip(of_model) {
         let mut facts = words::model(setup, build.images.train, seconds);
         facts.extend(["confirmation", ""].into_iter().zip(confirming));
+        facts.extend(on_pools);
         return Ok(DryRun { value, facts });
     }
     let facts = {
@@ -226,10 +236,6 @@ pub fn dry_run(
         let names = ["time budgets"].into_iter().chain(std::iter::repeat(""));
         facts.extend(names.zip(budgets.iter().map(budget)));
         let ratio = brute_force / cost.max(f64::MIN_POSITIVE);
-        let segments = match build.segments {
-            1 => "one segment; use `chain.segments` to split it".to_string(),
-            segments => format!("{segments} segments"),
-        };
         facts.extend([
             (
                 "cost",
@@ -244,21 +250,14 @@ pub fn dry_run(
                     format!("about {time} of training on one worker, at the speed of the previous build")
                 }),
             ),
-            (
-                "in sequence",
-                format!(
-                    "{} trainings in the chain, about {:.0} epochs: more workers will not shorten this ({segments})",
-                    critical.trainings, critical.cost
-                ),
-            ),
         ]);
         if let (Some(design), Some(found)) = (&build.design, &whole.findings.design) {
-            facts.retain(|(name, _)| {
-                !["formats", "buckets", "strategy", "trainings", "in sequence"].contains(name)
-            });
+            facts.retain(|(name, _)| !["formats", "buckets", "strategy", "trainings"].contains(name));
             facts.push(("design", words::design(design, found, shared_cost)));
         }
         facts.extend(["confirmation", ""].into_iter().zip(confirming));
+        facts.extend(on_pools);
+        facts.extend(words::preset(&file.spec));
         let dataset = &surroundings.dataset;
         let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure);
         facts.extend(advice.map(|advice| ("measure", advice)));

@@ -50,7 +50,8 @@ pub async fn submit(
     if !is_named && let Some(class) = earlier_class::of_known_build(file, &surroundings, &mut source).await? {
         surroundings.hardware = class;
     }
-    let mut build = file.spec.resolve(&surroundings)?;
+    let pool = pool_size(&source.overview().await?).max(file.spec.workers.count.into());
+    let mut build = file.spec.resolve(&surroundings)?.on_workers(pool);
     if let (Some(confirm), Some(_)) = (&mut build.confirm, &recorded) {
         confirm.hardware = timing_class(&source.overview().await?, &build.hardware);
     }
@@ -73,6 +74,13 @@ pub async fn submit(
         bail!("{missing}\n  the build was cancelled; submit it again afterwards");
     }
     Ok((id, reply.known))
+}
+
+/// The workers that a group has, and those that its pools can add.
+pub fn pool_size(overview: &Overview) -> usize {
+    let present = overview.workers.iter().filter(|worker| !worker.draining).count();
+    let room = |pool: &PoolView| pool.max.saturating_sub(pool.seen.busy + pool.seen.idle);
+    present + overview.pools.iter().map(room).sum::<usize>()
 }
 
 /// The hardware class that all workers and pools share. Fails if there is no class or more than one.

@@ -2,8 +2,10 @@
 
 mod amendment;
 mod conversions;
+mod width;
 
 pub use amendment::Amendment;
+pub use width::Width;
 
 use crate::bucket::Choice;
 use crate::chain::{Link, Strategy};
@@ -110,6 +112,10 @@ pub struct Build {
     /// The versions of its tasks. Not part of the identity: the same spec means the same build in every release.
     #[serde(default, skip_serializing_if = "BuildVersions::is_unstated")]
     pub versions: BuildVersions,
+    /// The number of workers that it is planned for, fixed when it is first submitted. Not part of the identity.
+    /// `None` in builds from before version 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub width: Option<Width>,
 }
 
 impl Build {
@@ -140,6 +146,7 @@ impl Build {
             }),
             amendments: Vec::new(),
             versions: BuildVersions::default(),
+            width: None,
             ..self.clone()
         };
         let digest = Digest::of_value(&("imgcalc-build", 1, &identity)).to_string();
@@ -158,7 +165,7 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             self.net.release(),
-            V0_3.when(self.faster().is_some()),
+            V0_3.when(self.faster().is_some() || self.width.is_some()),
             V0_3.when(
                 self.model
                     .as_ref()

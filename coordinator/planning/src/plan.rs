@@ -21,6 +21,7 @@ mod path;
 mod profile;
 mod rehearsal;
 mod results;
+mod scaling;
 mod stage;
 #[doc(hidden)]
 pub mod testing;
@@ -42,6 +43,7 @@ pub use pace::Pace;
 pub use path::CriticalPath;
 pub use rehearsal::{Rehearsal, TRIALS_GUESSED, Unrehearsed, ready_after, rehearse};
 pub use results::{Ended, Results};
+pub use scaling::{Scaling, Timeline};
 use serde::{Deserialize, Serialize};
 pub use stage::Stage;
 use std::collections::BTreeSet;

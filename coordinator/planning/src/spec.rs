@@ -149,12 +149,12 @@ pub struct BucketSpec {
 }
 
 /// `[chain]`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ChainSpec {
     /// Number of segments into which the formats of a round are split, so that they can be trained in parallel, one
-    /// worker per segment. 1 gives the published chain. [`crate::chain`] describes the gain and the cost.
-    pub segments: u16,
+    /// worker per segment. Default: the number of workers. [`crate::chain`] describes the gain and the cost.
+    pub segments: Option<u16>,
 }
 
 /// `[profile]`.
@@ -245,12 +245,6 @@ impl Default for BucketSpec {
             choice: Choice::Bend,
             seed: 0,
         }
-    }
-}
-
-impl Default for ChainSpec {
-    fn default() -> Self {
-        ChainSpec { segments: 1 }
     }
 }
 

@@ -17,6 +17,10 @@ impl Core {
     ) -> Result<(BuildId, bool), LeaderError> {
         let id = build.id();
         build.versions = BuildVersions::new(self.versions_of_new_builds().into_owned());
+        // Until all coordinators are upgraded, builds follow the rules that all of them know.
+        if self.state.format() < build.search_rules().ledger_format() {
+            build.width = None;
+        }
         let effect = self.propose(Command::Submit {
             build,
             priority,

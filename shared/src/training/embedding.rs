@@ -33,6 +33,9 @@ pub struct Embedding {
     pub seen: f64,
     /// Seed for the initial weights and all random choices.
     pub seed: u64,
+    /// Whether the net reads the pictures that the coefficients make.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pictures: bool,
 }
 
 impl Embedding {
@@ -111,6 +114,7 @@ impl Default for Embedding {
             probes: 256,
             seen: 1.0,
             seed: 0,
+            pictures: false,
         }
     }
 }

@@ -68,7 +68,7 @@ pub(crate) async fn to_end(
         surroundings.hardware.clone_from(&class);
         hardware = class;
     }
-    let mut build = file.spec.resolve(&surroundings)?;
+    let mut build = file.spec.resolve(&surroundings)?.on_workers(workers.into());
     if let Some(confirm) = &mut build.confirm {
         confirm.hardware.clone_from(&hardware);
     }

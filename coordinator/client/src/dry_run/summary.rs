@@ -2,6 +2,7 @@
 
 use crate::confirm::Forecast;
 use imgcalc_planning::chain::Strategy;
+use imgcalc_planning::plan::Scaling;
 use imgcalc_planning::time_budget::TimeBudget;
 use imgcalc_shared::task::Start;
 use imgcalc_shared::training::Hyper;
@@ -37,6 +38,8 @@ pub struct Summary {
     pub embedding_epochs: Option<f64>,
     pub trainings_in_sequence: usize,
     pub cost_epochs_in_sequence: f64,
+    /// Of the whole build. The two fields before it count only the chain.
+    pub scaling: Option<Scaling>,
     pub time_budgets: Vec<ResolvedBudget>,
     pub hours: Option<f64>,
     pub simplified: bool,

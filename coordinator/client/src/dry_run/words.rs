@@ -6,8 +6,10 @@ use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::design::{Design, DesignFacts};
 use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_planning::explore::{NetSearchFacts, SearchFacts};
+use imgcalc_planning::plan::Scaling;
 use imgcalc_planning::search::{NetAlgorithm, NetSearch};
 use imgcalc_planning::sensitivity::{Sensitivity, levels_in_words};
+use imgcalc_planning::spec::{Method, Spec};
 use imgcalc_planning::spec::{StartSpec, TrainingSpec};
 use imgcalc_shared::task::Start;
 use imgcalc_shared::training::{Augment, Optimizer, Precision, Representation, Schedule};
@@ -230,6 +232,48 @@ pub(super) fn input(build: &Build, spec: &TrainingSpec, is_pretrained: bool) -> 
         }
     };
     format!("{what}, {why}")
+}
+
+/// The longest sequence and the speed-up. `seconds` is what one core takes for the build of a model.
+pub(super) fn scaling(scaling: Option<Scaling>, seconds: Option<f64>) -> Vec<(&'static str, String)> {
+    let Some(scaling) = scaling else {
+        return vec![(
+            "speed-up",
+            "unknown: the build has too many steps to simulate".into(),
+        )];
+    };
+    let length = seconds.map_or(
+        format!("{:.1} epochs on pixels", scaling.cost_in_sequence),
+        |seconds| crate::units::duration(seconds / scaling.speedup_max),
+    );
+    let mut sequence = format!(
+        "{} task(s), about {length}, however many workers there are",
+        scaling.tasks_in_sequence
+    );
+    if seconds.is_none() && 2.0 * scaling.cost_longest > scaling.cost_in_sequence {
+        sequence += &format!(
+            "; one takes {:.1}, which only a worker's --devices can shorten",
+            scaling.cost_longest
+        );
+    }
+    let own = match scaling.workers {
+        1 => String::new(),
+        workers => format!("{:.1}× on {workers} workers, and ", scaling.speedup),
+    };
+    vec![
+        ("in sequence", sequence),
+        (
+            "speed-up",
+            format!("{own}at most {:.1}×, against one worker", scaling.speedup_max),
+        ),
+        ("useful workers", format!("about {}", scaling.workers_useful)),
+    ]
+}
+
+/// Advice for a spec that runs the chain.
+pub(super) fn preset(spec: &Spec) -> Option<(&'static str, String)> {
+    let advice = "this spec runs the chain; `preset = \"find\"` instead gives the search of `imgcalc find`, which also learns tables and confirms its answer";
+    (spec.method == Method::Chain).then(|| ("advice", advice.into()))
 }
 
 #[cfg(test)]

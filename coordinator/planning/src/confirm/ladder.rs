@@ -7,6 +7,7 @@ use super::field::{Candidate, Ranking};
 use super::search::{Searched, Tried, WORK_MIN};
 use imgcalc_shared::task::Storage;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Neighbouring rungs differ by about this factor in bytes.
 const RUNG_STEP: f64 = 1.15;
@@ -55,6 +56,7 @@ pub fn rungs(measured: Vec<(Candidate, f64)>, goal: Goal, slack: f64) -> Vec<Can
 struct Bisection<'a, F> {
     rungs: &'a [Candidate],
     train: F,
+    lookahead: u32,
     /// By rung.
     tried: BTreeMap<usize, Tried>,
     /// What is left of the budget, in trainings on images of full size.
@@ -64,9 +66,11 @@ struct Bisection<'a, F> {
 }
 
 /// Searches a ladder, given the results that are `known`. `train` plans a training, and returns its result once there is one.
+/// With a `lookahead` above 1, that many steps run at once, for every outcome. This changes neither the path nor the finalists.
 pub fn bisect(
     rungs: &[Candidate],
     trainings: u16,
+    lookahead: u32,
     known: &[Tried],
     train: impl FnMut(Storage) -> Option<Tried>,
 ) -> Searched {
@@ -74,6 +78,7 @@ pub fn bisect(
     let mut search = Bisection {
         rungs,
         train,
+        lookahead,
         tried: known.iter().filter_map(placed).collect(),
         left: trainings.into(),
         ahead: None,
@@ -109,7 +114,20 @@ impl<F: FnMut(Storage) -> Option<Tried>> Bisection<'_, F> {
         Some(())
     }
 
+    /// Plans every rung that so many steps in a gap can reach within the budget. Returns whether all have results.
+    fn explore(&mut self, gap: Range<usize>, steps: u32, budget: f64) -> bool {
+        let middle = gap.start.midpoint(gap.end);
+        if steps == 0 || gap.is_empty() || self.work(middle) > budget {
+            return true;
+        }
+        let left = budget - self.work(middle);
+        (self.train)(self.rungs[middle].storage).is_some()
+            & self.explore(gap.start..middle, steps - 1, left)
+            & self.explore(middle + 1..gap.end, steps - 1, left)
+    }
+
     fn close_gap(&mut self) -> Option<()> {
+        let mut steps = 0_u32;
         loop {
             let qualifying = self.cheapest_qualifying();
             let end = qualifying.unwrap_or(self.rungs.len());
@@ -124,6 +142,11 @@ impl<F: FnMut(Storage) -> Option<Tried>> Bisection<'_, F> {
             if self.work(at) > self.left {
                 return Some(());
             }
+            let explores = self.lookahead > 1 && !is_last_chance && steps.is_multiple_of(self.lookahead);
+            if explores && !self.explore(start..end, self.lookahead, self.left) {
+                return None;
+            }
+            steps += 1;
             self.try_rung(at, (end - start).ilog2())?;
         }
     }
@@ -199,7 +222,7 @@ mod tests {
             );
             let bytes = |name| rungs.iter().find(|rung| rung.storage == name).unwrap().bytes;
             for limit in (400..5000).step_by(97).map(f64::from) {
-                let searched = bisect(&rungs, 6, &[], |name| {
+                let searched = bisect(&rungs, 6, 1, &[], |name| {
                     Some(Tried {
                         name,
                         accuracy: Some(0.9),

@@ -18,6 +18,8 @@ pub const SCREENED_IMAGES: u32 = 64;
 /// Maximum number of images to choose on, and in an embedder's gallery.
 pub const CHOICE_IMAGES_MAX: u32 = 2_000;
 pub const GALLERY_MAX: u32 = 256;
+/// Maximum number of images that students learn from.
+const LEARNED_MAX: u32 = 50_000;
 /// The factors at which formats are screened. A search also tries those in between.
 pub const FACTORS: [u16; 6] = [2, 5, 12, 30, 80, 240];
 /// The dead zone of the formats, in percent. A net that is not trained on them needs a smaller one than a design has.
@@ -169,6 +171,11 @@ impl ModelSetup {
             .map(|table| formats(self.family(), table))
             .chain(halved)
             .collect()
+    }
+
+    /// The number of images that students learn from, if so many are kept for choosing.
+    pub fn learned_images(&self, choice_images: u32) -> u32 {
+        self.first_tested.saturating_sub(choice_images).min(LEARNED_MAX)
     }
 
     /// The images in a task that runs the model this often on each. A task takes seconds, or minutes for a large model on a CPU.

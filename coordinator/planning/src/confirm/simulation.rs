@@ -111,7 +111,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
     };
     let bar = accuracy(0.0) - request.search_loss();
     let searches = ladders.map(|rungs| {
-        bisect(&rungs, request.trainings, &[], |name| {
+        bisect(&rungs, request.trainings, 1, &[], |name| {
             let accuracy = accuracy(loss(name));
             Some(Tried {
                 name,

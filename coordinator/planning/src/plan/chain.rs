@@ -316,7 +316,7 @@ impl Rounds<'_, '_> {
     fn track_round(&mut self, track: usize, number: usize, formats: &[Format]) -> bool {
         let strategy = self.tracks[track].strategy;
         let trained = self.tracks[track].formats.clone();
-        let segments = usize::from(self.draft.build.segments);
+        let segments = self.draft.build.chain_segments();
         let mut ended = true;
         extend(strategy, &trained, formats, segments, |link| {
             let status = self.link(track, link, number);

@@ -7,7 +7,9 @@ use crate::build::Build;
 use crate::embedding::{EmbeddingFacts, EmbeddingSearch, FormatCost, coordinates, trace};
 use crate::explore::Findings;
 use imgcalc_shared::format::Format;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{EmbedTask, Embedded, Outcome, Task};
+use imgcalc_shared::training::{Embedding, Representation};
 
 /// The outcome of the walk.
 pub(super) enum Walked {
@@ -28,7 +30,11 @@ pub(super) fn plan(draft: &mut Draft, search: &EmbeddingSearch) -> Walked {
         dataset: build.dataset,
         images: build.images,
         formats: formats.clone(),
-        embedding: search.settings.clone(),
+        embedding: Embedding {
+            pictures: build.search_rules() >= Release::V0_3
+                && matches!(build.scratch.representation, Representation::Picture(_)),
+            ..search.settings.clone()
+        },
         threads: build.threads,
     });
     let wanted = draft.want(task, Stage::Embedding);

@@ -24,7 +24,7 @@ pub(super) fn later_rounds(build: &Build, feasible: &[Format], rounds: usize) ->
     let per_bucket = usize::from(build.formats_per_bucket);
     let epoch = mean_epoch(build, feasible);
     let in_sequence = |strategy: Strategy| {
-        let links = strategy.in_sequence(per_bucket, usize::from(build.segments), false);
+        let links = strategy.in_sequence(per_bucket, build.chain_segments(), false);
         let epochs = build.hyper(strategy != Strategy::Scratch, None).epochs;
         links as f64 * f64::from(epochs) * epoch
     };

@@ -43,37 +43,7 @@ pub enum Unrehearsed {
 /// The final plan of a build, assuming that inference time is proportional to the size of the net's input and that
 /// accuracy rises with that size. Calls `stop` between its steps, and gives up if that returns true.
 pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unrehearsed> {
-    // Budgets are in measured units, so they must not be compared with guessed times.
-    let mut build = Build {
-        times: Vec::new(),
-        spaces: Vec::new(),
-        ..build.clone()
-    };
-    if let Some(search) = &mut build.search_nets {
-        search.time = None;
-    }
-    if let Some(search) = &mut build.search_hyper {
-        search.time = None;
-        let budget = &mut search.search.budget;
-        if budget.is_in_hours() {
-            budget.trainings = Some(TRIALS_GUESSED);
-        }
-    }
-    let is_simplified = simplify(&mut build)?;
-    let mut results: BTreeMap<TaskId, Ended> = BTreeMap::new();
-    let end = |results: &mut BTreeMap<TaskId, Ended>, task: TaskId, outcome: Outcome| {
-        let ended = Ended {
-            order: results.len() as u64,
-            took: None,
-            outcome: Some(outcome),
-        };
-        results.insert(task, ended);
-    };
-    if let Start::Weights(task) = build.start {
-        // Submission checks whether the ledger has this training.
-        let training = super::training(&build, Input::Pixels, None, None);
-        end(&mut results, task, guess(&build, &training));
-    }
+    let (build, mut results, is_simplified) = prepare(build)?;
     loop {
         if stop() {
             return Err(Unrehearsed::Stopped);
@@ -102,6 +72,43 @@ pub fn rehearse(build: &Build, stop: &dyn Fn() -> bool) -> Result<Rehearsal, Unr
                 .map_or(Vec::new(), |trials| trials.resume(&results));
         }
     }
+}
+
+/// The build as it is rehearsed, the results that it starts with, and [`Rehearsal::is_simplified`].
+pub(super) fn prepare(build: &Build) -> Result<(Build, BTreeMap<TaskId, Ended>, bool), Unrehearsed> {
+    // Budgets are in measured units, so they must not be compared with guessed times.
+    let mut build = Build {
+        times: Vec::new(),
+        spaces: Vec::new(),
+        ..build.clone()
+    };
+    if let Some(search) = &mut build.search_nets {
+        search.time = None;
+    }
+    if let Some(search) = &mut build.search_hyper {
+        search.time = None;
+        let budget = &mut search.search.budget;
+        if budget.is_in_hours() {
+            budget.trainings = Some(TRIALS_GUESSED);
+        }
+    }
+    let is_simplified = simplify(&mut build)?;
+    let mut results: BTreeMap<TaskId, Ended> = BTreeMap::new();
+    if let Start::Weights(task) = build.start {
+        // Submission checks whether the ledger has this training.
+        let training = super::training(&build, Input::Pixels, None, None);
+        end(&mut results, task, guess(&build, &training));
+    }
+    Ok((build, results, is_simplified))
+}
+
+pub(super) fn end(results: &mut BTreeMap<TaskId, Ended>, task: TaskId, outcome: Outcome) {
+    let ended = Ended {
+        order: results.len() as u64,
+        took: None,
+        outcome: Some(outcome),
+    };
+    results.insert(task, ended);
 }
 
 /// Spaces the sampled buckets evenly if choosing them one by one would take too long. Returns whether it did.
@@ -163,7 +170,7 @@ impl Results for Ahead<'_> {
     }
 }
 
-fn guess(build: &Build, task: &Task) -> Outcome {
+pub(super) fn guess(build: &Build, task: &Task) -> Outcome {
     let cost = task.cost(build.size);
     task.guess(&Guess {
         accuracy: cost / (1.0 + cost),

@@ -26,11 +26,16 @@ impl Work {
         let epochs = task.cost(build.size);
         match task {
             Task::Train(task) if let Some(faster) = build.faster() => {
+                let learned = build
+                    .model
+                    .as_ref()
+                    .map_or(1, |setup| setup.learned_images(build.images.train));
                 let share = task.range.map_or(TRANSFER_SHARE, |range| {
                     if range.after == 0 {
                         TRIAL_SHARE
                     } else {
-                        1.0 - TRIAL_SHARE
+                        let epochs = f64::from(range.until - range.after) / f64::from(task.hyper.epochs);
+                        epochs * f64::from(task.images.train) / f64::from(learned)
                     }
                 });
                 Work::of_passes(build, share * faster.seconds / faster.model_seconds, 0.0)

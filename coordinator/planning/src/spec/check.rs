@@ -18,7 +18,11 @@ pub(super) fn check(spec: &Spec) -> Result<(), FieldError> {
     training::net(&spec.net)?;
     training::training(&spec.training)?;
     buckets(spec)?;
-    within("chain.segments", spec.chain.segments, 1..=SEGMENTS_MAX)?;
+    within(
+        "chain.segments",
+        spec.chain.segments.unwrap_or(1),
+        1..=SEGMENTS_MAX,
+    )?;
     super::design::check(spec)?;
     super::embedding::check(spec)?;
     super::sensitivity::check(spec)?;

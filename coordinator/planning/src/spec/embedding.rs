@@ -82,6 +82,7 @@ impl Spec {
             probes: spec.probes.unwrap_or(default.probes),
             seen: spec.seen.unwrap_or(default.seen),
             seed: spec.seed.unwrap_or(self.training.seed),
+            pictures: false,
         };
         Some(EmbeddingSearch {
             settings,

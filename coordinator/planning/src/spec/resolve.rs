@@ -12,6 +12,7 @@ pub use model::match_labels;
 
 use super::{Method, Spec, StartSpec};
 use crate::build::Build;
+use crate::build::Width;
 use crate::chain::Strategy;
 use crate::design::Design;
 use crate::search::{HyperSearch, NetSearch};
@@ -242,7 +243,7 @@ impl Spec {
             },
             compared: training.compare.clone(),
             start,
-            segments: self.chain.segments,
+            segments: self.chain.segments.unwrap_or(1),
             buckets: self.buckets.count,
             buckets_sampled: self.buckets.sampled,
             formats_per_bucket: self.buckets.formats_per_bucket,
@@ -265,6 +266,10 @@ impl Spec {
             confirm: None,
             amendments: Vec::new(),
             versions: BuildVersions::new(Versions::current().clone()),
+            width: Some(Width {
+                workers: self.workers.count,
+                keeps_segments: self.chain.segments.is_some(),
+            }),
         };
         let confirm = self.confirm.as_ref().map(|spec| spec.resolve(&build, dataset));
         build.confirm = confirm.transpose().map_err(|error| error.of("confirm"))?;

@@ -41,7 +41,7 @@ async fn dry_run(State(gateway): State<Arc<Gateway>>, text: String, read_only: b
         // Planning takes a while, and so does access to a base.
         while_awaited(move |is_abandoned| {
             let earlier = earlier.as_ref().map(|seen| (&seen.plan, &seen.view));
-            dry_run::dry_run(&file, None, earlier, is_abandoned)
+            dry_run::dry_run(&file, None, None, earlier, is_abandoned)
         })
         .await?
     };

@@ -155,7 +155,7 @@ impl<'a> Run<'a> {
             .collect();
         let mut codes = Vec::with_capacity(2);
         for format in formats {
-            let view = views::view(&pictures, format, self.device)?;
+            let view = views::view(&pictures, format, self.embedding.pictures, self.device)?;
             codes.push(codes::normalised(
                 &self.network.forward(&view, Pass::Train(&mut random))?,
             )?);
@@ -257,7 +257,7 @@ impl<'a> Run<'a> {
             let mut codes = Vec::with_capacity(count);
             for nth in 0..count {
                 let batch: Vec<&Picture> = probes[bound(nth)..bound(nth + 1)].iter().collect();
-                let view = views::view(&batch, format, self.device)?;
+                let view = views::view(&batch, format, self.embedding.pictures, self.device)?;
                 let mut nothing_drawn = Random::new(0, "probes");
                 codes.push(self.network.forward(&view, Pass::Train(&mut nothing_drawn))?);
             }

@@ -1,21 +1,33 @@
 //! Images in a format, as the net sees them. They are made from pixels by the same codec as stored images.
 
 use crate::EngineError;
+use crate::data::Input;
 use crate::data::upload;
 use imgcalc_codec::{CodecError, Picture, Transform, place};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::training::InputShape;
 use tch::{Device, Kind, Tensor};
 
-/// Images × channels × rows × columns, with each frequency standardised over these images.
-pub(super) fn view(pictures: &[&Picture], format: Format, device: Device) -> Result<Tensor, EngineError> {
+/// Images × channels × rows × columns: pictures, or coefficients with each frequency standardised over these images.
+pub(super) fn view(
+    pictures: &[&Picture],
+    format: Format,
+    as_pictures: bool,
+    device: Device,
+) -> Result<Tensor, EngineError> {
     let Some(first) = pictures.first() else {
         return Err(EngineError::BadData("there are no images".into()));
     };
     let shape = shape(format, first.size, first.channels)?;
     let values = values(pictures, format, shape)
         .map_err(|error| EngineError::BadData(format!("images cannot be converted to {format}: {error}")))?;
-    standardised(&upload(&values, shape, device)?, format.side())
+    let values = upload(&values, shape, device)?;
+    if as_pictures {
+        let expected = vec![(0.5, 0.25); shape.channels.into()];
+        return Input::picture(&expected, format.into(), shape, device)?
+            .prepare(values.f_to_kind(Kind::Float)?);
+    }
+    standardised(&values, format.side())
 }
 
 pub(super) fn shape(format: Format, size: Size, channels: u16) -> Result<InputShape, EngineError> {
@@ -123,7 +135,7 @@ mod tests {
         let pictures = pictures();
         let some: Vec<&Picture> = pictures.iter().collect();
         let format: Format = "2x2-c-b8-k3-q20".parse().unwrap();
-        let view = view(&some, format, Device::Cpu).unwrap();
+        let view = view(&some, format, false, Device::Cpu).unwrap();
         assert_eq!(view.size(), [5, 3, 6, 6]);
         let cells = view.view([5, 3, 2, 3, 2, 3]);
         let over = [0_i64, 2, 4];
@@ -158,7 +170,7 @@ mod tests {
     fn a_block_that_does_not_fit_is_refused() {
         let pictures = pictures();
         let some: Vec<&Picture> = pictures.iter().collect();
-        let error = view(&some, "1x1-b32-k5-q50".parse().unwrap(), Device::Cpu).unwrap_err();
+        let error = view(&some, "1x1-b32-k5-q50".parse().unwrap(), false, Device::Cpu).unwrap_err();
         assert!(error.to_string().contains("1x1-b32-k5-q50"), "{error}");
     }
 }

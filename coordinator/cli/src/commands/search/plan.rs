@@ -5,9 +5,10 @@ use crate::show::output::{self, Output};
 use imgcalc_client::dry_run::dry_run;
 use imgcalc_client::source::Source;
 use imgcalc_client::spec_file::{self};
+use imgcalc_client::submit::pool_size;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::parse_size;
-use imgcalc_coordinator::view::{BuildView, HoursBudget};
+use imgcalc_coordinator::view::{BuildView, Overview};
 use imgcalc_program::note;
 use imgcalc_shared::format::Size;
 use serde_json::json;
@@ -20,6 +21,9 @@ pub(crate) struct Args {
     /// Plan for images of this size, for example 256x256, instead of looking up the dataset.
     #[arg(long, value_parser = parse_size)]
     size: Option<Size>,
+    /// Plan for this many workers [default: as in the spec, or those of the group if it has more].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    workers: Option<u16>,
     #[command(flatten)]
     output: Output,
 }
@@ -27,14 +31,17 @@ pub(crate) struct Args {
 /// `target` is where this build may have run before; its measured times are then used to resolve relative budgets.
 pub(crate) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Result<()> {
     let file = spec_file::read(&arguments.spec)?;
-    let (earlier, budgets) = match target {
+    let (earlier, overview) = match target {
         Some(target) => look_up(target, &file.spec.name).await.unwrap_or_default(),
         None => Default::default(),
     };
+    let budgets = budgets::budgets(&overview.pools);
+    let pool = pool_size(&overview).max(file.spec.workers.count.into());
     let earlier = earlier.map(|view| (view.plan(), view));
     let mut found = dry_run(
         &file,
         arguments.size,
+        Some(arguments.workers.map_or(pool, usize::from)),
         earlier.as_ref().map(|(plan, view)| (plan, view)),
         &|| false,
     )?;
@@ -50,16 +57,16 @@ pub(crate) async fn run(arguments: Args, target: Option<&Target>) -> anyhow::Res
     Ok(())
 }
 
-/// The latest build of this name, and the budgets of the pools that are being served.
-async fn look_up(target: &Target, name: &str) -> anyhow::Result<(Option<BuildView>, Vec<HoursBudget>)> {
+/// The latest build of this name, and the workers and pools of a running group.
+async fn look_up(target: &Target, name: &str) -> anyhow::Result<(Option<BuildView>, Overview)> {
     let mut source = target.source().await?;
-    let budgets = match source {
-        Source::Running(_) => budgets::budgets(&source.overview().await?.pools),
-        Source::Offline(_) => Vec::new(),
+    let overview = match source {
+        Source::Running(_) => source.overview().await?,
+        Source::Offline(_) => Overview::default(),
     };
     let earlier = match source.find(Some(name)).await {
         Ok(id) => Some(source.view(&id).await?),
         Err(_) => None,
     };
-    Ok((earlier, budgets))
+    Ok((earlier, overview))
 }

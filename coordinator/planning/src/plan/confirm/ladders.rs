@@ -72,7 +72,13 @@ impl Confirming<'_, '_> {
 
     fn bisect(&mut self, estimated: Vec<(Candidate, f64)>) -> Searched {
         let rungs = rungs(estimated, self.request.goal, self.request.lose + HOPELESS);
-        bisect(&rungs, self.request.trainings, &[], |name| self.tried(name))
+        bisect(
+            &rungs,
+            self.request.trainings,
+            self.draft.build.lookahead(),
+            &[],
+            |name| self.tried(name),
+        )
     }
 
     /// Without scores, a coarse search chooses the codec and the size. Bisection then finds the quality.
@@ -90,7 +96,13 @@ impl Confirming<'_, '_> {
         rungs.extend(alike.filter(|one| coarse.tried.iter().any(|tried| tried.name == one.storage)));
         rungs.sort_by_key(|rung| rung.storage);
         rungs.dedup();
-        let mut fine = bisect(&rungs, CLOSING_TRAININGS, &coarse.tried, |name| self.tried(name));
+        let mut fine = bisect(
+            &rungs,
+            CLOSING_TRAININGS,
+            self.draft.build.lookahead(),
+            &coarse.tried,
+            |name| self.tried(name),
+        );
         // If the size is what loses, no quality is safe. So the safest finalist of another kind stays.
         if let Some((finalists, &other)) = fine.finalists.as_mut().zip(safer.first())
             && line(other) != line(*cheapest)

@@ -114,7 +114,7 @@ impl Spec {
             ("space", self.space != Default::default()),
             ("training", self.training != Default::default()),
             ("buckets", self.buckets != Default::default()),
-            ("chain", self.chain != Default::default()),
+            ("chain", self.chain.segments.is_some_and(|segments| segments > 1)),
             ("search", self.search != Default::default()),
             ("baselines", self.baselines != Default::default()),
             ("answer", self.answer != Default::default()),

@@ -281,9 +281,19 @@ impl Choice {
         let request = runner.confirming.request;
         let mut pending = Pending::Waits;
         let ladder = rungs(estimated(screened, runner), request.goal, f64::INFINITY);
-        let searched = bisect(&ladder, request.trainings, &[], |name| {
-            self.run(runner, name).map_err(|why| pending = why).ok()
-        });
+        let searched = bisect(
+            &ladder,
+            request.trainings,
+            runner.confirming.draft.build.lookahead(),
+            &[],
+            |name| {
+                let tried = self.run(runner, name);
+                if let Err(Pending::Missing(what)) = &tried {
+                    pending = Pending::Missing(what.clone());
+                }
+                tried.ok()
+            },
+        );
         *self.tried.of(side) = searched.tried;
         *self.ladders.of(side) = ladder;
         searched.finalists.ok_or(pending)

@@ -45,10 +45,10 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     trials.left_out.extend(left_out);
     let files = export(runner, &mut trials, format)?;
     let students: Vec<ChainStep> = files.iter().cloned().map(ChainStep::Student).collect();
-    let mut choosing = if students.is_empty() {
-        Vec::new()
+    let choosing = if students.is_empty() {
+        Ok(Vec::new())
     } else {
-        runner.try_steps(students.clone(), chosen.clone())?
+        runner.try_steps(students.clone(), chosen.clone())
     };
     let converted = (converts && !students.is_empty()).then_some(format);
     let timed = students.iter().cloned().chain(
@@ -61,7 +61,8 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
         format: converted,
         hardware: request.hardware.clone(),
     };
-    let Outcome::StepTimes { rows } = runner.for_speed(step, 0..TIMED.min(setup.first_tested))? else {
+    let times = runner.for_speed(step, 0..TIMED.min(setup.first_tested));
+    let (mut choosing, Outcome::StepTimes { rows }) = both(choosing, times)? else {
         return Err(Pending::Waits);
     };
     let (of_students, of_variants) = rows.split_at(students.len());

@@ -3,6 +3,10 @@
 //! ```text
 //! profiles ─▶ buckets ─▶ a short leg for each ─▶ the best, against a higher rate ─▶ the rest of its budget ─▶ a smaller keep
 //! ```
+//!
+//! On a large pool, all students try both rates at once, and the smaller keep starts from the short leg. Replicas share the rest.
+
+mod replicas;
 
 use std::ops::Range;
 
@@ -24,8 +28,7 @@ use crate::confirm::model::{DEAD_ZONE, ModelSetup};
 /// The factor of the lessons. At the lowest frequencies, a student hardly notices another.
 const FACTOR: u16 = 8;
 const LESSON_IMAGES: u32 = 256;
-/// Maximum numbers of images to learn from, and to be scored on after each epoch.
-const LEARNED_MAX: u32 = 50_000;
+/// Maximum number of images to be scored on after each epoch.
 const SCORED_MAX: u32 = 768;
 const BATCH: u32 = 32;
 /// An epoch also augments its images, and ends with a score.
@@ -92,7 +95,7 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
         .first_tested
         .saturating_sub(runner.confirming.draft.build.images.train);
     let mut trials = Trials {
-        images: first_chosen.min(LEARNED_MAX),
+        images: setup.learned_images(runner.confirming.draft.build.images.train),
         ..Trials::default()
     };
     let profiles = all(faster
@@ -132,6 +135,7 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
             validation,
             classes: setup.width as u16,
             threshold,
+            mean_of: Vec::new(),
         },
         trials,
     };
@@ -188,54 +192,79 @@ fn profile(runner: &mut Runner, student: &Student) -> Result<[f64; 2], Pending> 
 impl<'a> Search<'_, '_, '_, 'a> {
     /// Students are given with the epochs of their budgets.
     fn bucket(&mut self, members: &[(&Student, u32)], ranked: &[(&Student, u32)]) -> Result<(), Pending> {
-        let tried = all(members
-            .iter()
-            .map(|&(student, epochs)| self.first_leg(student, epochs)))?;
-        let Some(best) = self.best(tried) else {
-            return Ok(());
-        };
-        let bolder = self.first_leg(
-            &Student {
-                learning_rate: HIGHER_RATE * best.student.learning_rate,
-                ..best.student.clone()
-            },
-            best.epochs,
-        )?;
-        let Some(best) = self.best(vec![bolder, Some(best)]) else {
+        let replicas = replicas::count(self.runner.confirming.draft.build, &self.lessons);
+        let Some(best) = self.most_promising(members, replicas > 1)? else {
             return Ok(());
         };
         let rest = EpochRange {
             after: trial_epochs(best.epochs),
             until: best.epochs,
         };
-        let Some(whole) = self.train(&best.student, best.epochs, Some(rest), Start::State(best.task))? else {
-            return Ok(());
+        let task = self.task(&best.student, best.epochs, Some(rest), Start::State(best.task))?;
+        let (smaller, whole) = if replicas > 1 {
+            let shared = replicas::train(self.runner, &task, best.trained, replicas);
+            both(
+                self.transfer(&best, ranked),
+                self.trial(&best.student, best.epochs, shared),
+            )?
+        } else {
+            let Some(whole) = self.train(&best.student, task)? else {
+                return Ok(());
+            };
+            (self.transfer(&whole, ranked)?, Some(whole))
         };
+        self.trials.finished.extend(smaller.into_iter().chain(whole));
+        Ok(())
+    }
+
+    fn most_promising(
+        &mut self,
+        members: &[(&Student, u32)],
+        is_wide: bool,
+    ) -> Result<Option<Trial<'a>>, Pending> {
+        let bolder = |student: &Student| Student {
+            learning_rate: HIGHER_RATE * student.learning_rate,
+            ..student.clone()
+        };
+        let mut legs = Vec::new();
+        for &(student, epochs) in members {
+            legs.push(self.first_leg(student, epochs));
+            legs.extend(is_wide.then(|| self.first_leg(&bolder(student), epochs)));
+        }
+        match self.best(all(legs.into_iter())?) {
+            Some(best) if !is_wide => {
+                let other = self.first_leg(&bolder(&best.student), best.epochs)?;
+                Ok(self.best(vec![other, Some(best)]))
+            }
+            best => Ok(best),
+        }
+    }
+
+    /// Passes the weights on to the same net with the next smaller pictures, if that is among the students.
+    fn transfer(&mut self, from: &Trial, ranked: &[(&Student, u32)]) -> Result<Option<Trial<'a>>, Pending> {
         let smaller = ranked
             .iter()
-            .filter(|(one, _)| one.net == best.student.net && one.keep < best.student.keep);
-        if let Some(&(student, epochs)) = smaller.max_by_key(|(one, _)| one.keep) {
-            let transferred = self.train(
-                student,
-                (TRANSFER_SHARE * f64::from(epochs)).ceil() as u32,
-                None,
-                Start::Weights(whole.task),
-            )?;
-            self.trials.finished.extend(transferred);
-        }
-        self.trials.finished.push(whole);
-        Ok(())
+            .filter(|(one, _)| one.net == from.student.net && one.keep < from.student.keep);
+        let Some(&(student, epochs)) = smaller.max_by_key(|(one, _)| one.keep) else {
+            return Ok(None);
+        };
+        let epochs = (TRANSFER_SHARE * f64::from(epochs)).ceil() as u32;
+        self.train(
+            student,
+            self.task(student, epochs, None, Start::Weights(from.task))?,
+        )
     }
 
     /// Its rate falls to zero, as in a whole training. While the rate is high, the accuracy varies by tens of points.
     fn first_leg(&mut self, student: &Student, epochs: u32) -> Result<Option<Trial<'a>>, Pending> {
         let until = trial_epochs(epochs);
-        let tried = self.train(
+        let task = self.task(
             student,
             until,
             Some(EpochRange { after: 0, until }),
             Start::Scratch,
         )?;
+        let tried = self.train(student, task)?;
         Ok(tried.map(|trial| Trial { epochs, ..trial }))
     }
 
@@ -248,13 +277,13 @@ impl<'a> Search<'_, '_, '_, 'a> {
         best
     }
 
-    fn train(
-        &mut self,
+    fn task(
+        &self,
         student: &Student,
         epochs: u32,
         range: Option<EpochRange>,
         start: Start,
-    ) -> Result<Option<Trial<'a>>, Pending> {
+    ) -> Result<TrainTask, Pending> {
         let build = self.runner.confirming.draft.build;
         let format = flat(self.runner.setup, student.keep, FACTOR)?;
         let invariance = self.lessons.train.first().and_then(|first| first.invariance);
@@ -268,7 +297,7 @@ impl<'a> Search<'_, '_, '_, 'a> {
             translation: 0.08,
             ..Augment::default()
         };
-        let task = TrainTask {
+        Ok(TrainTask {
             dataset: build.dataset,
             images: Subset::first(
                 self.trials.images,
@@ -293,8 +322,22 @@ impl<'a> Search<'_, '_, '_, 'a> {
             range,
             mix: Vec::new(),
             lessons: Some(self.lessons.clone().into()),
-        };
-        let ended = optional(self.runner.want(Task::Train(task)), &mut self.trials.left_out)?;
+        })
+    }
+
+    fn train(&mut self, student: &Student, task: TrainTask) -> Result<Option<Trial<'a>>, Pending> {
+        let epochs = task.hyper.epochs;
+        let ended = self.runner.want(Task::Train(task));
+        self.trial(student, epochs, ended)
+    }
+
+    fn trial(
+        &mut self,
+        student: &Student,
+        epochs: u32,
+        ended: Result<(TaskId, &'a Outcome), Pending>,
+    ) -> Result<Option<Trial<'a>>, Pending> {
+        let ended = optional(ended, &mut self.trials.left_out)?;
         Ok(ended.and_then(|(task, outcome)| {
             Some(Trial {
                 student: student.clone(),

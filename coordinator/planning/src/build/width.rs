@@ -1,0 +1,63 @@
+//! How a build spreads over its pool of workers.
+
+use imgcalc_shared::release::Release;
+use serde::{Deserialize, Serialize};
+
+use super::Build;
+
+/// The most steps of a bisection that run at once. Each further one doubles the work.
+const LOOKAHEAD_MAX: u32 = 3;
+
+/// See [`Build::width`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Width {
+    pub workers: u16,
+    /// Whether the spec states the number of the chain's segments.
+    pub keeps_segments: bool,
+}
+
+impl Width {
+    /// No build is planned for more.
+    pub const WORKERS_MAX: usize = 1024;
+}
+
+impl Build {
+    /// The same build, planned for a pool of this size.
+    pub fn on_workers(mut self, workers: usize) -> Build {
+        if let Some(width) = &mut self.width {
+            width.workers = workers.clamp(1, Width::WORKERS_MAX) as u16;
+        }
+        self
+    }
+
+    /// The number of workers that it is planned for.
+    pub fn workers(&self) -> usize {
+        self.width.map_or(1, |width| width.workers.max(1).into())
+    }
+
+    /// The release whose rules its searches follow, so that a stored build keeps its tasks.
+    pub fn search_rules(&self) -> Release {
+        Release::V0_3.when(self.width.is_some())
+    }
+
+    /// The number of segments in a round of its chain.
+    pub fn chain_segments(&self) -> usize {
+        if self.width.is_some_and(|width| !width.keeps_segments) {
+            self.workers()
+        } else {
+            self.segments.into()
+        }
+    }
+
+    /// The steps of a bisection that run at once, for every outcome. Formats and files each get half of the pool.
+    pub fn lookahead(&self) -> u32 {
+        // A model's candidate is already divided into tasks.
+        let tasks = self
+            .model
+            .as_ref()
+            .map_or(1, |setup| self.images.train.div_ceil(setup.images_per_task(2)));
+        let candidates = self.workers() / 2 / tasks.max(1) as usize;
+        (candidates + 1).ilog2().clamp(1, LOOKAHEAD_MAX)
+    }
+}
