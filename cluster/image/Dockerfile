@@ -3,12 +3,12 @@
 # With `--build-context build=DIR` it takes the programs from DIR/source/target/release instead of compiling them.
 # With `--build-arg INDEX=https://download.pytorch.org/whl/cpu` it leaves out the libraries for GPUs, which take 5 GB.
 # With `--build-arg INDEX=https://download.pytorch.org/whl/cu126` it runs on drivers before 580, and on a V100 or P100.
-# With `--build-arg RUNTIME=onnxruntime-gpu` the host can serve on a GPU too, with the default INDEX.
+# Models and hosts use a GPU only with the default INDEX. With another, `--build-arg RUNTIME=onnxruntime` saves space.
 # With `--build-arg IMGCALC_COMMIT=$(git rev-parse --short=8 HEAD)` the programs name their commit; the build sees no .git.
 
 FROM python:3.11-slim-bookworm AS torch
 ARG INDEX=https://pypi.org/simple
-ARG RUNTIME=onnxruntime
+ARG RUNTIME=onnxruntime-gpu
 RUN pip install --no-cache-dir --index-url "$INDEX" --extra-index-url https://pypi.org/simple torch==2.11.0 "$RUNTIME==1.32.0" \
     onnx==1.24.0 safetensors==0.8.0
 

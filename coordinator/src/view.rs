@@ -11,7 +11,7 @@ use crate::ledger::{Attempt, BuildPhase, State, TaskState};
 use crate::replica::PeerId;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::plan::{Ended, Plan, Planned, Results, plan};
-use imgcalc_shared::attempt::{Progress, Reads};
+use imgcalc_shared::attempt::{Progress, Reads, Warnings};
 use imgcalc_shared::task::{FailureClass, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -32,6 +32,9 @@ pub struct BuildView {
     /// Number of confirmations of other builds on the same dataset.
     #[serde(default)]
     pub other_looks: usize,
+    /// What workers have reported to this leader.
+    #[serde(default)]
+    pub warnings: Warnings,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -171,6 +174,7 @@ impl BuildView {
             results: BTreeMap::new(),
             attempts: Vec::new(),
             running,
+            warnings: Warnings::default(),
         };
         let start = build.build.start.parent();
         for task in start.into_iter().chain(tasks.iter().map(|planned| planned.id)) {

@@ -36,6 +36,15 @@ pub struct Reads {
     pub bytes_cached: u64,
 }
 
+/// What slows an attempt or a build without making it fail.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Warnings {
+    /// URL of a store that does not answer at present.
+    pub silent_store: Option<String>,
+    /// Why a model runs on the CPU of a worker that has a GPU.
+    pub cpu_fallback: Option<String>,
+}
+
 /// The coordinator's reply to an outcome that a worker submits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {

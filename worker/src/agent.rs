@@ -240,6 +240,7 @@ async fn start_and_work(
     };
     let recipe = Recipe {
         program: options.program,
+        device: options.device,
         threads: options.threads,
         devices: options.devices,
         gpus,

@@ -298,6 +298,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
                 devices,
                 cadence: cadence.into(),
                 measure_limit: measure.limit(),
+                requires_gpu: cli.device == Device::Cuda,
                 unfit: match loaded {
                     Ok(cuda) => registered
                         .and_then(|class| changed(&class, hardware::class(cuda.as_ref(), threads, devices))),

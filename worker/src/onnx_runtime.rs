@@ -1,9 +1,10 @@
 //! Finds ONNX Runtime for this program.
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use imgcalc_host::runtime::{Device, Runtime};
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{LazyLock, OnceLock};
 
 /// It is kept, because it cannot be loaded again for the next model.
 static LOADED: LazyLock<Option<Runtime>> = LazyLock::new(|| {
@@ -11,17 +12,51 @@ static LOADED: LazyLock<Option<Runtime>> = LazyLock::new(|| {
     Runtime::load(library.as_deref(), Device::Cpu, 1).ok()
 });
 
+/// The result of the trial on the GPU. There is only one, so that all answers and times of a process come from one device.
+static TRIAL: OnceLock<Result<(), String>> = OnceLock::new();
+static IS_GPU_REQUIRED: AtomicBool = AtomicBool::new(false);
+
+/// Makes a fallback to the CPU an error in this process.
+pub(crate) fn require_gpu() {
+    IS_GPU_REQUIRED.store(true, Relaxed);
+}
+
+/// Why models run on the CPU, if they were meant for the GPU.
+pub(crate) fn fallback() -> Option<String> {
+    TRIAL
+        .get()?
+        .clone()
+        .err()
+        .filter(|_| !IS_GPU_REQUIRED.load(Relaxed))
+}
+
 /// On the GPU if that is wanted and the installed runtime can use it, and otherwise on the CPU.
 pub(crate) fn load(wants_gpu: bool, threads: usize) -> anyhow::Result<Runtime> {
-    let loaded = LOADED.as_ref().context("ONNX Runtime cannot be loaded; install imgcalc with the extra `host`, or set ORT_DYLIB_PATH to its library")?;
-    let on = |device: Device| anyhow::Ok(loaded.on(device)?.with_threads(threads));
-    match wants_gpu.then(|| on(Device::Cuda(0))) {
-        Some(Ok(runtime)) => return Ok(runtime),
-        Some(Err(why)) => tracing::warn!(
-            "the model runs on the CPU; for the GPU, install onnxruntime-gpu instead of onnxruntime ({})",
-            why.root_cause()
-        ),
-        None => {}
-    }
-    on(Device::Cpu)
+    let extra = if wants_gpu { "gpu" } else { "host" };
+    let loaded = LOADED.as_ref().with_context(|| {
+        format!("ONNX Runtime cannot be loaded; install imgcalc with the extra `{extra}`, or set ORT_DYLIB_PATH to its library")
+    })?;
+    let device = match wants_gpu.then(|| TRIAL.get_or_init(|| try_gpu(loaded))) {
+        Some(Ok(())) => Device::Cuda(0),
+        Some(Err(why)) => {
+            ensure!(
+                !IS_GPU_REQUIRED.load(Relaxed),
+                "--device cuda requires a GPU, but {why}"
+            );
+            tracing::warn!("the model runs on the CPU: {why}");
+            Device::Cpu
+        }
+        None => Device::Cpu,
+    };
+    Ok(loaded.on(device)?.with_threads(threads))
+}
+
+fn try_gpu(loaded: &Runtime) -> Result<(), String> {
+    let tried = loaded.on(Device::Cuda(0)).and_then(|runtime| runtime.check());
+    tried.map_err(|why| {
+        format!(
+            "ONNX Runtime cannot use the GPU; it needs the extra `gpu`, CUDA 13, and one of the GPUs in docs/guide/gpu.md ({})",
+            why.root_cause().to_string().trim()
+        )
+})
 }

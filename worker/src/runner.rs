@@ -35,6 +35,8 @@ pub struct Options {
     pub cadence: Cadence,
     /// Time limit for each measurement of a profile.
     pub measure_limit: Duration,
+    /// Whether a model must not fall back to the CPU.
+    pub requires_gpu: bool,
     /// Why this machine cannot run any job.
     pub unfit: Option<String>,
 }
@@ -59,6 +61,9 @@ pub fn accompany(options: &Options) -> io::Result<()> {
 
 /// Executes jobs until stdin is closed. The caller must then exit, because the process is killed soon after.
 pub fn run(options: Options) -> io::Result<()> {
+    if options.requires_gpu {
+        crate::onnx_runtime::require_gpu();
+    }
     let inbox = inbox::open();
     let mut context = None;
     for received in inbox {
@@ -96,7 +101,7 @@ fn attempt(
         };
         let mut observer = Reporter { ending };
         let base = context.base().clone();
-        let result = meter::run(&base, job.task.is_profile(), || {
+        let result = meter::run(&base, &job.task, || {
             stages::run(&job.task, attempt, context, &mut observer)
         });
         result.map_err(|failure| match failure.class {

@@ -4,6 +4,7 @@
 //! coordinators. It reports its progress to an [`Observer`].
 
 mod access;
+mod ahead;
 mod alternating;
 mod columns;
 mod convert;

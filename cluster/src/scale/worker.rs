@@ -34,6 +34,9 @@ pub struct WorkerView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
     pub scope: Scope,
+    /// Limits the scope to tasks with a model. Earlier scalers and clients could not read another [`Scope`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_models: bool,
     /// The last failure, or why the machine gets no work.
     pub what: String,
     /// Time when this trouble began, in milliseconds since 1970.
@@ -87,10 +90,10 @@ impl WorkerView {
 impl Trouble {
     /// Whether the worker gets no tasks at all at this time.
     pub fn keeps_from_all(&self, now_ms: u64) -> bool {
-        self.scope == Scope::All && now_ms < self.until_ms
+        self.scope == Scope::All && !self.only_models && now_ms < self.until_ms
     }
 
-    /// Whether the worker gets no tasks for this base at this time.
+    /// Whether the worker cannot be counted on for this base's tasks at this time.
     pub fn keeps_from_base(&self, base: &str, now_ms: u64) -> bool {
         let concerns = match &self.scope {
             Scope::All => true,
@@ -101,9 +104,9 @@ impl Trouble {
     }
 
     /// Whether it concerns a task whose data is in this base.
-    pub fn concerns(&self, task: &TaskId, base: &str) -> bool {
+    pub fn concerns(&self, task: &TaskId, base: &str, has_model: bool) -> bool {
         match &self.scope {
-            Scope::All => true,
+            Scope::All => has_model || !self.only_models,
             Scope::Base(url) => url == base,
             Scope::Task(id) => id == task,
         }

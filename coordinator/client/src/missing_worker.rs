@@ -4,7 +4,7 @@ use imgcalc_coordinator::view::{BuildView, Overview, PoolView, WorkerView};
 use imgcalc_planning::plan::{Plan, Planned, Readiness, Results};
 use imgcalc_program::printable;
 use imgcalc_shared::profile::class_serves;
-use imgcalc_shared::task::Versions;
+use imgcalc_shared::task::{Task, Versions};
 use std::collections::BTreeSet;
 
 /// Maximum number of worker problems listed.
@@ -84,7 +84,8 @@ pub fn waits_for(view: &BuildView, plan: &Plan, overview: &Overview) -> Option<S
     for worker in suitable {
         for planned in ready.iter().filter(|planned| can_run(planned, worker)) {
             let mut known = worker.troubles.iter();
-            let trouble = known.find(|trouble| trouble.concerns(&planned.id, base))?;
+            let has_model = matches!(planned.task, Task::Model(_));
+            let trouble = known.find(|trouble| trouble.concerns(&planned.id, base, has_model))?;
             troubles.push(printable(format!("{}: {}", worker.name, trouble.what)));
         }
         troubles.dedup();

@@ -6,7 +6,8 @@ use imgcalc_planning::chain::Strategy;
 use imgcalc_planning::explore::BytesRead;
 use imgcalc_planning::plan::{Plan, Planned, Results, Stage, Work};
 use imgcalc_planning::search::{Halving, Search, brackets};
-use imgcalc_shared::task::{Input, Outcome, Start, Task, TrainTask};
+use imgcalc_program::printable;
+use imgcalc_shared::task::{FailureClass, Input, Outcome, Start, Task, TrainTask};
 use std::collections::BTreeSet;
 
 /// Bytes read by trainings: only columns and pixels for finished trainings, everything for running ones.
@@ -105,10 +106,31 @@ fn done(view: &BuildView, planned: &Planned) -> Option<(f64, f64)> {
         .then(|| ((epochs / f64::from(task.hyper.epochs)).min(1.0), seconds))
 }
 
+/// What slows the build, as one line each.
+pub fn warnings(view: &BuildView) -> Vec<String> {
+    let store = view.warnings.silent_store.iter();
+    let store = store.map(|url| format!("the store {url} does not answer; the workers keep trying"));
+    let model = view.warnings.cpu_fallback.iter();
+    let model = model.map(|why| format!("the model fell back to the CPU: {why}"));
+    store.chain(model).map(printable).collect()
+}
+
+/// Whether an attempt waits for a store, or all have given up on it for now.
+fn waits_for_store(view: &BuildView) -> bool {
+    let waiting = view
+        .attempts
+        .iter()
+        .filter(|task| task.status == TaskStatus::Waiting);
+    let mut failures = waiting.filter_map(|task| task.attempts.last()?.failure.as_ref());
+    view.warnings.silent_store.is_some()
+        || (view.running.is_empty() && failures.any(|failure| failure.class == FailureClass::Storage))
+}
+
 /// Estimates the seconds until the build's current workers have completed its tasks, based on how long those so far have taken.
-/// Trainings of the chain that are not chosen yet count at the mean cost of the chosen ones. `None` until a training has begun.
+/// Trainings of the chain that are not chosen yet count at the mean cost of the chosen ones. `None` until a training has begun,
+/// and while a store does not answer.
 pub fn time_left(view: &BuildView, plan: &Plan) -> Option<f64> {
-    if plan.complete {
+    if plan.complete || waits_for_store(view) {
         return None;
     }
     let build = &view.build;
@@ -240,10 +262,15 @@ mod tests {
                 phase: BuildPhase::Running,
                 submitted_at_ms: 0,
                 other_looks: 0,
+                warnings: Default::default(),
                 results: testing::ended(&results),
                 attempts: Vec::new(),
                 running: vec![running; workers],
             };
+            let mut stalled = view.clone();
+            stalled.warnings.silent_store = Some("s3://images".into());
+            assert_eq!(time_left(&stalled, &stalled.plan()), None);
+            assert!(warnings(&stalled)[0].contains("s3://images does not answer"));
             time_left(&view, &view.plan()).unwrap()
         };
         assert!(left(2) < left(1));
@@ -262,6 +289,7 @@ mod tests {
                 phase: BuildPhase::Running,
                 submitted_at_ms: 0,
                 other_looks: 0,
+                warnings: Default::default(),
                 results: testing::ended(&results),
                 attempts: Vec::new(),
                 running: Vec::new(),

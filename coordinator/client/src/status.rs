@@ -30,6 +30,8 @@ pub struct Headline<'a> {
     bytes_read: u64,
     running: &'a [RunningAttempt],
     waits_for: Option<&'a str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    worker_warnings: Vec<String>,
     missing: &'a [String],
 }
 
@@ -77,6 +79,7 @@ impl<'a> Headline<'a> {
             bytes_read: progress::bytes_read(view),
             running: &view.running,
             waits_for: waits,
+            worker_warnings: progress::warnings(view),
             missing: &answer.missing,
         }
     }

@@ -27,6 +27,12 @@ impl Core {
         };
         held.heard_at_ms = now_ms;
         held.reads = update.reads;
+        held.silent_store = update.warnings.silent_store;
+        if let Some(why) = update.warnings.cpu_fallback {
+            self.cpu_fallbacks
+                .entry(held.build.clone())
+                .or_insert_with(|| format!("on worker {}, {why}", held.worker.name));
+        }
         if !update.log.is_empty() {
             self.logbook.write(&held.build, &held.worker.name, &update.log);
         }

@@ -54,6 +54,8 @@ pub(crate) struct Core {
     pub(super) agendas: BTreeMap<BuildId, Agenda>,
     pub(super) not_before_ms: BTreeMap<TaskId, u64>,
     pub(super) exclusions: Exclusions,
+    /// For each build, the first report that its model did not run on a worker's GPU.
+    pub(super) cpu_fallbacks: BTreeMap<BuildId, String>,
     /// Time of the last check of leases.
     pub(super) looked_at_ms: u64,
     /// Time of the last search for workers that can shut down.
@@ -93,6 +95,7 @@ impl Core {
             agendas: BTreeMap::new(),
             not_before_ms: BTreeMap::new(),
             exclusions,
+            cpu_fallbacks: BTreeMap::new(),
             looked_at_ms: u64::MAX,
             released_at_ms: 0,
             must_assign: true,
@@ -226,6 +229,8 @@ impl Core {
                     Some(agenda) => BuildView::with_tasks(&self.state, &build, running, agenda.tasks()),
                     None => BuildView::of(&self.state, &build, running),
                 };
+                let warnings = self.warnings(&build);
+                let view = view.map(|view| BuildView { warnings, ..view });
                 self.reply(reply, view.ok_or_else(|| no_build(&build)));
             }
             Request::Logs { build, reply } => {
@@ -377,7 +382,10 @@ impl Core {
             | Effect::Finished { build } => {
                 self.agendas.remove(build);
             }
-            Effect::Removed { builds, .. } => self.agendas.retain(|id, _| !builds.contains(id)),
+            Effect::Removed { builds, .. } => {
+                self.agendas.retain(|id, _| !builds.contains(id));
+                self.cpu_fallbacks.retain(|id, _| !builds.contains(id));
+            }
             Effect::Retried { .. } | Effect::Changed => self.agendas.clear(),
             Effect::AlreadyCommitted { .. } | Effect::Refused { .. } => {}
         }

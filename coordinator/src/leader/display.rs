@@ -5,6 +5,7 @@ use super::core::Core;
 use super::held::Held;
 use crate::view::{Metrics, Overview, RunningAttempt, WorkerView};
 use imgcalc_planning::build::BuildId;
+use imgcalc_shared::attempt::Warnings;
 use imgcalc_shared::task::FailureClass;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,14 @@ impl Core {
             reads: held.reads,
         };
         of_build.map(view).collect()
+    }
+
+    pub(super) fn warnings(&self, build: &BuildId) -> Warnings {
+        let mut of_build = self.workers.held.iter().filter(|(_, held)| held.build == *build);
+        Warnings {
+            silent_store: of_build.find_map(|(_, held)| held.silent_store.clone()),
+            cpu_fallback: self.cpu_fallbacks.get(build).cloned(),
+        }
     }
 
     pub(super) fn overview(&self, now_ms: u64) -> Overview {

@@ -8,7 +8,7 @@ use super::request::WorkerId;
 use super::troubles::{Tried, Troubles};
 use crate::ledger::{Attempt, State, TaskRecord};
 use crate::view::{Scope, Trouble};
-use imgcalc_shared::task::{FailureClass, TaskId};
+use imgcalc_shared::task::{FailureClass, Task, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -88,6 +88,7 @@ impl Exclusions {
                 process: attempt.process,
             },
             task,
+            has_model: matches!(state.tasks()[&task].task, Task::Model(_)),
             base: &build_state.build.base,
         };
         self.troubles
@@ -102,6 +103,7 @@ impl Exclusions {
         let tried = Tried {
             worker: &held.worker,
             task: held.task,
+            has_model: matches!(state.tasks()[&held.task].task, Task::Model(_)),
             base: &build_state.build.base,
         };
         let reads = state.tasks()[&held.task].task.dataset().is_some();
@@ -122,6 +124,7 @@ impl Exclusions {
     pub(super) fn of(&self, worker: &str, machine: &str) -> Vec<Trouble> {
         let of_machine = self.machines.until_ms.get(machine).map(|until_ms| Trouble {
             scope: Scope::All,
+            only_models: false,
             what: format!("{STRIKES_MAX} tasks failed on machine {machine} and succeeded elsewhere"),
             since_ms: until_ms.saturating_sub(EXCLUDED_MS),
             until_ms: *until_ms,

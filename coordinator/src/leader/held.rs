@@ -23,6 +23,7 @@ pub(super) struct Held {
     pub(super) progress: Option<Progress>,
     pub(super) curve: Vec<(u32, f64)>,
     pub(super) reads: Reads,
+    pub(super) silent_store: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +54,7 @@ impl Held {
             progress: None,
             curve: Vec::new(),
             reads: Reads::default(),
+            silent_store: None,
         };
         Some((token, held))
     }

@@ -5,7 +5,7 @@ use crate::ledger::{Record, State, Wanted};
 use crate::view::{BuildView, Demand, Metrics, Overview, PoolView, Removal};
 use imgcalc_data::space::Needs;
 use imgcalc_planning::build::{Amendment, Build, BuildId};
-use imgcalc_shared::attempt::{Progress, Reads, Verdict};
+use imgcalc_shared::attempt::{Progress, Reads, Verdict, Warnings};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::task::{Failure, Outcome, Task, TaskId, Versions};
 use std::sync::Arc;
@@ -112,6 +112,7 @@ pub struct ProgressUpdate {
     pub reads: Reads,
     /// Log lines since the last report.
     pub log: String,
+    pub warnings: Warnings,
 }
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, LeaderError>>;

@@ -227,9 +227,10 @@ impl Core {
                     .iter()
                     .filter(|(versions, _)| !self.runs(versions, build, planned))
                     .flat_map(|(_, positions)| positions);
+                let has_model = matches!(planned.task, Task::Model(_));
                 let kept = troubled
                     .iter()
-                    .filter(|at| troubles.keep_from(names[**at], &planned.id, &base, now_ms));
+                    .filter(|at| troubles.keep_from(names[**at], &planned.id, &base, has_model, now_ms));
                 problem.excluded.extend(unable.chain(kept).map(|at| (task, *at)));
                 let failed = self.exclusions.conversions.unable(&planned.task);
                 if !failed.is_empty() {

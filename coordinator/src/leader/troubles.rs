@@ -30,6 +30,7 @@ struct Noted {
 pub(super) struct Tried<'a> {
     pub(super) worker: &'a WorkerId,
     pub(super) task: TaskId,
+    pub(super) has_model: bool,
     /// URL of the base that holds the task's data.
     pub(super) base: &'a str,
 }
@@ -45,11 +46,15 @@ impl Troubles {
                 Scope::Task(tried.task)
             }
         };
+        // Only models need ONNX Runtime and Python. If more is wrong, the next other task shows it.
+        let only_models = scope == Scope::All && tried.has_model;
         let of_worker = self.0.entry(tried.worker.name.clone()).or_default();
         let is_over =
             |noted: &Noted| matches!(noted.trouble.scope, Scope::Task(_)) && noted.trouble.until_ms <= at_ms;
         of_worker.retain(|noted| noted.process == tried.worker.process && !is_over(noted));
-        let before = of_worker.iter().position(|noted| noted.trouble.scope == scope);
+        let before = of_worker
+            .iter()
+            .position(|noted| noted.trouble.scope == scope && noted.trouble.only_models == only_models);
         let before = before.map(|at| of_worker.remove(at));
         let times = before.as_ref().map_or(0, |before| before.times) + 1;
         let pause_ms = match scope {
@@ -60,6 +65,7 @@ impl Troubles {
         };
         let trouble = Trouble {
             scope,
+            only_models,
             what: failure.to_string(),
             since_ms: before.map_or(at_ms, |before| before.trouble.since_ms),
             until_ms: at_ms + pause_ms,
@@ -80,7 +86,7 @@ impl Troubles {
             of_worker.retain(|noted| match &noted.trouble.scope {
                 Scope::Task(task) => *task != tried.task,
                 Scope::Base(base) => !(is_here && reads && base == tried.base),
-                Scope::All => !is_here,
+                Scope::All => !is_here || (noted.trouble.only_models && !tried.has_model),
             });
         }
         self.0.retain(|_, of_worker| !of_worker.is_empty());
@@ -94,9 +100,16 @@ impl Troubles {
     }
 
     /// Whether a worker must not get this task at present.
-    pub(super) fn keep_from(&self, worker: &str, task: &TaskId, base: &str, now_ms: u64) -> bool {
+    pub(super) fn keep_from(
+        &self,
+        worker: &str,
+        task: &TaskId,
+        base: &str,
+        has_model: bool,
+        now_ms: u64,
+    ) -> bool {
         let mut troubles = self.of(worker);
-        troubles.any(|trouble| now_ms < trouble.until_ms && trouble.concerns(task, base))
+        troubles.any(|trouble| now_ms < trouble.until_ms && trouble.concerns(task, base, has_model))
     }
 
     /// The troubles of a worker.
@@ -140,6 +153,7 @@ mod tests {
             let tried = Tried {
                 worker: &worker,
                 task: task(1),
+                has_model: false,
                 base: "one",
             };
             let failed = || {
@@ -149,12 +163,12 @@ mod tests {
             };
             let kept = |troubles: &Troubles, now_ms| {
                 [(1, "one"), (2, "one"), (3, "two")]
-                    .map(|(number, base)| troubles.keep_from("w", &task(number), base, now_ms))
+                    .map(|(number, base)| troubles.keep_from("w", &task(number), base, false, now_ms))
             };
             let mut troubles = failed();
             assert_eq!(kept(&troubles, PAUSE_MS - 1), expected, "{class}");
             assert_eq!(kept(&troubles, PAUSE_MS), none, "{class}: it may try again");
-            assert!(!troubles.keep_from("other", &task(1), "one", 0));
+            assert!(!troubles.keep_from("other", &task(1), "one", false, 0));
             troubles.restarted(&worker);
             assert_eq!(
                 kept(&troubles, 0),
@@ -170,11 +184,33 @@ mod tests {
     }
 
     #[test]
+    fn a_worker_that_cannot_run_a_model_still_gets_other_tasks() {
+        let worker = id(1);
+        let tried = |has_model| Tried {
+            worker: &worker,
+            task: task(1),
+            has_model,
+            base: "one",
+        };
+        let kept = |troubles: &Troubles| {
+            [true, false].map(|has_model| troubles.keep_from("w", &task(2), "two", has_model, 0))
+        };
+        let mut troubles = Troubles::default();
+        troubles.failed(tried(true), &Failure::machine("no runtime"), 0, 0);
+        assert!(!troubles.of("w").any(|trouble| trouble.keeps_from_all(0)));
+        troubles.completed(tried(false), true);
+        assert_eq!(kept(&troubles), [true, false]);
+        troubles.completed(tried(true), true);
+        assert_eq!(kept(&troubles), [false, false]);
+    }
+
+    #[test]
     fn pauses_grow_and_the_first_failure_is_remembered() {
         let (worker, mut troubles, mut now_ms) = (id(1), Troubles::default(), 5);
         let tried = Tried {
             worker: &worker,
             task: task(1),
+            has_model: false,
             base: "one",
         };
         let mut pauses = Vec::new();

@@ -201,6 +201,7 @@ fn report(
         progress: None,
         reads: Reads::default(),
         log: String::new(),
+        warnings: Default::default(),
     };
     let (reply, answer) = oneshot::channel();
     let update = Box::new(update);

@@ -130,6 +130,7 @@ fn progress(lease: &Lease, worker: &str) -> ProgressUpdate {
         progress: None,
         reads: Reads::default(),
         log: String::new(),
+        warnings: Default::default(),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::peer::Peer;
 use imgcalc_proto::v1::workers_server::Workers;
 use imgcalc_proto::v1::*;
 use imgcalc_proto::{BadField, PROTOCOL, from_wire, required, task_id_from_wire, to_wire};
-use imgcalc_shared::attempt::{Progress, Verdict};
+use imgcalc_shared::attempt::{Progress, Verdict, Warnings};
 use imgcalc_shared::task::{Failure, Versions};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -22,6 +22,8 @@ const TEXT_BYTES_MAX: usize = 256;
 const KINDS_MAX: usize = 256;
 /// Maximum length of a base's URL.
 const BASE_BYTES_MAX: usize = 4096;
+/// Longer warnings are cut.
+const WARNING_CHARS_MAX: usize = 1000;
 
 pub(super) struct Service {
     peer: Peer,
@@ -238,6 +240,7 @@ fn id_from_wire(text: &str) -> WorkerId {
 }
 
 fn read(update: ProgressUpdate) -> Result<leader::ProgressUpdate, BadField> {
+    let cut = |text: String| text.chars().take(WARNING_CHARS_MAX).collect::<String>();
     Ok(leader::ProgressUpdate {
         task: task_id_from_wire(&update.task)?,
         worker: id_from_wire(&update.worker),
@@ -245,5 +248,9 @@ fn read(update: ProgressUpdate) -> Result<leader::ProgressUpdate, BadField> {
         progress: update.progress.map(Progress::try_from).transpose()?,
         reads: update.reads.unwrap_or_default().into(),
         log: update.log,
+        warnings: Warnings {
+            silent_store: update.silent_store.map(cut),
+            cpu_fallback: update.cpu_fallback.map(cut),
+        },
     })
 }

@@ -204,6 +204,7 @@ impl World {
             progress: None,
             reads: Reads::default(),
             log: String::new(),
+            warnings: Default::default(),
         };
         let (peer, caller) = (worker.at, Caller::Worker(number, worker.process, true));
         let limit = self.options.pace.report_limit_ms;

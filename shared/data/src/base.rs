@@ -170,6 +170,12 @@ impl Base {
         &self.inner.url
     }
 
+    /// URLs of the stores from which this process has had no answer, or only transient errors, for [`Limits::silence_max`].
+    /// Such a URL never holds a secret.
+    pub fn silent_stores() -> Vec<String> {
+        contact::silent_stores()
+    }
+
     /// Everything read so far. The difference between two calls is what was read between them.
     pub fn reads(&self) -> Reads {
         self.inner.meter.reads()

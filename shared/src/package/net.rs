@@ -55,7 +55,9 @@ pub(super) fn graph(
 pub fn one_convolution() -> Vec<u8> {
     let mut graph = Builder::new("trial");
     let weights = graph.numbers(&[1, 1, 3, 3], &[1.0; 9]);
-    let output = graph.add("Conv", &["pictures", &weights], &[]);
+    // This needs a kernel of the runtime's own. After the convolution, it could be fused and left to cuDNN too.
+    let positive = graph.add("Relu", &["pictures"], &[]);
+    let output = graph.add("Conv", &[&positive, &weights], &[]);
     Model::new(
         graph.finish(
             vec![ValueInfo::of_images("pictures", FLOAT, &[1, 4, 4])],

@@ -400,3 +400,25 @@ fn a_detector_and_a_script_run_on_a_gpu() {
         "{refusal}"
     );
 }
+
+/// The stand-in is only for libtorch, so ONNX Runtime finds no GPU.
+#[test]
+fn a_model_on_the_cpu_is_a_warning_and_an_error_if_a_gpu_is_required() {
+    let sandbox = Sandbox::new();
+    images::class_folders(&sandbox.path("photos"), 60, ImageFormat::Png);
+    std::fs::write(sandbox.path("m.onnx"), imgcalc_shared::package::one_convolution()).unwrap();
+    let find =
+        "find photos --model=m.onnx --kind=numbers --tolerance=1 --lose=50% --mean=0 --std=1 --spec-only";
+    let machine = Machine::new(&sandbox, "data", &[]);
+    let printed = machine.imgcalc(&find.split(' ').collect::<Vec<_>>()).ok().stdout;
+    let spec = sandbox.path(printed.trim());
+    let short = "[confirm]\ntrainings = 0\nformats = ['1x1-b16-square-k16-q40-z20']";
+    let text = std::fs::read_to_string(&spec).unwrap();
+    std::fs::write(&spec, text.replace("[confirm]", short)).unwrap();
+    let build = ["build", printed.trim()];
+    let strict = Machine::new(&sandbox, "data", &[("IMGCALC_DEVICE", "cuda")]);
+    let refusal = strict.imgcalc(&build).refused();
+    assert!(refusal.contains("--device cuda requires a GPU"), "{refusal}");
+    let said = machine.imgcalc(&build).ok().stderr;
+    assert!(said.contains("warning: the model fell back to the CPU"), "{said}");
+}

@@ -23,13 +23,17 @@ const MASK: &str = "pixel_mask";
 const SIZES: &str = "orig_target_sizes";
 /// Maximum number of images in a batch whose size the model fixes.
 const FIXED_BATCH_MAX: i64 = 1024;
+/// The most images in a batch on a GPU. Smaller batches divide this number.
+pub const GPU_BATCH: usize = 32;
+/// The most values in a batch of several images there.
+const GPU_BATCH_VALUES: usize = GPU_BATCH * 3 * 224 * 224;
 
 #[derive(Debug)]
 pub struct ModelSession {
     session: Session,
     pub input: ImageInput,
-    /// A batch of any size gets about this many values, but at least one image.
-    batch_values: usize,
+    /// Whether batches are formed for a GPU. On a CPU, one image at a time stays in the cache.
+    keeps_shape: bool,
 }
 
 /// What a model's file says about its input.
@@ -119,7 +123,7 @@ pub fn normalise(picture: &Picture, model: &Model, is_interleaved: bool, values:
 }
 
 impl ModelSession {
-    pub(crate) fn new(session: Session, batch_values: usize) -> anyhow::Result<ModelSession> {
+    pub(crate) fn new(session: Session, keeps_shape: bool) -> anyhow::Result<ModelSession> {
         let Some(input) = ImageInput::of(&session) else {
             let inputs = Vec::from_iter(
                 session
@@ -135,7 +139,7 @@ impl ModelSession {
         Ok(ModelSession {
             session,
             input,
-            batch_values,
+            keeps_shape,
         })
     }
 
@@ -168,24 +172,47 @@ impl ModelSession {
             shrunk.iter().collect()
         };
         let mut predictions = Vec::with_capacity(pictures.len());
-        for alike in pictures.chunk_by(|a, b| a.size == b.size) {
-            // Detectors are often traced for one image, whatever their input says. Other outputs need not have the images first.
-            let any = if matches!(model.answer(), Answer::Objects | Answer::Numbers | Answer::Text) {
-                1
-            } else {
-                (self.batch_values / alike[0].samples.len()).max(1)
-            };
-            for batch in alike.chunks(self.fixed_batch().unwrap_or(any)) {
-                let arrays = self.outputs(model, batch)?;
-                let images = self.fixed_batch().unwrap_or(batch.len());
-                predictions.extend(
-                    outputs::read(model, &arrays, images, batch[0].size)?
-                        .into_iter()
-                        .take(batch.len()),
-                );
-            }
+        for places in self.batches(model, &pictures) {
+            let batch: Vec<&Picture> = places.iter().map(|&at| pictures[at]).collect();
+            let arrays = self.outputs(model, &batch)?;
+            let images = self.batch_size(model, batch[0]);
+            predictions.extend(
+                places
+                    .into_iter()
+                    .zip(outputs::read(model, &arrays, images, batch[0].size)?),
+            );
         }
-        Ok(predictions)
+        predictions.sort_by_key(|(at, _)| *at);
+        Ok(predictions.into_iter().map(|(_, own)| own).collect())
+    }
+
+    /// The places of the pictures in each batch, in the order in which they run.
+    pub fn batches(&self, model: &Model, pictures: &[&Picture]) -> Vec<Vec<usize>> {
+        let mut places: Vec<usize> = (0..pictures.len()).collect();
+        if self.keeps_shape {
+            places.sort_by_key(|&at| pictures[at].size);
+        }
+        places
+            .chunk_by(|&a, &b| pictures[a].size == pictures[b].size)
+            .flat_map(|alike| alike.chunks(self.batch_size(model, pictures[alike[0]])))
+            .map(<[usize]>::to_vec)
+            .collect()
+    }
+
+    /// The number of images in every batch of such pictures.
+    fn batch_size(&self, model: &Model, picture: &Picture) -> usize {
+        // Detectors are often traced for one image, whatever their input says. Other outputs need not have the images first.
+        let takes_one = matches!(model.answer(), Answer::Objects | Answer::Numbers | Answer::Text);
+        // If each picture may have its own size, a batch would be mostly repeats.
+        let any = if self.keeps_shape && !takes_one && model.resize.frame.is_fixed() {
+            1_usize
+                << (GPU_BATCH_VALUES / picture.samples.len())
+                    .clamp(1, GPU_BATCH)
+                    .ilog2()
+        } else {
+            1
+        };
+        self.fixed_batch().unwrap_or(any)
     }
 
     /// `None` if it takes any number of images.
@@ -193,9 +220,10 @@ impl ModelSession {
         self.input.batch.unwrap_or(1).try_into().ok()
     }
 
-    /// The outputs that `model` names, or all if it names none, for one batch. A fixed batch is filled with repeats.
+    /// The outputs that `model` names, or all if it names none, for one batch. A short batch is filled with repeats.
     pub fn outputs(&mut self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<Array>> {
-        let inputs = self.inputs(model, pictures)?;
+        let images = self.batch_size(model, pictures[0]).max(pictures.len());
+        let inputs = self.inputs(model, pictures, images)?;
         let outputs = self.session.run(inputs)?;
         if model.outputs.is_empty() {
             return Ok(outputs
@@ -220,15 +248,21 @@ impl ModelSession {
     /// All that the model gets for one picture.
     pub fn input_arrays(&self, model: &Model, picture: &Picture) -> anyhow::Result<Vec<Array>> {
         Ok(self
-            .inputs(model, &[picture])?
+            .inputs(model, &[picture], 1)?
             .iter()
             .filter_map(|(name, value)| Array::of(name, value))
             .collect())
     }
 
-    fn inputs(&self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<(String, DynValue)>> {
+    /// For so many images, unless the model fixes their number.
+    fn inputs(
+        &self,
+        model: &Model,
+        pictures: &[&Picture],
+        images: usize,
+    ) -> anyhow::Result<Vec<(String, DynValue)>> {
         let input = &self.input;
-        let images = self.fixed_batch().unwrap_or(pictures.len());
+        let images = self.fixed_batch().unwrap_or(images);
         let sides = |size: Size| [size.height as usize, size.width as usize];
         let own = sides(pictures[0].size);
         let [height, width] = model.padded.map_or(own, sides);

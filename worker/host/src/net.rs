@@ -3,7 +3,6 @@
 use crate::model::{ModelSession, sigmoid, softmax};
 use crate::planes;
 use crate::prediction::Prediction;
-use crate::runtime::Device;
 use anyhow::{Context, bail, ensure};
 use imgcalc_codec::{Layout, Picture, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
@@ -13,6 +12,7 @@ use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::package::{InputType, Package};
 use ort::session::{Session, SessionOutputs};
 use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
+use std::borrow::Cow;
 
 /// Larger batches gain nothing on a CPU.
 pub const BATCH_MAX: usize = 32;
@@ -25,6 +25,8 @@ pub struct Net {
     pub package: Package,
     /// The most images that a graph gets at once.
     batch: usize,
+    /// Whether it never gets fewer.
+    keeps_shape: bool,
 }
 
 #[derive(Debug)]
@@ -35,13 +37,14 @@ enum Body {
 }
 
 impl Net {
-    pub(crate) fn new(session: Session, package: Package, device: Device) -> Net {
+    pub(crate) fn new(session: Session, package: Package, keeps_shape: bool) -> Net {
         Net {
-            batch: if device == Device::Cpu {
-                CACHED_VALUES.div_ceil(package.shape().values())
-            } else {
+            batch: if keeps_shape {
                 BATCH_MAX
+            } else {
+                CACHED_VALUES.div_ceil(package.shape().values())
             },
+            keeps_shape,
             body: Body::Graph(session),
             package,
         }
@@ -50,6 +53,7 @@ impl Net {
     pub(crate) fn of_model(session: ModelSession, model: Model, package: Package) -> Net {
         Net {
             batch: BATCH_MAX,
+            keeps_shape: false,
             body: Body::Model((session, model).into()),
             package,
         }
@@ -62,9 +66,21 @@ impl Net {
         }
         let mut all = Vec::new();
         for planes in planes.chunks(self.batch * self.package.shape().values()) {
-            all.extend(self.by_graph(planes)?);
+            let batch = self.filled(planes);
+            all.extend(self.by_graph(&batch)?);
         }
+        all.truncate(planes.len() / self.package.shape().values());
         Ok(all)
+    }
+
+    /// A batch as the graph gets it: followed by blank images if it must keep its shape.
+    pub fn filled<'a>(&self, planes: &'a [i16]) -> Cow<'a, [i16]> {
+        let values = self.batch * self.package.shape().values();
+        let mut batch = Cow::Borrowed(planes);
+        if self.keeps_shape && planes.len() < values {
+            batch.to_mut().resize(values, 0);
+        }
+        batch
     }
 
     fn by_graph(&mut self, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
@@ -91,9 +107,10 @@ impl Net {
         let classes = self.package.classes.len();
         let mut all = Vec::new();
         for planes in planes.chunks(self.batch * values) {
-            let logits = self.logits(planes)?;
+            let batch = self.filled(planes);
+            let logits = self.logits(&batch)?;
             ensure!(
-                classes > 0 && logits.len() == planes.len() / values * classes,
+                classes > 0 && logits.len() == batch.len() / values * classes,
                 "a student does not have one output per class"
             );
             all.extend(logits.chunks(classes).map(|own| {
@@ -104,6 +121,7 @@ impl Net {
                 })
             }));
         }
+        all.truncate(planes.len() / values);
         Ok(all)
     }
 

@@ -13,9 +13,6 @@ use ort::value::Tensor;
 use std::path::Path;
 use std::str::FromStr;
 
-/// The size of a model's batches on a GPU: 32 colour images of 224 pixels.
-const GPU_BATCH_VALUES: usize = 32 * 3 * 224 * 224;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Device {
     Cpu,
@@ -29,6 +26,8 @@ pub struct Runtime {
     device: Device,
     /// Number of threads for each net.
     threads: usize,
+    /// Whether batches keep one shape. On a GPU, every change of shape plans all convolutions again.
+    keeps_shape: bool,
 }
 
 impl FromStr for Device {
@@ -62,6 +61,7 @@ impl Runtime {
             environment: loaded.build()?,
             device,
             threads,
+            keeps_shape: device != Device::Cpu,
         };
         runtime.builder()?;
         Ok(runtime)
@@ -73,12 +73,13 @@ impl Runtime {
             environment: self.environment.clone(),
             device,
             threads: self.threads,
+            keeps_shape: device != Device::Cpu,
         };
         runtime.builder()?;
         Ok(runtime)
     }
 
-    /// Runs one convolution. cuDNN is loaded only then.
+    /// Runs a tiny net. Only that shows whether cuDNN loads, and whether the runtime has kernels for the GPU.
     pub fn check(&self) -> anyhow::Result<()> {
         let run = || {
             let pictures = Tensor::from_array(([1, 1, 4, 4], vec![0.0_f32; 16]))?;
@@ -87,12 +88,24 @@ impl Runtime {
                 .run(ort::inputs![pictures])?;
             anyhow::Ok(())
         };
-        run().context("ONNX Runtime cannot run a convolution; on a GPU, it needs cuDNN 9 in LD_LIBRARY_PATH")
+        run().context("ONNX Runtime cannot run a trial net; on a GPU, it needs cuDNN 9 in LD_LIBRARY_PATH, and one of the GPUs in docs/guide/gpu.md")
     }
 
     /// The same runtime with another number of threads for each net.
     pub fn with_threads(self, threads: usize) -> Runtime {
         Runtime { threads, ..self }
+    }
+
+    /// The same runtime with the batches of a GPU, whatever its device. For tests.
+    pub fn with_gpu_batches(self) -> Runtime {
+        Runtime {
+            keeps_shape: true,
+            ..self
+        }
+    }
+
+    pub fn device(&self) -> Device {
+        self.device
     }
 
     /// Checks the file of a package, and prepares its net for running.
@@ -104,7 +117,7 @@ impl Runtime {
         if self.device != Device::Cpu {
             let strict = self.builder()?.with_disable_cpu_fallback();
             match strict.map_err(ort::Error::<()>::from)?.commit_from_memory(file) {
-                Ok(session) => return Ok(Net::new(session, package, self.device)),
+                Ok(session) => return Ok(Net::new(session, package, self.keeps_shape)),
                 // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
                 Err(why) => tracing::warn!(package = package.name, "some operators run on the CPU: {why}"),
             }
@@ -112,18 +125,12 @@ impl Runtime {
         Ok(Net::new(
             self.builder()?.commit_from_memory(file)?,
             package,
-            self.device,
+            self.keeps_shape,
         ))
     }
 
     /// Prepares a user's ONNX file for running.
     pub fn open_model(&self, file: &[u8]) -> anyhow::Result<ModelSession> {
-        // One image at a time stays in a CPU's cache.
-        let batch_values = if self.device == Device::Cpu {
-            0
-        } else {
-            GPU_BATCH_VALUES
-        };
         // Spinning threads would take the cores from the codecs, which run between the batches.
         let builder = self.builder()?.with_intra_op_spinning(false);
         // A model could name any file below the working directory as one of its arrays.
@@ -135,7 +142,7 @@ impl Runtime {
             builder
                 .map_err(ort::Error::<()>::from)?
                 .commit_from_memory(file)?,
-            batch_values,
+            self.keeps_shape,
         )
     }
 
@@ -154,7 +161,7 @@ impl Runtime {
         let builder = builder.with_execution_providers([cuda.build().error_on_failure()]);
         builder.map_err(ort::Error::<()>::from).with_context(|| {
             format!(
-                "cannot use --device cuda:{number}; it needs an NVIDIA GPU, CUDA, cuDNN, and the library from \
+                "cannot use --device cuda:{number}; it needs an NVIDIA GPU, CUDA 13, cuDNN 9, and the library from \
                  `pip install onnxruntime-gpu`, passed with --onnxruntime; otherwise, use --device cpu"
             )
         })

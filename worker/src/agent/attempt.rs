@@ -36,6 +36,7 @@ pub(super) async fn run(
             output = runner.next() => match output {
                 Some(RunnerOutput::Event(Event::Progress(progress))) => reporter.progress(progress),
                 Some(RunnerOutput::Event(Event::Reads(reads))) => reporter.reads(reads),
+                Some(RunnerOutput::Event(Event::Warnings(warnings))) => reporter.warn(warnings),
                 Some(RunnerOutput::Line(line)) => reporter.log(&line),
                 Some(RunnerOutput::Nonsense(what)) => tracing::warn!("the runner sent an unknown event: {what}"),
                 Some(RunnerOutput::Event(Event::Done { outcome })) => {

@@ -1,6 +1,7 @@
 //! The runner as the agent sees it: a child process that receives jobs, sends events, and may die at any
 //! time.
 
+use crate::hardware::Device;
 use crate::runner::protocol::{self, Event, LINE_BYTES_MAX, Request};
 use crate::stages::Cadence;
 use imgcalc_data::Reach;
@@ -29,6 +30,7 @@ const LAST_LINES: usize = 20;
 pub(super) struct Recipe {
     /// The program with the `runner` subcommand.
     pub(super) program: PathBuf,
+    pub(super) device: Device,
     pub(super) threads: u16,
     pub(super) devices: u16,
     /// The GPUs that runners may use; `None` means all that this process may use.
@@ -88,6 +90,7 @@ impl Runner {
             .args(["--cache-bytes-max", &recipe.cache_bytes_max.to_string()])
             .args(["--threads", &threads, "--base", base])
             .args(["--devices", &recipe.devices.to_string()])
+            .args(["--device", recipe.device.name()])
             .args(["--hardware", &recipe.hardware])
             .args(["--checkpoint-seconds-min", &seconds(recipe.cadence.min)])
             .args(["--checkpoint-seconds-max", &seconds(recipe.cadence.max)])
@@ -259,6 +262,7 @@ mod tests {
         assert!(write.unwrap().success());
         let recipe = Recipe {
             program,
+            device: Device::Cpu,
             threads: 1,
             devices: 1,
             gpus: None,

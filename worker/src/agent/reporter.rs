@@ -4,7 +4,7 @@ use super::link::{self, CALL_LIMIT, Link};
 use imgcalc_proto::client::CallError;
 use imgcalc_proto::v1::workers_client::WorkersClient;
 use imgcalc_proto::v1::{Directive, ProgressUpdate};
-use imgcalc_shared::attempt::{Progress, Reads};
+use imgcalc_shared::attempt::{Progress, Reads, Warnings};
 use imgcalc_shared::task::TaskId;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -54,6 +54,7 @@ struct Desk {
 struct Pending {
     progress: Option<Progress>,
     reads: Reads,
+    warnings: Warnings,
     log: String,
     /// Number of finished epochs reported in the previous update.
     epoch_sent: u32,
@@ -93,6 +94,12 @@ impl Reporter {
     /// Reports what the attempt has read, with the next heartbeat.
     pub(super) fn reads(&self, reads: Reads) {
         self.desk.with(|pending| pending.reads = reads);
+    }
+
+    /// Reports warnings now, and with every later update.
+    pub(super) fn warn(&self, warnings: Warnings) {
+        self.desk.with(|pending| pending.warnings = warnings);
+        self.desk.changed.notify_one();
     }
 
     /// Adds a line to the log, which is sent with the next update.
@@ -139,6 +146,8 @@ impl Desk {
                 token: self.token,
                 progress: pending.progress.map(Into::into),
                 reads: Some(pending.reads.into()),
+                silent_store: pending.warnings.silent_store.clone(),
+                cpu_fallback: pending.warnings.cpu_fallback.clone(),
                 log: std::mem::take(&mut pending.log),
             }
         })

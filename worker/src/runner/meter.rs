@@ -1,8 +1,9 @@
-//! Reports to the agent how much a job has read, while it is running.
+//! Reports to the agent how much a job has read, and its warnings, while it is running.
 
 use super::protocol::{self, Event};
 use imgcalc_data::Base;
-use imgcalc_shared::attempt::Reads;
+use imgcalc_shared::attempt::{Reads, Warnings};
+use imgcalc_shared::task::Task;
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
@@ -10,22 +11,37 @@ use std::time::Duration;
 
 /// How often to check whether the job has read more.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The same during a measurement, which is disturbed no more often than by the agent's heartbeats.
+const PROFILE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs `work`, which reads from `base`, and reports what it has read: when it is done, and regularly before
-/// that unless it must run `alone` on this machine, as a measurement does.
-pub(super) fn run<T>(base: &Base, alone: bool, work: impl FnOnce() -> T) -> T {
+/// Runs `work`, which does `task` and reads from `base`. Reports regularly, and when it is done.
+pub(super) fn run<T>(base: &Base, task: &Task, work: impl FnOnce() -> T) -> T {
+    let is_alone = task.is_profile();
+    let has_model = matches!(task, Task::Model(_));
+    let interval = if is_alone {
+        PROFILE_INTERVAL
+    } else {
+        CHECK_INTERVAL
+    };
     let before = base.reads();
     let (done, ends) = channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
             let mut reported = Reads::default();
+            let mut warned = Warnings::default();
             loop {
-                let ended = match alone {
-                    true => ends.recv().is_err(),
-                    false => ends.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Disconnected),
+                let ended = ends.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected);
+                let warnings = Warnings {
+                    silent_store: Base::silent_stores().pop(),
+                    cpu_fallback: crate::onnx_runtime::fallback().filter(|_| has_model),
                 };
+                if warnings != warned {
+                    let _ =
+                        protocol::write_line(&mut io::stdout().lock(), &Event::Warnings(warnings.clone()));
+                    warned = warnings;
+                }
                 let now = base.reads() - before;
-                if ended || now != reported {
+                if ended || (!is_alone && now != reported) {
                     // If the agent is gone, stdin is closed too, which makes this process exit.
                     let _ = protocol::write_line(&mut io::stdout().lock(), &Event::Reads(now));
                     reported = now;

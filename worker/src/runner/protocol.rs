@@ -5,7 +5,7 @@
 //! [`Event::Failed`]. A line that is not a request is answered by a failure. The other requests get no
 //! answer.
 
-use imgcalc_shared::attempt::{Progress, Reads};
+use imgcalc_shared::attempt::{Progress, Reads, Warnings};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::task::{Failure, Outcome, Task};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -47,6 +47,8 @@ pub enum Event {
     Progress(Progress),
     /// What the job has read so far. The last of these events comes before the job ends.
     Reads(Reads),
+    /// Replaces the job's earlier warnings.
+    Warnings(Warnings),
     /// Ends the job with its outcome.
     Done {
         outcome: Outcome,

@@ -2,6 +2,7 @@
 //!
 //! Both are short and depend on nothing but their task, so they write no checkpoints.
 
+use super::ahead::ahead;
 use super::train::{blocks, shape};
 use super::{Attempt, Observer, definition, sizes, stop_if_asked, stored};
 use imgcalc_codec::Picture;
@@ -35,21 +36,28 @@ pub(super) fn score(
     let mut file_bytes = 0;
     let instances = dataset::load_instances(base, &images.manifest)?;
     let mut objects = Vec::new();
-    for run in images.manifest.cut(&images.validation) {
-        stop_if_asked(observer)?;
-        let (values, bytes) = stored::planes_and_bytes(&images.pictures(&run)?, task.input)?;
-        let planes = Planes::new(&values, shape(&images.manifest, task.input)?, blocks(task.input))?;
-        let labels = images.labels(&run);
-        file_bytes += bytes;
-        if instances.is_some() {
-            objects.extend(net.detect(&planes)?);
-            continue;
+    let encoded = images.manifest.cut(&images.validation).map(|run| {
+        let stored = stored::planes_and_bytes(&images.pictures(&run)?, task.input)?;
+        Ok::<_, Failure>((run, stored))
+    });
+    ahead(encoded, |encoded| {
+        for one in encoded {
+            stop_if_asked(observer)?;
+            let (run, (values, bytes)) = one?;
+            let planes = Planes::new(&values, shape(&images.manifest, task.input)?, blocks(task.input))?;
+            let labels = images.labels(&run);
+            file_bytes += bytes;
+            if instances.is_some() {
+                objects.extend(net.detect(&planes)?);
+                continue;
+            }
+            for ((is_right, chance), &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
+                right[usize::from(label)] += u32::from(is_right);
+                confidence += chance * weights[usize::from(label)];
+            }
         }
-        for ((is_right, chance), &label) in net.judge(&planes, labels)?.into_iter().zip(labels) {
-            right[usize::from(label)] += u32::from(is_right);
-            confidence += chance * weights[usize::from(label)];
-        }
-    }
+        Ok::<_, Failure>(())
+    })?;
     // A whole row group, if there is one, because that is what a column holds.
     let counted = if task.counts_scored_images {
         &images.validation
@@ -93,24 +101,32 @@ pub(super) fn learn(
         .measure
         .weights(&class_sizes(images.labels(&images.train)));
     let undivided = Input::Format(TableLearner::undivided(task.format));
-    let (mut learner, mut left) = (TableLearner::new(net, task.format, task.steps)?, task.batches());
+    let mut learner = TableLearner::new(net, task.format, task.steps)?;
+    let shape = shape(&images.manifest, undivided)?;
+    let batch = TableTask::BATCH as usize;
     // Training images are stored in random order, so any run of them is a fair batch.
-    for run in Vec::from_iter(images.manifest.cut(&images.train)).iter().cycle() {
-        if left == 0 {
-            break;
-        }
-        let (pictures, batch) = (images.pictures(run)?, TableTask::BATCH as usize);
-        for (pictures, labels) in pictures
+    let runs: Vec<Range<u32>> = images.manifest.cut(&images.train).collect();
+    let batches = runs.iter().cycle().flat_map(|run| {
+        let pictures = images.pictures(run);
+        images
+            .labels(run)
             .chunks(batch)
-            .zip(images.labels(run).chunks(batch))
-            .take(left as usize)
-        {
+            .enumerate()
+            .map(move |(at, labels)| {
+                let pictures = pictures.as_ref().map_err(Failure::clone)?;
+                let values = stored::planes(&pictures[at * batch..][..labels.len()], undivided)?;
+                Ok::<_, Failure>((values, labels))
+            })
+    });
+    ahead(batches.take(task.batches() as usize), |batches| {
+        for one in batches {
             stop_if_asked(observer)?;
+            let (values, labels) = one?;
             let weights = Vec::from_iter(labels.iter().map(|&label| weights[usize::from(label)] as f32));
-            learner.step(&images.planes(pictures, undivided)?, labels, &weights)?;
-            left -= 1;
+            learner.step(&Planes::new(&values, shape, blocks(undivided))?, labels, &weights)?;
         }
-    }
+        Ok::<_, Failure>(())
+    })?;
     Ok(Outcome::Table {
         table: learner.table().with_positions(learner.positions()),
     })

@@ -25,9 +25,8 @@ pub(super) fn run(
         definition::of(base, &task.net)?,
     );
     let (mut predictor, mut predictions) = (None, Predictions::of(task.net.truth()));
-    for planes in train::row_groups(base, &manifest, task.images, task.input)? {
+    train::row_groups(base, &manifest, task.images, task.input, |planes| {
         stop_if_asked(observer)?;
-        let planes = planes?;
         let predictor = match &mut predictor {
             Some(predictor) => predictor,
             none => none.insert(Predictor::new(
@@ -37,8 +36,8 @@ pub(super) fn run(
                 manifest.classes.len() as u16,
             )?),
         };
-        predictions.add(predictor, &planes)?;
-    }
+        predictions.add(predictor, &planes)
+    })?;
     let (answers, _) = predictions.judged(base, &manifest, task.images)?;
     let is_named = task.names && manifest.classes.len() <= EvaluateTask::NAMES_MAX;
     let short = |name: &String| name.chars().take(EvaluateTask::NAME_CHARS_MAX).collect();

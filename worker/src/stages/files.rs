@@ -17,7 +17,7 @@ use imgcalc_shared::task::{Failure, Files, FilesTask, Outcome};
 use imgcalc_shared::training::{InputShape, Representation};
 use std::time::Instant;
 
-/// Runs a [`FilesTask`]. Reading and decoding happen on one thread.
+/// Runs a [`FilesTask`]. A remote store gets the requests of a batch in parallel. Decoding happens on one thread.
 pub(super) fn run(
     base: &Base,
     task: &FilesTask,
@@ -103,12 +103,9 @@ impl FilesSample {
             images,
             bytes,
             |repeat| {
-                let keys = keys.iter().cycle().skip(repeat * at_once % keys.len());
+                let keys = &keys[repeat * at_once % keys.len()..][..at_once];
                 let start = Instant::now();
-                let files: Vec<_> = keys
-                    .take(at_once)
-                    .map(|key| base.get(key))
-                    .collect::<Result<_, _>>()?;
+                let files = base.get_all(keys)?;
                 let read = start.elapsed();
                 let start = Instant::now();
                 let (mut pictures, mut planes) = (Vec::<Picture>::new(), Vec::<i16>::new());

@@ -6,6 +6,7 @@ pub mod drop_in;
 mod loaded;
 pub mod pairs;
 mod probe;
+mod rows;
 mod sketch;
 mod students;
 mod variants;
@@ -15,31 +16,24 @@ pub(super) use loaded::Loaded;
 use super::{Context, Observer, stop_if_asked};
 use imgcalc_data::attempts;
 use imgcalc_data::dataset::load_originals;
-use imgcalc_data::files::for_model::{Coder, Original};
+use imgcalc_data::files::for_model::Coder;
 use imgcalc_host::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::detection::rules::SCORE_MIN;
 use imgcalc_shared::detection::{self, DETECTIONS_MAX, Instance};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
-use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::model::Answer;
 use imgcalc_shared::profile::InferenceTime;
 use imgcalc_shared::task::{
-    AlternatingTask, ChainStep, Changes, Compared, Failure, FasterStep, LastStep, ModelStep, ModelTask,
-    Outcome, Storage, TaskId,
+    AlternatingTask, Changes, Compared, Failure, FasterStep, ModelStep, ModelTask, Outcome, Storage, TaskId,
 };
 use rayon::prelude::*;
-use std::sync::Arc;
+use rows::Row;
 use std::time::Instant;
 
 /// Stores an object of the attempt, under a name that starts with this word.
 type Put<'a> = &'a dyn Fn(&str, Vec<u8>) -> Result<ObjectRef, Failure>;
-
-/// What is compared with the model's answers to the originals.
-enum Row<'a> {
-    Stored(Storage),
-    Step(&'a ChainStep),
-}
 
 pub(super) fn run(
     task: &ModelTask,
@@ -143,8 +137,7 @@ fn compare(
     observer: &dyn Observer,
 ) -> anyhow::Result<Compared> {
     let model = &*task.model;
-    let originals = loaded.originals(task.images.clone())?;
-    let references = loaded.references(task.images.clone(), &originals)?;
+    let (originals, references) = loaded.answered(task.images.clone())?;
     let reader = answers::Reader::new(model, &loaded.gallery()?);
     let before = Vec::from_iter(
         task.images
@@ -164,14 +157,7 @@ fn compare(
         Some(detection::hits(truth, found.cloned().collect()))
     };
     let mut rows = Vec::new();
-    for one in compared {
-        stop_if_asked(observer)?;
-        let mut row = Changes::default();
-        let predictions = match one {
-            Row::Stored(storage) => on_stored(loaded, model, storage, &originals, &mut row)?,
-            Row::Step(ChainStep::Last(last, None)) if *last == LastStep::default() => references.clone(),
-            Row::Step(step) => chain::predict(loaded, model, step, &originals, &mut row)?,
-        };
+    let judge = |predictions: Vec<Prediction>, mut row: Changes| {
         for (at, (image, own)) in task.images.clone().zip(predictions).enumerate() {
             let answer = reader.answer(image, &own);
             let change = reader.change([&references[at], &own], [&before[at], &answer]);
@@ -185,7 +171,8 @@ fn compare(
             row.distance += answers::distance(&references[at], &own, model);
         }
         rows.push(row);
-    }
+    };
+    rows::each(loaded, model, &compared, &originals, &references, observer, judge)?;
     let groups = groups
         .map(|groups| loaded.base.get_verified(groups))
         .transpose()?
@@ -225,30 +212,6 @@ fn compare(
             .sum(),
         rows,
     })
-}
-
-/// Also sets the bytes of the row.
-fn on_stored(
-    loaded: &mut Loaded,
-    model: &Model,
-    storage: Storage,
-    originals: &[Arc<Original>],
-    row: &mut Changes,
-) -> anyhow::Result<Vec<Prediction>> {
-    let coder = loaded.coder(storage)?;
-    let stored = originals.par_iter().map(|original| {
-        let file = coder.write_for(original, model)?;
-        let alone = if let Coder::Format(codebook) = &*coder {
-            codebook.expand(file.clone())?.len()
-        } else {
-            file.len()
-        };
-        anyhow::Ok((coder.read(&file, model)?, [file.len() as u64, alone as u64]))
-    });
-    let (pictures, bytes): (Vec<_>, Vec<_>) = stored.collect::<Result<_, _>>()?;
-    row.bytes = bytes.iter().map(|[small, _]| small).sum();
-    row.file_bytes = bytes.iter().map(|[_, alone]| alone).sum();
-    loaded.predict(&pictures)
 }
 
 /// On one thread, from files in memory to pictures of the input's size.

@@ -255,6 +255,7 @@ fn a_worker_that_cannot_work_is_replaced() {
     ] {
         let troubles = scopes.into_iter().map(|scope| Trouble {
             scope,
+            only_models: false,
             what: "no GPU or no disk".into(),
             since_ms: 0,
             until_ms: u64::MAX,

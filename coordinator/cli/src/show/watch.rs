@@ -5,7 +5,7 @@ use crate::show::output::Exit;
 use crate::show::progress::{running_words, stage_words};
 use anyhow::bail;
 use imgcalc_client::missing_worker::waits_for;
-use imgcalc_client::progress::{bytes_read, time_left};
+use imgcalc_client::progress::{bytes_read, time_left, warnings};
 use imgcalc_client::source::Source;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::ledger::BuildPhase;
@@ -32,6 +32,8 @@ pub(crate) struct Watch {
     waits: Option<(String, bool)>,
     /// Number of the build's raised versions that have been reported.
     raises: usize,
+    /// The warnings of the last view.
+    warnings: Vec<String>,
     last_line: Instant,
 }
 
@@ -61,6 +63,7 @@ impl Watch {
             stages: BTreeMap::new(),
             waits: None,
             raises: 0,
+            warnings: Vec::new(),
             last_line: Instant::now(),
         }
     }
@@ -93,6 +96,13 @@ impl Watch {
         }
         self.raises = view.build.versions.raises.len();
         self.report_finished(view, &plan);
+        let now = warnings(view);
+        // They are repeated above the answer.
+        let has_ended = matches!(view.phase, BuildPhase::Ended { .. });
+        for warning in now.iter().filter(|one| has_ended || !self.warnings.contains(one)) {
+            self.say(&format!("warning: {warning}"));
+        }
+        self.warnings = now;
         if self.bars.is_none() && self.last_line.elapsed() >= LINE_EVERY {
             self.last_line = Instant::now();
             let running = view
@@ -227,6 +237,9 @@ fn reported_as(stage: Stage) -> Option<&'static str> {
 
 /// The estimated time left, after a comma; empty if there is no estimate yet.
 fn left_words(view: &BuildView, plan: &Plan) -> String {
+    if view.warnings.silent_store.is_some() {
+        return ", the store does not answer".into();
+    }
     time_left(view, plan).map_or(String::new(), |seconds| {
         format!(", about {} left", units::time_left(seconds))
     })

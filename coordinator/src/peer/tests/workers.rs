@@ -235,3 +235,19 @@ async fn a_scaler_sees_the_trials_that_a_search_would_start_if_there_were_worker
     // The search has 12 trials, which run one at a time.
     assert!(growing >= fixed + 10, "{fixed} tasks, then {growing}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_silent_store_is_shown_until_it_answers_and_a_fallback_outlasts_its_task() {
+    let (_folder, leader, build) = with_build_and_worker().await;
+    let shown = async || leader.view(build.clone()).await.unwrap().warnings;
+    let held = lease(&leader, "w").await;
+    let mut update = progress(&held, "w");
+    update.warnings.silent_store = Some("s3://images".into());
+    update.warnings.cpu_fallback = Some("no kernels".into());
+    leader.progress(update).await.unwrap();
+    assert_eq!(shown().await.silent_store.unwrap(), "s3://images");
+    leader.progress(progress(&held, "w")).await.unwrap();
+    assert_eq!(shown().await.silent_store, None);
+    complete(&leader, &held).await;
+    assert_eq!(shown().await.cpu_fallback.unwrap(), "on worker w, no kernels");
+}

@@ -11,7 +11,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use url::Url;
 
@@ -20,6 +20,19 @@ const SLOW_UPLOAD: usize = 256 << 10;
 
 /// Minimum time between two warnings about the same store.
 const LOG_PAUSE: Duration = Duration::from_secs(30);
+
+/// Every store that this process has open. A task may use others besides its base.
+static OPEN: Mutex<Vec<Weak<Inner>>> = Mutex::new(Vec::new());
+
+/// See [`super::Base::silent_stores`].
+pub(super) fn silent_stores() -> Vec<String> {
+    let open = OPEN.lock().unwrap_or_else(PoisonError::into_inner);
+    let contacts = open.iter().filter_map(Weak::upgrade).map(Contact);
+    contacts
+        .filter(Contact::is_silent)
+        .map(|contact| contact.0.base.clone())
+        .collect()
+}
 
 /// State shared by all requests to a store.
 #[derive(Clone, Debug)]
@@ -51,12 +64,21 @@ struct Client {
 
 impl Contact {
     pub(super) fn new(base: String, route: Route, limits: &Limits) -> Contact {
-        Contact(Arc::new(Inner {
+        let inner = Arc::new(Inner {
             base,
             route,
             limits: limits.clone(),
             state: Mutex::default(),
-        }))
+        });
+        let mut open = OPEN.lock().unwrap_or_else(PoisonError::into_inner);
+        open.retain(|other| other.strong_count() > 0);
+        open.push(Arc::downgrade(&inner));
+        Contact(inner)
+    }
+
+    fn is_silent(&self) -> bool {
+        let since = self.state().silent_since;
+        since.is_some_and(|since| since.elapsed() >= self.0.limits.silence_max)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

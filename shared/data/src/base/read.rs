@@ -2,11 +2,11 @@
 
 use super::reason::Reason;
 use super::seen::SeenObjects;
-use super::{Base, path, transfer};
+use super::{Base, again, path, transfer};
 use crate::base::cache::{Cache, Name};
 use crate::base::object_version::ObjectVersion;
 use bytes::Bytes;
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::location::Cloud;
@@ -16,10 +16,35 @@ use object_store::{Error as StoreError, GetOptions, GetRange, ObjectMeta, Object
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
+/// Number of objects that [`Base::get_all`] requests at the same time.
+const OBJECTS_AT_ONCE: usize = 64;
+
 impl Base {
     pub fn get(&self, key: &str) -> Result<Bytes, Failure> {
-        self.read(key, None)?
-            .map_err(|_| Failure::application("a read without an expected length reported a length mismatch"))
+        self.read(key, None)?.map_err(unexpected_length)
+    }
+
+    /// Reads whole objects, and returns them in this order. A remote store gets the requests in parallel. Disk and memory are
+    /// read on the calling thread.
+    pub fn get_all(&self, keys: &[String]) -> Result<Vec<Bytes>, Failure> {
+        let inner = &*self.inner;
+        let Some(remote) = &inner.remote else {
+            return keys.iter().map(|key| self.get(key)).collect();
+        };
+        let reads = keys.iter().map(|key| async move {
+            let path = path(key)?;
+            let read = || transfer::read(self.store(), &path, None, &inner.read_limits, &inner.meter);
+            Ok::<_, Failure>(again::persist(&inner.limits, &*remote.credentials, read).await)
+        });
+        let mut answers = std::pin::pin!(stream::iter(reads).buffered(OBJECTS_AT_ONCE));
+        let mut all = Vec::with_capacity(keys.len());
+        while let Some(answer) = remote.runtime.block_on(answers.next()) {
+            let answer = answer?.map_err(|error| self.failed("read", &keys[all.len()], error))?;
+            let bytes = answer.map_err(unexpected_length)?;
+            inner.meter.needed(bytes.len());
+            all.push(bytes);
+        }
+        Ok(all)
     }
 
     /// Reads the byte range `range` of an object. Fails if the object is shorter.
@@ -219,4 +244,8 @@ impl Base {
         let (limits, meter) = (&self.inner.read_limits, &self.inner.meter);
         transfer::read_range(self.store(), path, range, tag, limits, meter).await
     }
+}
+
+fn unexpected_length(_: u64) -> Failure {
+    Failure::application("a read without an expected length reported a length mismatch")
 }

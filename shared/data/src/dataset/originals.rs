@@ -5,18 +5,23 @@ use crate::{Base, files};
 use bytes::Bytes;
 use imgcalc_shared::dataset::{Manifest, ORIGINALS_PER_OBJECT};
 use imgcalc_shared::task::Failure;
+use rayon::prelude::*;
 use std::ops::Range;
 
 pub fn load_originals(base: &Base, manifest: &Manifest, images: Range<u32>) -> Result<Vec<Bytes>, Failure> {
     check_range(manifest, &images)?;
     let mut found = Vec::with_capacity(images.len());
-    for (object, first) in manifest
+    let objects: Vec<_> = manifest
         .originals
         .iter()
         .zip((0..images.end).step_by(ORIGINALS_PER_OBJECT as usize))
         .skip((images.start / ORIGINALS_PER_OBJECT) as usize)
-    {
-        let bytes = base.get_shared(object)?;
+        .collect();
+    let fetched: Vec<Bytes> = objects
+        .par_iter()
+        .map(|(object, _)| base.get_shared(object))
+        .collect::<Result<_, _>>()?;
+    for ((object, first), bytes) in objects.into_iter().zip(fetched) {
         let numbered = (first..).zip(files::read(&object.key, &bytes)?);
         found.extend(
             numbered

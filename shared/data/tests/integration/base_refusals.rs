@@ -280,3 +280,49 @@ fn certificates_are_checked_and_a_ca_can_be_added() {
     });
     refused(get(&address, ""), &["does not use TLS", "AWS_ALLOW_HTTP=true"]);
 }
+
+#[test]
+fn a_store_is_named_while_it_does_not_answer() {
+    let store = Scripted::start(|head| {
+        if head.contains("/down ") {
+            refusal("503 Service Unavailable", "SlowDown", "")
+        } else {
+            "200 OK\nETag: \"1\"".into()
+        }
+    });
+    let limits = Limits {
+        silence_max: Duration::ZERO,
+        ..base_support::impatient()
+    };
+    let url = "s3://place/silent";
+    let base = Base::open_with(url, &base_support::server::env(&store.address), limits).unwrap();
+    let is_named = || Base::silent_stores().iter().any(|silent| silent == url);
+    assert!(!is_named());
+    base.get("down").unwrap_err();
+    assert!(is_named());
+    base.put("up", vec![1_u8]).unwrap();
+    assert!(!is_named());
+}
+
+#[test]
+fn several_objects_are_requested_before_the_first_is_answered() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let base = open(
+        &listener.local_addr().unwrap().to_string(),
+        &[],
+        base_support::impatient(),
+    );
+    std::thread::spawn(move || {
+        let mut clients: Vec<_> = listener.incoming().take(3).map(Result::unwrap).collect();
+        while let Some(mut client) = clients.pop() {
+            let (head, _) = base_support::http::request(&mut client).unwrap().unwrap();
+            let key = &head.split_once("/x/").unwrap().1[..1];
+            let date = httpdate::fmt_http_date(SystemTime::now());
+            let headers = format!("ETag: \"1\"\r\nLast-Modified: {date}\r\nContent-Length: 1");
+            write!(client, "HTTP/1.1 200 OK\r\n{headers}\r\n\r\n{key}").unwrap();
+        }
+    });
+    let keys = ["a", "b", "c"].map(String::from);
+    assert_eq!(base.get_all(&keys).unwrap(), keys);
+    assert_eq!(base.reads().bytes_needed, 3);
+}

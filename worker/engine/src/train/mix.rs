@@ -5,14 +5,22 @@ use crate::augment::Augmenter;
 use crate::data::{Blocks, Input, Mix, Standardisation, upload};
 use imgcalc_shared::random::Random;
 use imgcalc_shared::training::{Hyper, Representation};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::thread::{self, JoinHandle};
 use tch::{Device, Kind, Tensor};
+
+type Storing = JoinHandle<Result<Vec<i16>, String>>;
 
 pub(super) struct Mixer {
     mix: Arc<Mix>,
     /// For each input of the mix.
     paths: Vec<(Input, Option<Augmenter>)>,
     seed: u64,
+    /// The batches of at most two steps, by the number of steps before them.
+    begun: RefCell<BTreeMap<u64, Storing>>,
 }
 
 /// One batch as the net gets it.
@@ -46,7 +54,26 @@ impl Mixer {
             paths: mix.inputs.iter().map(path).collect::<Result<_, EngineError>>()?,
             mix,
             seed: hyper.seed,
+            begun: RefCell::default(),
         })
+    }
+
+    /// Starts to store the pixels of a later call of [`Mixer::batch`], on another thread.
+    pub(super) fn begin(&self, pixels: &Tensor, done: u64) -> Result<(), EngineError> {
+        let mix = self.mix.clone();
+        let at = self.input_after(done);
+        let levels = levels(pixels)?;
+        let thread = thread::spawn(move || (mix.store)(at, &levels));
+        self.begun.borrow_mut().insert(done, thread);
+        Ok(())
+    }
+
+    /// Every input comes once in each round, so that a short training sees them all.
+    fn input_after(&self, done: u64) -> usize {
+        let count = self.paths.len() as u64;
+        let order =
+            Random::new(self.seed, &format!("mix of round {}", done / count)).permutation(count as usize);
+        order[(done % count) as usize] as usize
     }
 
     /// The net's input for a step that follows `done` others. `first` is the place of these images in the whole batch.
@@ -57,14 +84,13 @@ impl Mixer {
         done: u64,
         random: &mut Random,
     ) -> Result<Mixed, EngineError> {
-        // Every input comes once in each round, so that a short training sees them all.
-        let count = self.paths.len() as u64;
-        let order =
-            Random::new(self.seed, &format!("mix of round {}", done / count)).permutation(count as usize);
-        let at = order[(done % count) as usize] as usize;
+        let at = self.input_after(done);
         let ((shape, _), (input, augmenter)) = (self.mix.inputs[at], &self.paths[at]);
-        let levels = Vec::<i16>::try_from(pixels.f_to_device(Device::Cpu)?.f_reshape([-1])?)?;
-        let stored = (self.mix.store)(at, &levels).map_err(EngineError::Images)?;
+        let stored = match self.begun.borrow_mut().remove(&done) {
+            Some(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            None => (self.mix.store)(at, &levels(pixels)?),
+        };
+        let stored = stored.map_err(EngineError::Images)?;
         let mut values = upload(&stored, shape, pixels.device())?.f_to_kind(Kind::Float)?;
         if let Some(augmenter) = augmenter {
             values = augmenter.apply(values, first, random)?;
@@ -78,4 +104,10 @@ impl Mixer {
                 .all(|(other, _)| other.values() <= shape.values()),
         })
     }
+}
+
+fn levels(pixels: &Tensor) -> Result<Vec<i16>, EngineError> {
+    Ok(Vec::<i16>::try_from(
+        pixels.f_to_device(Device::Cpu)?.f_reshape([-1])?,
+    )?)
 }

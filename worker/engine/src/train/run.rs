@@ -190,13 +190,27 @@ impl<'a> Run<'a> {
             .train
             .epoch(self.course.hyper.seed, epoch, feeds.window_bytes, first)?;
         let every = (self.steps / REPORTS).clamp(1, STEPS_UNSEEN_MAX);
+        let mut next: Option<(Tensor, Tensor)> = None;
         while self.present.step < self.steps {
             self.obey(observer)?;
             let start = Instant::now();
             let step = self.present.step + 1;
             let (from, to) = (images * (step - 1) / self.steps, images * step / self.steps);
-            let (values, labels) = batches.batch(from..to)?;
+            let (values, labels) = next.take().map_or_else(|| batches.batch(from..to), Ok)?;
             let done = u64::from(epoch - 1) * self.steps + step - 1;
+            // The CPU encodes the next batch of a mix while the GPU does this step.
+            if let Some(mixer) = &self.mixer
+                && step < self.steps
+                && values.device().is_cuda()
+            {
+                let (pixels, _) = next.insert(batches.batch(to..images * (step + 1) / self.steps)?);
+                let count = pixels.size()[0];
+                let share = self.course.team.map_or(0..count, |team| team.share(count));
+                mixer.begin(
+                    &pixels.f_narrow(0, share.start, share.end - share.start)?,
+                    done + 1,
+                )?;
+            }
             let loss = self.step(&values, &labels, done)?;
             let images = to - from;
             self.unseen.push(Unseen { step, images, loss });

@@ -1,10 +1,9 @@
-//! Runs and times the steps that a chain can have, with the code of the host.
+//! Times the steps that a chain can have, with the code of the host.
 
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::{Coder, Original};
-use imgcalc_host::prediction::Prediction;
+use imgcalc_host::runtime::Device;
 use imgcalc_shared::format::Format;
-use std::collections::btree_map::Entry;
 use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,7 +14,7 @@ use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
 use imgcalc_host::planes;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
-use imgcalc_shared::task::{ChainStep, Changes, ModelTask, StepTime};
+use imgcalc_shared::task::{ChainStep, ModelTask, StepTime};
 
 use super::{Loaded, variants};
 use crate::onnx_runtime;
@@ -26,50 +25,6 @@ const ROUNDS: usize = 7;
 /// A model on a CPU takes one image at a time, so a few are enough.
 const MODEL_IMAGES_ON_CPU: usize = 6;
 
-/// Also sets the confidences of the row, or its bytes.
-pub(super) fn predict(
-    loaded: &mut Loaded,
-    model: &Model,
-    step: &ChainStep,
-    originals: &[Arc<Original>],
-    row: &mut Changes,
-) -> anyhow::Result<Vec<Prediction>> {
-    let (last, format) = match step {
-        ChainStep::Last(last, format) => (last, format),
-        ChainStep::Student(file) => {
-            let net = match loaded.students.entry(file.digest) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(place) => place.insert(loaded.runtime.open(&loaded.base.get_verified(file)?)?),
-            };
-            let predictions = net.predict_for(model, &transformed(originals, &net.package)?)?;
-            row.confidences = predictions
-                .iter()
-                .map(|own| model.confidence(own.probabilities()).clamp(0.0, 1.0))
-                .collect();
-            return Ok(predictions);
-        }
-    };
-    let session = match last.int8.as_ref().map(|file| loaded.variants.entry(file.digest)) {
-        None => &mut loaded.session,
-        Some(Entry::Occupied(known)) => known.into_mut(),
-        Some(Entry::Vacant(place)) => place.insert(loaded.runtime.open_model(&variants::file(
-            &loaded.base,
-            model,
-            last,
-        )?)?),
-    };
-    let files = converted(originals, *format)?;
-    row.bytes = files.iter().map(|file| file.len() as u64).sum();
-    row.file_bytes = row.bytes;
-    let stored = decoded(&files, *format, model)?;
-    let pictures: Vec<&Picture> = if format.is_some() {
-        stored.iter().collect()
-    } else {
-        originals.iter().map(|original| &original.input).collect()
-    };
-    session.predict(&model.shrinking(last.shrink), &pictures)
-}
-
 pub(super) fn time(
     loaded: &Loaded,
     task: &ModelTask,
@@ -78,7 +33,7 @@ pub(super) fn time(
     observer: &dyn Observer,
 ) -> anyhow::Result<Vec<StepTime>> {
     let model = &*task.model;
-    let has_gpu = imgcalc_engine::device_memory().is_some();
+    let has_gpu = loaded.runtime.device() != Device::Cpu;
     let runtime = onnx_runtime::load(has_gpu, 1)?;
     let sources = &load_originals(&loaded.base, &loaded.manifest, task.images.clone())?;
     let originals = &loaded.decode(task.images.clone())?;
@@ -151,7 +106,7 @@ fn each_us<T>(images: usize, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow
 }
 
 /// The planes that a student gets of originals.
-fn transformed(originals: &[Arc<Original>], student: &Package) -> anyhow::Result<Vec<i16>> {
+pub(super) fn transformed(originals: &[Arc<Original>], student: &Package) -> anyhow::Result<Vec<i16>> {
     let mut transform = Transform::new(student.format.family(), student.size, student.channels)?;
     let mut all = Vec::new();
     for original in originals {
@@ -174,7 +129,7 @@ fn prefixes(files: &[Vec<u8>], student: &Package) -> anyhow::Result<Vec<Vec<i16>
 }
 
 /// Self-contained files, whose first frequencies can be decoded alone. Empty without a format.
-fn converted(originals: &[Arc<Original>], format: Option<Format>) -> anyhow::Result<Vec<Vec<u8>>> {
+pub(super) fn converted(originals: &[Arc<Original>], format: Option<Format>) -> anyhow::Result<Vec<Vec<u8>>> {
     let files = originals
         .iter()
         .filter_map(|original| Some(encoded::encode(original.in_format(), format?)));
@@ -182,7 +137,11 @@ fn converted(originals: &[Arc<Original>], format: Option<Format>) -> anyhow::Res
 }
 
 /// What the model gets of such files.
-fn decoded(files: &[Vec<u8>], format: Option<Format>, model: &Model) -> anyhow::Result<Vec<Picture>> {
+pub(super) fn decoded(
+    files: &[Vec<u8>],
+    format: Option<Format>,
+    model: &Model,
+) -> anyhow::Result<Vec<Picture>> {
     let Some(format) = format else {
         return Ok(Vec::new());
     };

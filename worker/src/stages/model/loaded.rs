@@ -1,11 +1,12 @@
 //! What a worker keeps between the tasks of one model. A search returns to the same images many times.
 
 use crate::onnx_runtime;
+use crate::stages::ahead::ahead;
 use anyhow::{Context, ensure};
 use imgcalc_codec::Picture;
 use imgcalc_data::files::for_model::{Coder, Original, codebook_images};
 use imgcalc_data::{Base, dataset, nets};
-use imgcalc_host::model::ModelSession;
+use imgcalc_host::model::{GPU_BATCH, ModelSession};
 use imgcalc_host::net::Net;
 use imgcalc_host::prediction::Prediction;
 use imgcalc_host::runtime::Runtime;
@@ -93,25 +94,79 @@ impl Loaded {
             return Ok(known);
         }
         let decoded = self.decode(images.clone())?;
+        self.keep(images, &decoded);
+        Ok(decoded)
+    }
+
+    fn keep(&mut self, images: Range<u32>, decoded: &[Arc<Original>]) {
         let kept: usize = self.originals.values().map(|original| original.memory()).sum();
         if images.end <= self.manifest.splits.train && kept < KEPT_BYTES_MAX {
-            self.originals.extend(images.zip(decoded.clone()));
+            self.originals.extend(images.zip(decoded.iter().cloned()));
         }
-        Ok(decoded)
     }
 
     /// Like [`Loaded::originals`], for images that are not needed again.
     pub(super) fn decode(&self, images: Range<u32>) -> anyhow::Result<Vec<Arc<Original>>> {
-        let files = dataset::load_originals(&self.base, &self.manifest, images)?;
-        let model = &self.model;
-        files
-            .par_iter()
-            .map(|file| Original::decode(file, model).map(Arc::new))
-            .collect()
+        decode(&self.base, &self.manifest, &self.model, images)
+    }
+
+    /// Like [`Loaded::decode`], in parts. The next one is fetched and decoded while `take` runs the model on a GPU.
+    pub(super) fn each_part(
+        &mut self,
+        images: Range<u32>,
+        at_once: usize,
+        mut take: impl FnMut(&mut Loaded, Range<u32>, Vec<Arc<Original>>) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let base = self.base.clone();
+        let manifest = self.manifest.clone();
+        let model = self.model.clone();
+        let end = images.end;
+        let parts = images.step_by(at_once).map(|first| {
+            let part = first..end.min(first.saturating_add(at_once as u32));
+            (part.clone(), decode(&base, &manifest, &model, part))
+        });
+        ahead(parts, |parts| {
+            for (part, originals) in parts {
+                take(self, part, originals?)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// How many of a task's images are prepared together: whole batches, and enough for all threads.
+    pub(super) fn at_once(&self, images: usize) -> usize {
+        // Pictures of many shapes are sorted, which needs them all.
+        if !self.model.resize.frame.is_fixed() {
+            return images.max(1);
+        }
+        rayon::current_num_threads()
+            .next_multiple_of(GPU_BATCH)
+            .next_multiple_of(self.session.fixed_batch().unwrap_or(1))
+    }
+
+    /// Originals, and the predictions for them.
+    pub(super) fn answered(
+        &mut self,
+        images: Range<u32>,
+    ) -> anyhow::Result<(Vec<Arc<Original>>, Vec<Prediction>)> {
+        if let Some(originals) = all_of(&self.originals, images.clone()) {
+            let references = self.references(images, &originals)?;
+            return Ok((originals, references));
+        }
+        let mut originals = Vec::new();
+        let mut references = Vec::new();
+        let at_once = self.at_once(images.len());
+        self.each_part(images.clone(), at_once, |loaded, part, decoded| {
+            references.extend(loaded.references(part, &decoded)?);
+            originals.extend(decoded);
+            Ok(())
+        })?;
+        self.keep(images, &originals);
+        Ok((originals, references))
     }
 
     /// The predictions for these originals.
-    pub(super) fn references(
+    fn references(
         &mut self,
         images: Range<u32>,
         originals: &[Arc<Original>],
@@ -168,8 +223,7 @@ impl Loaded {
         if let Some(known) = all_of(&self.references, images.clone()) {
             return Ok(known);
         }
-        let originals = self.originals(images.clone())?;
-        self.references(images, &originals)
+        Ok(self.answered(images)?.1)
     }
 
     pub(super) fn coder(&mut self, storage: Storage) -> anyhow::Result<Arc<Coder>> {
@@ -186,6 +240,19 @@ impl Loaded {
         }
         Ok(self.coders[&storage].clone())
     }
+}
+
+fn decode(
+    base: &Base,
+    manifest: &Manifest,
+    model: &Model,
+    images: Range<u32>,
+) -> anyhow::Result<Vec<Arc<Original>>> {
+    let files = dataset::load_originals(base, manifest, images)?;
+    files
+        .par_iter()
+        .map(|file| Original::decode(file, model).map(Arc::new))
+        .collect()
 }
 
 fn all_of<T: Clone>(known: &BTreeMap<u32, T>, images: Range<u32>) -> Option<Vec<T>> {

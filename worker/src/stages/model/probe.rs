@@ -2,6 +2,7 @@
 
 use super::Loaded;
 use super::answers::distance;
+use crate::stages::ahead::ahead;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
 use imgcalc_data::dataset::load_originals;
@@ -30,8 +31,8 @@ pub(super) fn run(
     let parts = Part::all(layout);
     let mut responses = vec![0.0; bands + Positions::REGIONS];
     let mut energies = responses.clone();
-    for original in loaded.originals(task.images.clone())? {
-        stop_if_asked(observer)?;
+    let originals = loaded.originals(task.images.clone())?;
+    let prepared = originals.iter().map(|original| {
         let picture = original.in_format();
         let mut errors = transform.spectrum(picture, family.rings())?;
         errors
@@ -42,23 +43,31 @@ pub(super) fn run(
             let energy: i64 = own.iter().map(|&error| i64::from(error).pow(2)).sum();
             anyhow::Ok((read(&plus(picture, &pixels.picture(&own)?)), energy as f64))
         });
-        let (pictures, own_energies): (Vec<_>, Vec<_>) = rounded.collect::<Result<_, _>>()?;
-        let clean = loaded.predict([&read(picture)])?;
-        let predictions = loaded.predict(&pictures)?;
-        let moved = predictions
-            .iter()
-            .map(|after| distance(&clean[0], after, model).powi(2));
-        // Every image counts the same, however close to a decision it is.
-        let moved = Vec::from_iter(moved);
-        for (part, share) in [shares(&moved[..bands]), shares(&moved[bands..])]
-            .concat()
-            .into_iter()
-            .enumerate()
-        {
-            responses[part] += share;
-            energies[part] += own_energies[part];
+        let (pictures, own_energies): (Vec<Picture>, Vec<f64>) = rounded.collect::<Result<_, _>>()?;
+        anyhow::Ok((read(picture), pictures, own_energies))
+    });
+    ahead(prepared, |prepared| {
+        for one in prepared {
+            stop_if_asked(observer)?;
+            let (clean, pictures, own_energies) = one?;
+            let clean = loaded.predict([&clean])?;
+            let predictions = loaded.predict(&pictures)?;
+            let moved = predictions
+                .iter()
+                .map(|after| distance(&clean[0], after, model).powi(2));
+            // Every image counts the same, however close to a decision it is.
+            let moved = Vec::from_iter(moved);
+            for (part, share) in [shares(&moved[..bands]), shares(&moved[bands..])]
+                .concat()
+                .into_iter()
+                .enumerate()
+            {
+                responses[part] += share;
+                energies[part] += own_energies[part];
+            }
         }
-    }
+        anyhow::Ok(())
+    })?;
     let sensitivities = responses
         .iter()
         .zip(energies)

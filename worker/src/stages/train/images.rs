@@ -6,6 +6,7 @@
 //! ```
 
 use super::stream::{Reader, RowGroups, Shared};
+use crate::stages::ahead::ahead;
 use crate::stages::stored::{self, PIXEL_SHIFT};
 use imgcalc_data::{Base, columns, dataset};
 use imgcalc_engine::{Blocks, Feed, Feeds, Planes, Window};
@@ -211,19 +212,30 @@ impl ImageCache {
     }
 }
 
-/// The images of a subset on the device, one row group at a time.
+/// Gives `take` the images of a subset on the device, one row group at a time.
 pub(in crate::stages) fn row_groups(
     base: &Base,
     manifest: &Manifest,
     images: Subset,
     input: Input,
-) -> Result<impl Iterator<Item = Result<Planes, Failure>>, Failure> {
+    mut take: impl FnMut(Planes) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let (shape, reader) = (shape(manifest, input)?, reader(base, manifest, images, input)?);
     let runs = manifest
         .subset(images)
         .into_iter()
         .flat_map(|range| manifest.cut(&range));
-    Ok(runs.map(move |run| in_pieces(&reader, &[run], shape, input)))
+    ahead(runs.map(|run| (run.len(), reader(&[run]))), |windows| {
+        for (count, window) in windows {
+            take(Planes::of_windows(
+                count,
+                std::iter::once(window),
+                shape,
+                blocks(input),
+            )?)?;
+        }
+        Ok(())
+    })
 }
 
 pub(in crate::stages) fn shape(manifest: &Manifest, input: Input) -> Result<InputShape, Failure> {

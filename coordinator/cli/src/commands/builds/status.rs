@@ -5,7 +5,7 @@ use crate::show::output::{self, Output};
 use crate::show::{budgets, embedding, lead, net_search, progress, trials};
 use imgcalc_client::control::NOT_RUNNING;
 use imgcalc_client::missing_worker::waits_for;
-use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, time_left};
+use imgcalc_client::progress::{bytes_beside, bytes_read, start_words, time_left, warnings};
 use imgcalc_client::source::Source;
 use imgcalc_client::status::{Status, device_seconds, refusal};
 use imgcalc_client::target::Target;
@@ -88,6 +88,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         facts.extend(doubt(&answer).map(|doubt| ("doubtful", doubt)));
         let raises = view.build.versions.raises.iter();
         facts.extend(raises.map(|raise| ("upgraded", raise.to_string())));
+        facts.extend(warnings(&view).into_iter().map(|words| ("warning", words)));
         facts.extend(waits.map(|waits| ("waits for", waits)));
         let running = view.running.iter().map(progress::running_words);
         facts.extend(running.map(|words| ("running", words)));

@@ -157,7 +157,7 @@ async fn coordinators(target: anyhow::Result<Target>) -> anyhow::Result<String> 
     ))
 }
 
-/// Only machines that serve need the host, and only some of those need it on a GPU.
+/// Workers run models with the host's code and library. A machine that only trains needs neither.
 async fn host(report: &mut Report, has_gpu: bool) {
     let Some(program) = imgcalc_cluster::find_beside("imgcalc-host") else {
         return report.skip("host", "imgcalc-host is not installed");
@@ -165,8 +165,12 @@ async fn host(report: &mut Report, has_gpu: bool) {
     for device in ["cpu"].into_iter().chain(has_gpu.then_some("cuda")) {
         let name = format!("host on {device}");
         match limited(LIMIT, output(&program, &["--check", "--device", device])).await {
-            Ok(_) => report.add(&name, Ok("ONNX Runtime loads".into())),
-            Err(error) => report.line("warning", &name, &format!("{error:#}")),
+            Ok(_) => report.add(&name, Ok("ONNX Runtime runs a net".into())),
+            Err(error) => report.line(
+                "warning",
+                &name,
+                &format!("no model or host can use this device: {error:#}"),
+            ),
         }
     }
 }

@@ -1,0 +1,192 @@
+//! Runs the candidates of a comparison. Encoding needs only the CPU, so it can go on while a GPU runs the previous part.
+
+use super::{Loaded, chain, variants};
+use crate::stages::ahead::ahead;
+use crate::stages::{Observer, stop_if_asked};
+use imgcalc_codec::Picture;
+use imgcalc_data::files::for_model::{Coder, Original};
+use imgcalc_host::model::ModelSession;
+use imgcalc_host::net::Net;
+use imgcalc_host::prediction::Prediction;
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::format::Format;
+use imgcalc_shared::model::Model;
+use imgcalc_shared::package::Package;
+use imgcalc_shared::task::{ChainStep, Changes, LastStep, Storage};
+use rayon::prelude::*;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+/// So many images share the set-up of a transform.
+const PER_TRANSFORM: usize = 4;
+
+/// What is compared with the model's answers to the originals.
+pub(super) enum Row<'a> {
+    Stored(Storage),
+    Step(&'a ChainStep),
+}
+
+/// How the net of a row gets its input from originals.
+enum Encoder {
+    Stored(Arc<Coder>),
+    Converted(Format),
+    Student(Box<Package>),
+    Unchanged,
+}
+
+#[derive(Default)]
+struct Encoded {
+    pictures: Vec<Picture>,
+    /// For a student, instead of pictures.
+    planes: Vec<i16>,
+    bytes: u64,
+    file_bytes: u64,
+}
+
+/// Gives `take` the predictions of each row, and its bytes or confidences.
+pub(super) fn each(
+    loaded: &mut Loaded,
+    model: &Model,
+    rows: &[Row],
+    originals: &[Arc<Original>],
+    references: &[Prediction],
+    observer: &dyn Observer,
+    mut take: impl FnMut(Vec<Prediction>, Changes),
+) -> anyhow::Result<()> {
+    let mut encoders = Vec::new();
+    for row in rows {
+        stop_if_asked(observer)?;
+        let at_once = if matches!(row, Row::Step(ChainStep::Student(_))) {
+            originals.len().max(1)
+        } else {
+            loaded.at_once(originals.len())
+        };
+        encoders.push((Encoder::of(loaded, row)?, at_once));
+    }
+    let encoded = encoders.iter().flat_map(|(encoder, at_once)| {
+        originals
+            .chunks(*at_once)
+            .map(move |part| encoder.encode(model, part))
+    });
+    ahead(encoded, |encoded| {
+        for (row, (_, at_once)) in rows.iter().zip(&encoders) {
+            let mut changes = Changes::default();
+            let mut predictions: Vec<Prediction> = Vec::new();
+            let parts = originals.chunks(*at_once).zip(references.chunks(*at_once));
+            for ((originals, references), input) in parts.zip(&mut *encoded) {
+                stop_if_asked(observer)?;
+                let input = input?;
+                changes.bytes += input.bytes;
+                changes.file_bytes += input.file_bytes;
+                predictions.extend(match row {
+                    Row::Stored(_) => loaded.predict(&input.pictures)?,
+                    Row::Step(ChainStep::Last(last, None)) if *last == LastStep::default() => {
+                        references.to_vec()
+                    }
+                    Row::Step(ChainStep::Last(last, format)) => {
+                        let pictures: Vec<&Picture> = if format.is_some() {
+                            input.pictures.iter().collect()
+                        } else {
+                            originals.iter().map(|original| &original.input).collect()
+                        };
+                        variant(loaded, model, last)?.predict(&model.shrinking(last.shrink), &pictures)?
+                    }
+                    Row::Step(ChainStep::Student(file)) => {
+                        let all = student(loaded, file)?.predict_for(model, &input.planes)?;
+                        changes.confidences.extend(
+                            all.iter()
+                                .map(|own| model.confidence(own.probabilities()).clamp(0.0, 1.0)),
+                        );
+                        all
+                    }
+                });
+            }
+            take(predictions, changes);
+        }
+        Ok(())
+    })
+}
+
+impl Encoder {
+    fn of(loaded: &mut Loaded, row: &Row) -> anyhow::Result<Encoder> {
+        Ok(match row {
+            Row::Stored(storage) => Encoder::Stored(loaded.coder(*storage)?),
+            Row::Step(ChainStep::Last(_, format)) => format.map_or(Encoder::Unchanged, Encoder::Converted),
+            Row::Step(ChainStep::Student(file)) => {
+                Encoder::Student(Box::new(student(loaded, file)?.package.clone()))
+            }
+        })
+    }
+
+    /// On all threads.
+    fn encode(&self, model: &Model, originals: &[Arc<Original>]) -> anyhow::Result<Encoded> {
+        let together = if matches!(self, Encoder::Stored(_)) {
+            1
+        } else {
+            PER_TRANSFORM
+        };
+        let pieces = originals
+            .par_chunks(together)
+            .map(|piece| self.encode_piece(model, piece));
+        let mut all = Encoded::default();
+        for piece in pieces.collect::<anyhow::Result<Vec<Encoded>>>()? {
+            all.pictures.extend(piece.pictures);
+            all.planes.extend(piece.planes);
+            all.bytes += piece.bytes;
+            all.file_bytes += piece.file_bytes;
+        }
+        Ok(all)
+    }
+
+    fn encode_piece(&self, model: &Model, originals: &[Arc<Original>]) -> anyhow::Result<Encoded> {
+        let mut piece = Encoded::default();
+        match self {
+            Encoder::Stored(coder) => {
+                for original in originals {
+                    let file = coder.write_for(original, model)?;
+                    let alone = if let Coder::Format(codebook) = &**coder {
+                        codebook.expand(file.clone())?.len()
+                    } else {
+                        file.len()
+                    };
+                    piece.bytes += file.len() as u64;
+                    piece.file_bytes += alone as u64;
+                    piece.pictures.push(coder.read(&file, model)?);
+                }
+            }
+            Encoder::Converted(format) => {
+                let files = chain::converted(originals, Some(*format))?;
+                piece.bytes = files.iter().map(|file| file.len() as u64).sum();
+                piece.file_bytes = piece.bytes;
+                piece.pictures = chain::decoded(&files, Some(*format), model)?;
+            }
+            Encoder::Student(package) => piece.planes = chain::transformed(originals, package)?,
+            Encoder::Unchanged => {}
+        }
+        Ok(piece)
+    }
+}
+
+fn student<'a>(loaded: &'a mut Loaded, file: &ObjectRef) -> anyhow::Result<&'a mut Net> {
+    Ok(match loaded.students.entry(file.digest) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(place) => place.insert(loaded.runtime.open(&loaded.base.get_verified(file)?)?),
+    })
+}
+
+fn variant<'a>(
+    loaded: &'a mut Loaded,
+    model: &Model,
+    last: &LastStep,
+) -> anyhow::Result<&'a mut ModelSession> {
+    let Some(int8) = &last.int8 else {
+        return Ok(&mut loaded.session);
+    };
+    Ok(match loaded.variants.entry(int8.digest) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(place) => {
+            let file = variants::file(&loaded.base, model, last)?;
+            place.insert(loaded.runtime.open_model(&file)?)
+        }
+    })
+}
