@@ -64,6 +64,7 @@ fn a_search_over_nets_is_planned_shown_explained_and_drawn() {
 
     let built = sandbox.built("data", &spec, &["--json", "--report", "report.html"]);
     assert!(built.stderr.contains("train net "), "{}", built.stderr);
+    assert!(built.stderr.contains("imgcalc confirm tiny-"), "{}", built.stderr);
     let answer = built.json();
     assert_eq!(answer["missing"], json!([]));
     let done = twice::done(&sandbox, "data");
@@ -76,6 +77,11 @@ fn a_search_over_nets_is_planned_shown_explained_and_drawn() {
     let best = answer["best_net"]["net"].clone();
     assert_eq!(best, done["nets"]["best"]);
     assert_eq!(text(&answer["best_net"], "format"), FORMAT);
+    let headline = text(&answer["lead"], "headline");
+    assert!(
+        headline.contains("the found net") && headline.contains("Not used: "),
+        "{headline}"
+    );
 
     let shown = sandbox.ask("data", &["status"]).ok().stdout;
     for part in [

@@ -111,6 +111,15 @@ pub fn model_seconds(build: &Build, request: &Confirm, each: f64) -> f64 {
 
 impl Forecast {
     pub fn of(build: &Build, request: &Confirm) -> Forecast {
+        let mut trainings = request.trainings_max();
+        let mut epochs = build.confirm_epochs();
+        let mut images = build.confirm_images();
+        // A found recipe is trained in full, and its format is one more finalist.
+        if build.compares_recipes() {
+            trainings += 1 + request.compared_seeds().filter(|seed| *seed > 0).count();
+            epochs = epochs.max(build.scratch.epochs);
+            images = build.images.train;
+        }
         Forecast {
             lose: request.lose,
             goal: request.goal,
@@ -119,11 +128,11 @@ impl Forecast {
             unseen: request.is_unseen(build.images),
             images_wanted: request.images_wanted(),
             model_runs: build.model.as_ref().map(|_| model_runs(build, request) as u64),
-            cost_epochs_max: request.trainings_max() as f64 * f64::from((1_u32 << build.lookahead()) - 1)
+            cost_epochs_max: trainings as f64 * f64::from((1_u32 << build.lookahead()) - 1)
                 / f64::from(build.lookahead())
                 * f64::from(build.model.is_none())
-                * f64::from(build.confirm_epochs())
-                * f64::from(build.confirm_images())
+                * f64::from(epochs)
+                * f64::from(images)
                 / f64::from(build.images.train),
         }
     }

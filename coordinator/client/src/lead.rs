@@ -8,6 +8,7 @@ mod headline;
 mod model;
 pub mod python;
 pub mod reading;
+pub mod recipe;
 
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::explore::Answer;
@@ -35,9 +36,9 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// `None` until a format has an accuracy.
+    /// `None` until a format has an accuracy, or an embedding recommends one.
     pub fn of(answer: &Answer) -> Option<Summary> {
-        match &answer.confirmation {
+        let lead = match &answer.confirmation {
             Some(
                 found @ Confirmation {
                     model: Some(model), ..
@@ -49,7 +50,8 @@ impl Summary {
                 .as_ref()
                 .map(faster::lead)
                 .or_else(|| estimate::lead(answer)),
-        }
+        };
+        lead.map(|lead| recipe::add(lead, answer))
     }
 }
 

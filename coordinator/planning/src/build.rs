@@ -121,11 +121,12 @@ pub struct Build {
 impl Build {
     /// The id of this build. Equal builds have equal ids, wherever their data is stored.
     pub fn id(&self) -> BuildId {
+        let asked = self.confirm.clone().filter(|confirm| !confirm.is_implied);
         let identity = Build {
             base: String::new(),
             dataset_name: String::new(),
             images: self.images.at_start(),
-            confirm: self.confirm.clone().map(|confirm| Confirm {
+            confirm: asked.map(|confirm| Confirm {
                 hardware: String::new(),
                 terms: None,
                 ..confirm

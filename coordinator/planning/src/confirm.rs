@@ -7,6 +7,7 @@
 //!                                     equal trainings, validation images     unseen images
 //! ```
 //!
+//! - [`recipe`]: the net and the hyper-parameters of all trainings.
 //! - [`field`]: what each search chooses from.
 //! - [`curve`]: the settings between those that were measured, and bytes at equal accuracy.
 //! - [`ladder`]: the candidates without gaps, which of them are trained, and which become finalists.
@@ -28,6 +29,7 @@ pub mod levers;
 pub mod mean;
 pub mod model;
 pub mod paired;
+pub mod recipe;
 pub mod result;
 pub mod search;
 #[cfg(test)]
@@ -99,6 +101,9 @@ pub struct Confirm {
     /// `None` in a confirmation of release e82cca72, which keeps that release's tasks and figures. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Reference>,
+    /// Whether the build's spec has no `[confirm]`, but a search that implies it. None of it is then part of the build's identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_implied: bool,
 }
 
 /// What the finalists are compared with.

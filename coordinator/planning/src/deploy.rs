@@ -1,11 +1,13 @@
 //! The decisions of a deployment: what its nets read, which of them are trained, and which become its steps.
 
+mod choice;
 pub mod early;
 pub mod levers;
 
+pub use choice::{as_deployed, best_within, finalist_within};
+
 use crate::build::{Amendment, Build};
 use crate::confirm::result::Confirmation;
-use crate::explore::{Answer, Candidate, Query};
 use crate::plan::{Results, plan};
 use imgcalc_shared::dataset::{ObjectRef, Splits};
 use imgcalc_shared::format::Format;
@@ -76,7 +78,11 @@ impl Request<'_> {
         Some(TrainedNet {
             storage: own.name,
             answers: confirmed_answers(self.build, results, own.task),
-            net: self.build.net.clone(),
+            net: found
+                .recipes
+                .as_ref()
+                .map_or(&self.build.net, |all| &all.used.net)
+                .clone(),
             task: own.task,
             weights: vec![results.trained(&own.task)?.weights.clone()],
             train_images: found.train_images,
@@ -104,18 +110,6 @@ impl Request<'_> {
         keeps
             .filter_map(|keep| format.prefix(keep))
             .find(|&prefix| self.amendment(prefix) == *next)
-    }
-}
-
-/// The fastest format that is accurate enough; or without such a limit, the most accurate within the others.
-pub fn best_within(answer: &Answer, query: Query) -> Option<&Candidate> {
-    match query.min_accuracy {
-        Some(_) => answer.cheapest(query, |one| one.time_us),
-        // Without accuracies, the first candidate would simply be the fastest.
-        None => answer
-            .within(query)
-            .into_iter()
-            .find(|one| one.accuracy.is_some()),
     }
 }
 

@@ -12,6 +12,7 @@ mod tests;
 mod trials;
 
 use crate::build::BuildId;
+use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
 use crate::design::DesignFacts;
 use crate::embedding::EmbeddingFacts;
@@ -73,6 +74,9 @@ pub struct Answer {
     pub nets: Option<NetSearchFacts>,
     /// The search over hyper-parameters, once it has started.
     pub hyper: Option<SearchFacts>,
+    /// How their results compare with the spec, once that is known. `candidates` and `baselines` always have the spec's net.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipes: Option<Recipes>,
     /// Descriptions of results that are missing, for example because a task failed.
     pub missing: Vec<String>,
 }
@@ -233,7 +237,7 @@ impl Query {
 }
 
 impl Answer {
-    /// The formats within the limits, best first: by accuracy, then time, then size.
+    /// The formats within the limits, best first: by accuracy, then as in [`Answer::unverified`], then by time and size.
     pub fn within(&self, query: Query) -> Vec<&Candidate> {
         let mut admitted: Vec<&Candidate> = self
             .candidates
@@ -241,9 +245,15 @@ impl Answer {
             .filter(|candidate| query.admits(candidate))
             .collect();
         let accuracy = |candidate: &Candidate| candidate.rank.or(candidate.accuracy).unwrap_or(-1.0);
+        let unverified = self.unverified(query);
+        let place = |candidate: &Candidate| {
+            let place = unverified.iter().position(|one| one.format == candidate.format);
+            place.unwrap_or(usize::MAX)
+        };
         admitted.sort_by(|a, b| {
             let better = accuracy(b).total_cmp(&accuracy(a));
             better
+                .then_with(|| place(a).cmp(&place(b)))
                 .then(a.time_us.total_cmp(&b.time_us))
                 .then(a.bytes.total_cmp(&b.bytes))
                 .then(a.format.cmp(&b.format))

@@ -1,7 +1,7 @@
 //! The plan: what a build still needs, derived from its results each time and never stored.
 //!
 //! [`plan`] is pure and deterministic, so a new leader, a resumed build and a replayed log derive the same
-//! tasks. The stages follow the data: profile → buckets → rounds of the chain → trials of searches → confirmation.
+//! tasks. The stages follow the data: profile → buckets → rounds of the chain → trials of searches → recipe → confirmation.
 //! A task that reads columns also adds the task that makes them.
 //!
 //! Strategies that are compared with the chain follow its rounds. A search on a format named in the spec
@@ -19,6 +19,7 @@ mod nets;
 mod pace;
 mod path;
 mod profile;
+mod recipe;
 mod rehearsal;
 mod results;
 mod scaling;
@@ -218,6 +219,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
     let profiled = draft.have_ended();
     let (mut chain_complete, mut complete, mut searching) = (!trains, !trains, None);
     let mut ahead = path::whole_chain(build, &feasible);
+    let mut has_recipe = !build.compares_recipes();
     if profiled && refused.is_none() && trains {
         refused = profile::refuse(build, &feasible, &draft.findings);
         if refused.is_none() {
@@ -227,7 +229,10 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
             ahead = path::later_rounds(build, &feasible, chain.rounds_left);
             let nets = nets::plan(&mut draft, &chain);
             let (trials, running) = trials::plan(&mut draft, &chain, nets);
-            complete = deploy::plan(&mut draft, chain.complete && nets && trials);
+            if !has_recipe && chain.sampled && nets && trials {
+                has_recipe = recipe::plan(&mut draft);
+            }
+            complete = deploy::plan(&mut draft, chain.complete && nets && trials && has_recipe);
             searching = running;
         }
     }
@@ -239,7 +244,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         None => baselines_unknown = build.baseline_inputs().len(),
         Some(_) => {}
     }
-    let confirm = confirm::plan(&mut draft, profiled && refused.is_none());
+    let confirm = confirm::plan(&mut draft, profiled && has_recipe && refused.is_none());
     if refused.is_none() {
         columns::plan(&mut draft);
         complete &= deploy::repeat(&mut draft);

@@ -2,9 +2,9 @@
 
 use crate::leader::Lease;
 use crate::ledger::{BuildPhase, State, TaskRecord};
-use imgcalc_planning::build::{Build, BuildId};
+use imgcalc_planning::build::{Amendment, Build, BuildId};
 use imgcalc_planning::chain::Strategy;
-use imgcalc_planning::plan::{Plan, plan, testing};
+use imgcalc_planning::plan::{Plan, Stage, plan, testing};
 use imgcalc_planning::search::{Algorithm, NetAlgorithm, NetScore};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Outcome, TaskId};
@@ -96,7 +96,20 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
         }
         Some((*id, outcome))
     };
-    let results: BTreeMap<TaskId, Outcome> = state.tasks().iter().filter_map(unmarked).collect();
+    let mut results: BTreeMap<TaskId, Outcome> = state.tasks().iter().filter_map(unmarked).collect();
+    // A budget that is raised in time replaces the comparison of what the smaller search would have found.
+    let ended = &state.builds()[&build.id()];
+    if ended.build.search_budget() != build.search_budget() {
+        for planned in expected_plan
+            .tasks
+            .iter()
+            .filter(|planned| planned.stage == Stage::Confirm)
+        {
+            results
+                .entry(planned.id)
+                .or_insert_with(|| expected[&planned.id].clone());
+        }
+    }
     for (task, outcome) in expected {
         assert_eq!(
             results.get(task),
@@ -112,7 +125,6 @@ pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected):
         "the plan differs from that of an undisturbed run"
     );
     // Refinements do not change any of this, and their own results are also those of an undisturbed run.
-    let ended = &state.builds()[&build.id()];
     if !ended.build.amendments.is_empty() && matches!(ended.phase, BuildPhase::Ended { .. }) {
         let (expected_plan, expected) = undisturbed(&ended.build);
         for (task, outcome) in &expected {
@@ -139,7 +151,13 @@ pub(super) fn check_upgraded(state: &State, id: &BuildId, build: &Build, given_u
         plan.complete && plan.tasks.iter().all(|planned| is_done(&planned.id)),
         "{id} lacks results after the upgrade"
     );
-    let Some(raise) = build.versions.raises.first().filter(|_| !given_up) else {
+    // A larger budget may find another recipe, and then drops the tasks of the earlier one.
+    let is_extended = build
+        .amendments
+        .iter()
+        .any(|one| matches!(one, Amendment::Budget(_)));
+    let keeps_all = !(given_up || is_extended && build.compares_recipes());
+    let Some(raise) = build.versions.raises.first().filter(|_| keeps_all) else {
         return;
     };
     for (task, record) in state.tasks() {

@@ -63,7 +63,7 @@ function Sentence({ formats, at, reference }) {
   const compared = (own, other, less, more) => (own <= other ? `${(other / own).toFixed(1)}× ${less}` : `${(own / other).toFixed(1)}× ${more}`);
   return html`<p class="answer" aria-live="polite">
     <b class="format">${formats.format[at]}</b> ${accuracy == null
-      ? 'has no known accuracy until the first training has finished.'
+      ? 'has no known accuracy, because no format has been trained.'
       : html`has an estimated accuracy of <b>${percent(accuracy)}</b> <span>(${known.filter(Boolean).join(', ')})</span>.`}
     ${' '}An image takes <b>${time(own.time)}</b> and <b>${bytes(own.bytes)}</b> in a dataset${reference ? html`. That is
     ${' '}<b>${compared(own.time, reference.time_us, 'faster', 'slower')}</b> and <b>${compared(own.bytes, reference.bytes, 'smaller', 'larger')}</b>

@@ -260,7 +260,13 @@ def test_images_without_labels_serve_the_embedding_but_no_training():
     Path("spec.toml").write_text(SPEC.format("flat", ""))
     assert "it has no labels" in run("build spec.toml", fails=True).stderr
     Path("spec.toml").write_text(SPEC.format("flat", 'method = "embedding"\nembedding.steps = 2'))
-    assert ask("build spec.toml")["recommended"]
+    built = run("build spec.toml --json")
+    answer = json.loads(built.stdout)
+    assert answer["recommended"] and all(row["recommended"] for row in answer["recommendations"])
+    assert answer["lead"]["headline"].startswith(f"The embedding recommends {ask('explore')[0]['format']} ")
+    run(re.search(r"imgcalc (data columns .* --format \S+)", built.stderr)[1])
+    for command in ("confirm", "deploy"):
+        assert "has no labels" in run(f"{command} {answer['build']}", fails=True).stderr
 
 
 def test_a_conversion_stores_what_was_confirmed():

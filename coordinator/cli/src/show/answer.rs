@@ -12,7 +12,8 @@ use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::{Build, BuildId};
 use imgcalc_planning::confirm::result::Confirmation;
-use imgcalc_planning::explore::{Answer, Recommendation};
+use imgcalc_planning::deploy::best_within;
+use imgcalc_planning::explore::{Answer, Query, Recommendation};
 use imgcalc_planning::plan::Plan;
 use imgcalc_program::{note, printable};
 use serde::Serialize;
@@ -91,12 +92,19 @@ impl AnswerArgs {
             output::sections([above, lead::brief(&answer), text(view, &answer), next])
         })?;
         hint(view, &plan, &answer, target);
-        if answer.confirmation.is_none() {
+        if answer.confirmation.is_none()
+            && let Some(best) = best_within(&answer, Query::default())
+        {
+            let flag = target.flag();
+            let store = command_to_store(&view.build);
             note!(
-                "to train on a format in your own code: {} FORMAT {}",
-                command_to_store(&view.build),
-                target.flag()
+                "to train on a format in your own code: {store} {} {flag}",
+                best.format
             );
+            // Images without labels have a single class.
+            if best.accuracy.is_some() || view.build.classes > 1 {
+                note!("next, confirm the answer: imgcalc confirm {} {flag}", view.id);
+            }
         }
         note!("report: {}", report.display());
         if let Some(search) = fruitless(&view.build, &answer).filter(|_| !amended) {
@@ -150,6 +158,7 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
         "sensitivity": answer.sensitivity,
         "best_net": answer.nets.as_ref().and_then(net_search::best_value),
         "best_trial": answer.hyper.as_ref().and_then(|search| search.best.as_ref()),
+        "recipes": answer.recipes,
         "missing": answer.missing,
     })
 }

@@ -9,8 +9,10 @@ use imgcalc_shared::task::Files;
 const LOSE: f64 = 0.01 + 1e-9;
 
 pub(super) fn lead(answer: &Answer) -> Option<Summary> {
-    let best = *answer.within(Query::default()).first()?;
-    best.accuracy?;
+    let best = answer.best(Query::default())?;
+    if best.accuracy.is_none() {
+        return Some(unverified(answer, best));
+    }
     let reference = answer.reference().and_then(|jpeg| Some((jpeg, jpeg.accuracy?)));
     let most_accurate = format!(
         "the most accurate format is {} ({})",
@@ -56,14 +58,38 @@ pub(super) fn lead(answer: &Answer) -> Option<Summary> {
     })
 }
 
+/// The answer of an embedding whose formats have not been trained.
+fn unverified(answer: &Answer, best: &Candidate) -> Summary {
+    let by_budget = answer.recommendations(&[], &[]);
+    let by_time = by_budget.iter().rev().filter(|one| one.query.time_us.is_some());
+    let faster = by_time
+        .filter_map(|one| one.best)
+        .filter(|one| one.format != best.format);
+    let mut faster = Vec::from_iter(faster.map(|one| described(one, None)));
+    faster.dedup();
+    let mut headline = format!("The embedding recommends {}.", described(best, None));
+    if !faster.is_empty() {
+        headline += &format!(" For less time: {}.", faster.join(", "));
+    }
+    let note = format!(
+        "No accuracy was measured. That needs labels and `imgcalc confirm {}`, or a model and `imgcalc find --model`.",
+        answer.build
+    );
+    Summary {
+        headline,
+        notes: vec![note],
+        ..Summary::default()
+    }
+}
+
 /// The answer to a query in one sentence: the cheapest formats if it has a minimum accuracy, or else the most accurate.
 pub fn within(answer: &Answer, query: Query) -> Option<String> {
     let Some(least) = query.min_accuracy else {
-        let best = *answer
-            .within(query)
-            .first()
-            .filter(|best| best.accuracy.is_some())?;
+        let best = answer.best(query)?;
         let words = described(best, answer.reference());
+        if best.accuracy.is_none() {
+            return Some(format!("Within these limits, the embedding recommends {words}."));
+        }
         return Some(format!(
             "Estimate: the most accurate format within these limits is {words}."
         ));
@@ -129,7 +155,8 @@ fn described(one: &Candidate, jpeg: Option<&Baseline>) -> String {
             compared(one.image_bytes, jpeg.bytes, SIZE)
         ),
     };
-    format!("{} ({}; {costs})", one.format, accuracy_words(one))
+    let accuracy = one.accuracy.map_or(String::new(), |_| accuracy_words(one) + "; ");
+    format!("{} ({accuracy}{costs})", one.format)
 }
 
 /// A sentence on the smallest other baseline that is accurate enough; empty if there is none.

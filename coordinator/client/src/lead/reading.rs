@@ -139,15 +139,16 @@ fn literal(text: &str) -> String {
     format!("\"{}\"", String::from_iter(escaped))
 }
 
-/// The commands that act on a confirmation; empty if it says to keep the files. `source` is the source and then its options,
+/// The commands that act on a confirmation; empty if there is nothing to do. `source` is the source and then its options,
 /// each quoted for a shell.
 pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
-    if found.winner == Winner::Reference {
-        return String::new();
-    }
     let storage = found.used().name;
     let id = &view.id;
     let flag = target.flag();
+    if found.winner == Winner::Reference {
+        let package = |_| format!("Next, package the net:\n  imgcalc deploy {id} --files {storage} {flag}");
+        return found.recipes.as_ref().map_or(String::new(), package);
+    }
     let is_unlabelled = found
         .model
         .as_ref()
@@ -162,7 +163,7 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], tar
         Some(_) => format!(
             "Next, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id} {flag}"
         ),
-        None if view.build.net.detector().is_some() || found.model.is_some() => {
+        None if view.build.net.detector().is_some() || found.model.is_some() || found.recipes.is_some() => {
             format!(
                 "Next, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
             )

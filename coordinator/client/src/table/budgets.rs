@@ -42,7 +42,7 @@ fn format_row(recommendation: &Recommendation, reference: Option<&Baseline>) -> 
         best.format.to_string(),
         percent(best.accuracy),
         units::interval(best.accuracy_low, best.accuracy_high),
-        basis(best),
+        best.accuracy.map_or("embedding".into(), |_| basis(best)),
         units::measured(best.time_us, best.doubtful),
         units::bytes(best.bytes),
         units::bytes(best.image_bytes),

@@ -204,15 +204,29 @@ impl Build {
         latest.or(self.confirm.as_ref())
     }
 
-    /// The number of different confirmations that were requested. One that is repeated after a refinement may have other finalists.
+    /// Whether its confirmations and final trainings wait for a [recipe](crate::confirm::recipe).
+    pub fn compares_recipes(&self) -> bool {
+        self.search_rules() >= Release::V0_3 && (self.search_nets.is_some() || self.search_hyper.is_some())
+    }
+
+    /// The number of different confirmations that were requested. One that is repeated after a refinement may have other finalists,
+    /// and a larger budget repeats the latest one with what the search then finds.
     pub fn looks(&self) -> usize {
-        let mut known = Vec::from_iter(&self.confirm);
+        let mut latest = self.confirm.as_ref();
+        let mut known = Vec::from_iter(latest);
         let mut before = 0;
         for amendment in &self.amendments {
             match amendment {
                 Amendment::Refine { .. } => before += std::mem::take(&mut known).len(),
-                Amendment::Confirm(request) if !known.iter().any(|other| other.is_same_look(request)) => {
-                    known.push(request)
+                Amendment::Budget(_) if self.compares_recipes() => {
+                    before += known.len();
+                    known = Vec::from_iter(latest);
+                }
+                Amendment::Confirm(request) => {
+                    latest = Some(request);
+                    if !known.iter().any(|other| other.is_same_look(request)) {
+                        known.push(request);
+                    }
                 }
                 _ => {}
             }

@@ -4,6 +4,7 @@
 use super::curve::EqualAccuracy;
 use super::model::ModelFindings;
 use super::paired::{Paired, Score};
+use super::recipe::Recipes;
 use super::search::Tried;
 use super::{Confirm, Goal};
 use crate::performance::measured;
@@ -109,6 +110,9 @@ pub struct Confirmation {
     /// `None` unless the build has a model.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<ModelFindings>,
+    /// What all nets were trained with, after a search over nets or hyper-parameters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recipes: Option<Recipes>,
 }
 
 /// Whether AVIF competed.

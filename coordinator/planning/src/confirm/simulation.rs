@@ -74,6 +74,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
         images: Subset::first(0, 0, world.sizes.iter().sum()),
         cores: 1,
         link_gbit: 1.0,
+        is_implied: false,
         hardware: String::new(),
         avif: None,
         groups: None,

@@ -7,6 +7,7 @@ use crate::bucket::Buckets;
 use crate::build::Build;
 use crate::chain::{Link, Strategy};
 use crate::confirm::model::ImageAnswers;
+use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
 use crate::design::DesignFacts;
 use crate::embedding::EmbeddingFacts;
@@ -63,6 +64,10 @@ pub struct Findings {
     pub nets: Option<NetSearchFacts>,
     /// The search over hyper-parameters, once it has started.
     pub hyper: Option<SearchFound>,
+    /// How their results compare with the spec, once that is known.
+    pub recipes: Option<Recipes>,
+    /// Execution profiles of the found net, if it is used.
+    pub execute_found: BTreeMap<InputShape, ExecuteProfile>,
     /// The latest confirmation, once it has ended.
     pub confirmation: Option<Confirmation>,
     pub faster: Option<crate::confirm::faster::Speedup>,
@@ -202,6 +207,7 @@ impl Findings {
             sensitivity: self.sensitivity(build),
             nets: self.nets.clone(),
             hyper: self.hyper.as_ref().map(|found| found.facts.clone()),
+            recipes: self.recipes.clone(),
             missing: self.missing.clone(),
         }
     }

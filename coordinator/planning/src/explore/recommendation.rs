@@ -1,6 +1,7 @@
 //! The recommended format for each of several budgets.
 
 use super::{Answer, Candidate, Query};
+use crate::embedding::best_within;
 use crate::time_budget::{References, TimeBudget};
 
 /// One budget and the format recommended for it.
@@ -9,7 +10,7 @@ pub struct Recommendation<'a> {
     pub query: Query,
     /// The time budget as given in the spec, if the spec has any.
     pub time: Option<TimeBudget>,
-    /// The most accurate format within the budget, if there is one.
+    /// See [`Answer::best`].
     pub best: Option<&'a Candidate>,
 }
 
@@ -20,12 +21,38 @@ impl Answer {
         References::among(formats, super::whole_times(&self.baselines))
     }
 
+    /// The formats that an embedding recommends and that have no accuracy, within the limits and best first.
+    pub fn unverified(&self, query: Query) -> Vec<&Candidate> {
+        let admitted = |format| {
+            let own = self.candidates.iter().find(|one| one.format == format);
+            own.filter(|one| one.accuracy.is_none() && query.admits(one))
+        };
+        let steps = self.embedding.iter().flat_map(|walk| &walk.steps);
+        let mut steps = Vec::from_iter(steps.filter(|step| admitted(step.format).is_some()).cloned());
+        let mut ranked = Vec::new();
+        while let Some(best) = best_within(&steps, f64::INFINITY).map(|step| step.format) {
+            steps.retain(|step| step.format != best);
+            ranked.extend(admitted(best));
+        }
+        ranked
+    }
+
+    /// The most accurate format within the limits or, if none has an accuracy, the one that an embedding recommends.
+    pub fn best(&self, query: Query) -> Option<&Candidate> {
+        let known = self.within(query).into_iter().find(|one| one.accuracy.is_some());
+        known.or_else(|| self.unverified(query).first().copied())
+    }
+
     /// The recommended format for each time budget (for any size) and each space budget (for any time). An
     /// empty list stands for the budgets that 1/16, 1/8, 1/4, 1/2 and all of the formats meet. A time budget
     /// whose reference was not measured is left out.
     pub fn recommendations(&self, times: &[TimeBudget], spaces: &[f64]) -> Vec<Recommendation<'_>> {
+        let mut eligible = self.unverified(Query::default());
+        if eligible.is_empty() {
+            eligible.extend(&self.candidates);
+        }
         let shares = |of: fn(&Candidate) -> f64| {
-            let mut values: Vec<f64> = self.candidates.iter().map(of).collect();
+            let mut values: Vec<f64> = eligible.iter().copied().map(of).collect();
             values.sort_by(f64::total_cmp);
             let last = |share: usize| {
                 values
@@ -57,10 +84,7 @@ impl Answer {
         let recommend = |time: Option<TimeBudget>, query: Query| Recommendation {
             query,
             time,
-            best: self
-                .within(query)
-                .into_iter()
-                .find(|candidate| candidate.accuracy.is_some()),
+            best: self.best(query),
         };
         let within = |us: f64| Query {
             time_us: Some(us),

@@ -1,7 +1,8 @@
 //! The tasks of a confirmation. Only the latest request of a build is planned; earlier results are reused.
 //!
-//! The reference and the search among ordinary files start after the profile. The search among formats also waits for the
-//! rounds of the chain that came before the request. Finalists are timed last, because that needs a machine to itself.
+//! The reference and the search among ordinary files start after the profile, and after any choice of a recipe. The search among
+//! formats also waits for the rounds of the chain that came before the request. Finalists are timed last, because that needs
+//! a machine to itself.
 
 mod fields;
 mod judge;
@@ -10,7 +11,7 @@ mod model;
 mod sides;
 
 use super::draft::Draft;
-use super::{Stage, Work, design, training};
+use super::{Stage, Work, design, recipe, training};
 use crate::confirm::field::nearly_lossless;
 use crate::confirm::paired::Score;
 use crate::confirm::result::{Avif, beats_guessing};
@@ -67,8 +68,8 @@ struct Confirming<'d, 'a> {
     avif: Avif,
 }
 
-/// Plans the confirmation, if the build has one. `is_profiled` says whether the profile is complete.
-pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
+/// Plans the confirmation, if the build has one. `can_start` says whether the profile and the recipe are known.
+pub(super) fn plan(draft: &mut Draft, can_start: bool) -> ConfirmProgress {
     let Some(request) = draft.build.confirmation() else {
         return ConfirmProgress {
             is_over: true,
@@ -85,7 +86,7 @@ pub(super) fn plan(draft: &mut Draft, is_profiled: bool) -> ConfirmProgress {
     confirming.ahead = Sides::from_fn(|side| confirming.expected(side, None));
     let found = if let Some(setup) = &confirming.draft.build.model {
         model::plan(&mut confirming, setup)
-    } else if is_profiled {
+    } else if can_start {
         confirming.run()
     } else {
         Err(Pending::Waits)
@@ -135,6 +136,7 @@ impl<'a> Confirming<'_, 'a> {
         };
         self.unknown = 0;
         let formats = self.formats();
+        let formats = self.with_searched_format(formats);
         let mut files = self.rivals();
         self.ahead.formats = self.expected(Side::Formats, formats.as_ref().ok());
         self.ahead.files = self.expected(Side::Files, files.as_ref().ok());
@@ -225,6 +227,35 @@ impl<'a> Confirming<'_, 'a> {
         }))
     }
 
+    /// Makes the format that the recipe was found on a finalist, unless the user has named them. It follows those that seem at least
+    /// as accurate, because it would stop their tests if it failed.
+    fn with_searched_format(&mut self, searched: Result<Searched, Pending>) -> Result<Searched, Pending> {
+        let recipes = self.draft.findings.recipes.as_ref();
+        let Some(recipes) = recipes.filter(|_| self.request.formats.is_empty()) else {
+            return searched;
+        };
+        let name = Storage::Format(recipes.format);
+        let own = self.tried(name);
+        let mut searched = searched?;
+        if let Some(finalists) = &mut searched.finalists
+            && !finalists.contains(&name)
+        {
+            let own = own.ok_or(Pending::Waits)?;
+            if own.accuracy.is_some() {
+                let is_safer = |other: &Storage| {
+                    let mut all = searched.tried.iter();
+                    all.any(|tried| tried.name == *other && tried.accuracy >= own.accuracy)
+                };
+                let at = finalists.iter().rposition(is_safer).map_or(0, |at| at + 1);
+                finalists.insert(at, name);
+            }
+            if !searched.tried.contains(&own) {
+                searched.tried.push(own);
+            }
+        }
+        Ok(searched)
+    }
+
     fn rivals(&mut self) -> Result<Searched, Pending> {
         if self.request.trainings == 0 {
             return Ok(Searched {
@@ -297,11 +328,17 @@ impl<'a> Confirming<'_, 'a> {
             return Err(missing());
         }
         let has_strong_rivals = self.request.release() >= Release::A55b8344;
-        let parent = design::parent(draft, storage.input(), has_strong_rivals);
-        if draft.build.design.is_some() && parent.is_none() {
-            return Err(Pending::Missing("the shared net".into()));
-        }
-        let mut task = training(draft.build, storage.input(), parent, draft.findings.batch);
+        let mut parent = None;
+        // A design's shared net has the spec's layers and settings, so a found recipe is trained in full instead.
+        let mut task = if let Some(found) = draft.found_training() {
+            Task::Train(recipe::on_input(draft.build, found, storage.input()))
+        } else {
+            parent = design::parent(draft, storage.input(), has_strong_rivals);
+            if draft.build.design.is_some() && parent.is_none() {
+                return Err(Pending::Missing("the shared net".into()));
+            }
+            training(draft.build, storage.input(), parent, draft.findings.batch)
+        };
         if let Task::Train(task) = &mut task {
             task.hyper.seed = task.hyper.seed.wrapping_add(seed);
             if has_strong_rivals && parent.is_some() && task.input.codec().is_some() {
@@ -354,7 +391,7 @@ impl<'a> Confirming<'_, 'a> {
             dataset: build.dataset,
             images,
             input: storage.input(),
-            net: build.net.clone(),
+            net: self.draft.net(),
             weights,
             threads: build.threads,
             names,

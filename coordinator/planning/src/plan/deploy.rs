@@ -1,10 +1,10 @@
 //! Final trainings: full-length trainings on the formats that are to be deployed.
 
 use super::draft::Draft;
+use super::recipe::{on_input, with_best_trial};
 use super::{Readiness, Stage};
 use crate::build::Amendment;
 use crate::explore::Deployed;
-use crate::search::at_point;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{ColumnsTask, Input, Outcome, Start, Task, TaskId, TrainTask};
@@ -83,6 +83,9 @@ pub(super) fn repeat(draft: &mut Draft) -> bool {
                 input: storage.input(),
                 ..original.clone()
             };
+            if draft.found_training().is_some() {
+                task = on_input(build, &task, task.input);
+            }
             task.images.test = 0;
             task.hyper.seed = task.hyper.seed.wrapping_add(seed.into());
             if task.start.parent().is_some() && task.start.parent() == designed(draft, original.input) {
@@ -128,8 +131,8 @@ struct Recipe {
     start: Start,
 }
 
-/// Uses the net and hyper-parameters that searches have found for this format, or else those in the spec. The weights
-/// come from the search over nets, or from the chain as it was when this training was requested.
+/// Uses the recipe that has won. The weights come from its training on this format or, if it is the spec's own, from the chain as it
+/// was when this training was requested.
 fn recipe(draft: &mut Draft, format: Format) -> Recipe {
     let designed = designed(draft, Input::Format(format));
     let (build, findings) = (draft.build, &draft.findings);
@@ -139,6 +142,19 @@ fn recipe(draft: &mut Draft, format: Format) -> Recipe {
         hyper: build.hyper(false, findings.batch),
         start: link.or(designed).map_or(build.start, Start::Weights),
     };
+    if let Some((found, recipes)) = draft.found_training().zip(findings.recipes.as_ref()) {
+        let task = on_input(build, found, Input::Format(format));
+        let trained = (recipes.format == format).then_some(recipes.used.task);
+        return Recipe {
+            net: task.net,
+            hyper: task.hyper,
+            start: trained.map_or(task.start, Start::Weights),
+        };
+    }
+    if build.compares_recipes() {
+        return recipe;
+    }
+    // Builds from before version 0.3.0 use whatever a search has found, but only on its format.
     let nets = findings.nets.as_ref().filter(|nets| nets.format == format);
     if let Some(best) = nets.and_then(|nets| nets.best()) {
         recipe.net = best.net.clone();
@@ -153,23 +169,8 @@ fn recipe(draft: &mut Draft, format: Format) -> Recipe {
     {
         (recipe.net, recipe.start) = (found.net.clone(), Start::Scratch);
     }
-    if let (Some(trials), Some(best)) = (trials, best) {
-        let epochs = recipe.hyper.epochs;
-        // The point was validated against the search's number of epochs, so its warm-up may be longer than this training.
-        let longest = Hyper {
-            epochs: epochs.max(trials.epochs.max),
-            ..recipe.hyper.clone()
-        };
-        // `at_point` cannot fail: a spec whose points give invalid hyper-parameters is refused.
-        if let Ok(hyper) = at_point(&longest, &best.point) {
-            let fits = hyper.warmup_epochs < epochs;
-            recipe.hyper = Hyper {
-                epochs,
-                warmup_epochs: if fits { hyper.warmup_epochs } else { epochs / 2 },
-                augment: hyper.augment.in_format(format, build.size),
-                ..hyper
-            };
-        }
+    if let Some(trials) = trials {
+        recipe.hyper = with_best_trial(build, recipe.hyper, trials);
     }
     recipe
 }

@@ -79,14 +79,16 @@ fn steps(build: &Build, feasible: &[Format]) -> Option<Task> {
     })
 }
 
+/// The distinct input shapes of the formats, including those that a design learns.
+pub(super) fn format_shapes(build: &Build, feasible: &[Format]) -> BTreeSet<InputShape> {
+    let with_tables = build.design.iter().flat_map(Design::starts);
+    let formats = feasible.iter().copied().chain(with_tables);
+    formats.map(|format| build.shape(format)).collect()
+}
+
 /// The distinct input shapes of the net: those of the formats, of the baselines and of the dataset's pixels.
 fn shapes(build: &Build, feasible: &[Format]) -> BTreeSet<InputShape> {
-    let with_tables = build.design.iter().flat_map(Design::starts);
-    let of_formats = feasible
-        .iter()
-        .copied()
-        .chain(with_tables)
-        .map(|format| build.shape(format));
+    let of_formats = format_shapes(build, feasible).into_iter();
     let of_baselines = build.baselines.iter().map(|&files| build.files_shape(files));
     of_formats
         .chain(of_baselines)

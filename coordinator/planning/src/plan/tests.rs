@@ -7,6 +7,7 @@ mod embedding;
 mod faster;
 mod model;
 mod nets;
+mod recipe;
 mod refine;
 mod sensitivity;
 mod students;

@@ -59,7 +59,11 @@ pub(super) fn plan(draft: &mut Draft, chain: &Chain, nets_complete: bool) -> (bo
     let time_us = search
         .time
         .and_then(|time| time.us(&draft.findings.references(build)));
-    let format = match trial_format(draft, chain, "hyper-parameters", search.format, time_us) {
+    // The best net is known to be fast enough only on the format that it was found on.
+    let follows_nets = build.compares_recipes() && search.time.is_none();
+    let nets = draft.findings.nets.as_ref().filter(|_| follows_nets);
+    let named = search.format.or(nets.map(|nets| nets.format));
+    let format = match trial_format(draft, chain, "hyper-parameters", named, time_us) {
         TrialFormat::Waits => return (false, None),
         TrialFormat::Missing => return (true, None),
         TrialFormat::Known(format) => format,

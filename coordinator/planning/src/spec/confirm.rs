@@ -4,7 +4,7 @@ use super::DatasetFacts;
 use crate::build::Build;
 use crate::confirm::{Confirm, Goal, Reference, USUAL_SIDE};
 use crate::time_budget::number_and_unit;
-use imgcalc_shared::dataset::Subset;
+use imgcalc_shared::dataset::{Subset, UNLABELLED};
 use imgcalc_shared::field::{FieldError, ensure, within};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::task::{Codec, Encoding, EvaluateTask, Files};
@@ -82,6 +82,12 @@ impl ConfirmSpec {
     /// The confirmation of a build on this dataset.
     pub fn resolve(&self, build: &Build, dataset: &DatasetFacts) -> Result<Confirm, FieldError> {
         self.check()?;
+        ensure(
+            build.model.is_some() || dataset.source.class_names != [UNLABELLED],
+            "dataset",
+            format!("{:?}", build.dataset_name),
+            "it has no labels, so no net can be trained on it; import it with labels, or test a model with `imgcalc find --model`",
+        )?;
         let most = self.images.unwrap_or(EvaluateTask::IMAGES_MAX);
         let searched_max = self.search_images.unwrap_or(SEARCH_IMAGES_MAX);
         let [searched, unseen] = if build.model.is_some() {
@@ -160,6 +166,26 @@ impl ConfirmSpec {
     }
 }
 
+/// Gives a search over nets or hyper-parameters a confirmation that its spec does not ask for, if the unseen images can decide one.
+pub(super) fn imply(build: &mut Build, dataset: &DatasetFacts) {
+    if build.confirm.is_some() || !build.compares_recipes() {
+        return;
+    }
+    let asked = ConfirmSpec {
+        goal: build.time_budgets().next().map(|_| Goal::Time),
+        ..ConfirmSpec::default()
+    };
+    if let Ok(request) = asked.resolve(build, dataset)
+        && request.is_unseen(build.images)
+        && u64::from(request.images.total()) >= request.images_wanted()
+    {
+        build.confirm = Some(Confirm {
+            is_implied: true,
+            ..request
+        });
+    }
+}
+
 /// The source's files are the reference only if the net gets all that the user's own would get of them.
 fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
     let source = &dataset.source;
@@ -201,6 +227,7 @@ fn defaults([search_images, images]: [Subset; 2], measure: Measure, hardware: &s
         avif: None,
         groups: None,
         terms: None,
+        is_implied: false,
     }
 }
 

@@ -273,6 +273,7 @@ impl Spec {
         };
         let confirm = self.confirm.as_ref().map(|spec| spec.resolve(&build, dataset));
         build.confirm = confirm.transpose().map_err(|error| error.of("confirm"))?;
+        super::confirm::imply(&mut build, dataset);
         let unmeasured = build.time_budgets().find(|(_, time)| {
             time.needs_jpeg() && !build.baselines.iter().any(|files| files.is_whole_jpeg())
         });

@@ -32,13 +32,13 @@ pub(super) fn recommendations(answer: &Answer, recommendations: &[Recommendation
     }
     let note = match answer.reference() {
         Some(baseline) => format!(
-            "The most accurate format within each budget. Bytes are per image in a dataset. Faster, smaller, and smaller as a \
+            "The best format within each budget. Bytes are per image in a dataset. Faster, smaller, and smaller as a \
              file: compared with {} at {} and {} per image.",
             files_name(baseline.files),
             time(baseline.time_us),
             bytes(baseline.bytes)
         ),
-        None => "The most accurate format within each budget. No JPEG baseline was measured.".to_string(),
+        None => "The best format within each budget. No JPEG baseline was measured.".to_string(),
     };
     render(
         "Estimates by budget",

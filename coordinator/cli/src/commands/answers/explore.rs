@@ -84,8 +84,10 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
 
     let query = arguments.limits.query(&answer)?;
+    let unverified = answer.unverified(query);
     let mut found = match (arguments.all, query == Query::default()) {
         (true, _) => answer.within(query),
+        (false, _) if !unverified.is_empty() => unverified,
         (false, true) => answer.front(),
         (false, false) => answer.within(query),
     };
@@ -134,7 +136,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     if let Some(predicted) = found
         .iter()
-        .find(|candidate| !candidate.measured && answer.design.is_none())
+        .find(|candidate| candidate.accuracy.is_some() && !candidate.measured && answer.design.is_none())
     {
         let bucket = predicted.bucket;
         // A refinement without `--formats` would only repeat the previous one.

@@ -18,7 +18,7 @@ use imgcalc_planning::confirm::levers::Check;
 use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
 use imgcalc_planning::deploy::{Request, TrainedNet, early};
 use imgcalc_program::note;
-use imgcalc_shared::dataset::{Manifest, Subset};
+use imgcalc_shared::dataset::{Manifest, Subset, UNLABELLED};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Sampling, Size};
 use imgcalc_shared::package::order::{Delivery, Order, OrderedNet};
@@ -112,6 +112,11 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let base = block_in_place(|| Base::open_existing(&build.base))?;
     let manifest = block_in_place(|| {
         let manifest = dataset::load_manifest(&base, &build.dataset)?;
+        ensure!(
+            manifest.classes != [UNLABELLED],
+            "dataset {} has no labels, so no net can be trained on it; import it with labels, or test a model with `imgcalc find --model`",
+            manifest.name
+        );
         // Packaging needs pixels, which should not be found missing after a training.
         ensure!(
             base.exists(&manifest.images[0].key)?,

@@ -53,6 +53,18 @@ impl<'a> Confirming<'_, 'a> {
             let estimate = measured.or_else(|| Some(model.as_ref()?.predict(format).accuracy));
             Some((self.candidate(format)?, estimate))
         };
+        // Without any training, only the walk says which formats are worth trying.
+        if let Some(walk) = &findings.embedding
+            && trained.is_empty()
+            && build.search_rules() >= Release::V0_3
+        {
+            return Ok(walk
+                .steps
+                .iter()
+                .map(|step| &step.format)
+                .filter_map(estimated)
+                .collect());
+        }
         Ok(self.draft.feasible.iter().filter_map(estimated).collect())
     }
 

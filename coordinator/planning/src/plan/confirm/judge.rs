@@ -47,7 +47,7 @@ impl Confirming<'_, '_> {
         let timing = Task::ProfileAlternating(AlternatingTask {
             dataset: build.dataset,
             storages,
-            net: build.net.clone(),
+            net: self.draft.net(),
             representation: build.scratch.representation,
             batch: build.batch,
             hardware: request.hardware.clone(),
@@ -170,7 +170,13 @@ impl Confirming<'_, '_> {
                 .map(|_| BTreeSet::from_iter(&told.groups).len()),
             looks: build.looks(),
             tuning_images: build.confirm_images(),
+            recipes: self.draft.findings.recipes.clone(),
         };
+        if let Some(training) = self.draft.found_training() {
+            found.epochs = training.hyper.epochs;
+            found.shared_epochs = None;
+            found.tuning_images = training.images.train;
+        }
         found.best_guess = found.most_promising().and_then(|(one, own)| {
             let nets = tested.iter().find(|nets| nets.storage == one.name)?;
             Some(BestGuess {

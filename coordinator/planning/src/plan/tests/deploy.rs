@@ -50,6 +50,8 @@ fn a_later_refinement_does_not_repeat_a_final_training() {
 fn a_final_training_with_fewer_epochs_than_a_trial_uses_what_the_search_found() {
     let format = "1x1-b8-k4-q50";
     let mut build = searching(Algorithm::Random {}, Some(format));
+    // Such a build uses the best trial without comparing it with the spec.
+    build.width = None;
     build.scratch.epochs = 4;
     let parameters = &mut build.search_hyper.as_mut().unwrap().search.parameters;
     parameters

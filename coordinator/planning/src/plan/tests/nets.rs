@@ -114,7 +114,10 @@ fn a_net_that_cannot_be_measured_adds_nothing_to_the_expected_tasks() {
         }
     }
     let before = plan(&build, &results);
-    assert_eq!(before.counts().1, last.counts().1);
+    assert_eq!(
+        before.counts().1,
+        last.counts().1 - last.progress(Stage::Confirm).1
+    );
     assert_eq!(before.findings.nets.unwrap().count(NetStatus::Failed), 1);
 }
 
@@ -155,8 +158,9 @@ fn hyper_parameters_are_searched_for_the_best_net() {
 }
 
 #[test]
-fn a_final_training_uses_the_net_and_the_hyper_parameters_that_searches_found() {
+fn a_final_training_of_an_earlier_release_uses_what_searches_found_on_its_format() {
     let mut build = over_nets(NetAlgorithm::Random {});
+    build.width = None;
     build.search_hyper = searching(Algorithm::Random {}, None).search_hyper;
     let (plan, _) = run(&build, |_| 0, |_| false);
     let nets = plan.findings.nets.unwrap();

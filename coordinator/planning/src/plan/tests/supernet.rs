@@ -2,6 +2,7 @@
 
 use super::super::testing::{over_nets, run};
 use crate::explore::NetCandidate;
+use crate::plan::Stage;
 use crate::search::{NetAlgorithm, NetName};
 use imgcalc_shared::task::{SupernetTask, Task, TrainTask};
 use imgcalc_shared::training::Net;
@@ -45,7 +46,10 @@ fn nets_of_each_name_share_weights_and_the_best_of_all_are_trained_alone() {
     assert!(worst_trained >= best_left);
     let alone = |task: &Task| matches!(task, Task::Train(TrainTask { net, .. }) if matches!(net, Net::ResnetLike { .. } | Net::MobileLike { .. }));
     assert_eq!(
-        plan.tasks.iter().filter(|planned| alone(&planned.task)).count(),
+        plan.tasks
+            .iter()
+            .filter(|planned| planned.stage == Stage::Nets && alone(&planned.task))
+            .count(),
         12
     );
 

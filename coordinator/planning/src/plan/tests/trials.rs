@@ -297,7 +297,11 @@ fn a_larger_budget_continues_where_the_smaller_one_ended() {
         let next = plan(&large, &ended(&results));
         assert!(next.chain_complete && !next.complete, "{algorithm:?}");
         let (after, all) = run(&large, |_| 0, |_| false);
-        assert!(results.keys().all(|task| all.contains_key(task)), "{algorithm:?}");
+        let mut kept = before
+            .tasks
+            .iter()
+            .filter(|planned| planned.stage != Stage::Confirm);
+        assert!(kept.all(|planned| all.contains_key(&planned.id)), "{algorithm:?}");
         assert_eq!(found(&after).facts.trials.len(), 20);
         assert!(found(&before).facts.trials.len() < 20);
     }

@@ -3,7 +3,7 @@
 use super::Args;
 use crate::run::amendment::{HowArgs, amend};
 use anyhow::{Context, ensure};
-use imgcalc_client::lead::{Summary, accuracy_words};
+use imgcalc_client::lead::{Summary, accuracy_words, recipe};
 use imgcalc_client::limits::why_none_fits;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
@@ -11,7 +11,7 @@ use imgcalc_data::{Base, nets};
 use imgcalc_planning::build::{Amendment, Build};
 use imgcalc_planning::confirm::curve::spans;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
-use imgcalc_planning::deploy::{Request, TrainedNet, best_within, can_serve};
+use imgcalc_planning::deploy::{Request, TrainedNet, as_deployed, best_within, can_serve, finalist_within};
 use imgcalc_planning::explore::Query;
 use imgcalc_planning::performance::is_better_than_guessing;
 use imgcalc_planning::plan::Results;
@@ -23,10 +23,13 @@ use std::collections::BTreeSet;
 use tokio::task::block_in_place;
 
 impl Args {
-    /// The format to deploy, and the confirmation unless limits have chosen it.
+    /// The format to deploy, and the confirmation if the net may come from it.
     pub(super) fn choose(&self, view: &BuildView) -> anyhow::Result<(Storage, Option<Confirmation>)> {
         let (id, plan) = (&view.id, view.plan());
         let answer = plan.answer(&view.build);
+        if let Some(recipes) = &answer.recipes {
+            note!("deploying {}", recipe::described(&recipes.used));
+        }
         if let Some(files) = self.files {
             ensure!(
                 can_serve(&view.build, files),
@@ -73,13 +76,38 @@ impl Args {
                 .for_each(|warning| note!("warning: {warning}"));
             return Ok((Storage::Format(format), answer.confirmation));
         }
-        let chosen = best_within(&answer, query).with_context(|| why_none_fits(&answer, query))?;
-        note!(
-            "{} has an estimated accuracy of {}; `imgcalc confirm {id} --formats {0}` checks it",
-            chosen.format,
-            accuracy_words(chosen)
+        if let Some(format) = answer
+            .confirmation
+            .as_ref()
+            .and_then(|found| finalist_within(found, query))
+        {
+            note!("{format} is within the limits, and its confirmation holds");
+            return Ok((Storage::Format(format), answer.confirmation));
+        }
+        ensure!(
+            plan.complete || answer.recipes.is_some() || !view.build.compares_recipes(),
+            "the search of build {id} has not chosen a net yet; let it end, or name a format with --format"
         );
-        Ok((Storage::Format(chosen.format), None))
+        let answer = as_deployed(&view.build, &plan);
+        let chosen = best_within(&answer, query).with_context(|| why_none_fits(&answer, query))?;
+        let format = chosen.format;
+        let is_for_spec = answer
+            .recipes
+            .as_ref()
+            .is_some_and(|all| all.used.is_found() && all.format != format);
+        let whose = if is_for_spec {
+            " with the spec's own net and settings"
+        } else {
+            ""
+        };
+        let reason = chosen
+            .accuracy
+            .map_or("is what the embedding recommends".into(), |_| {
+                format!("has an estimated accuracy of {}{whose}", accuracy_words(chosen))
+            });
+        note!("{format} {reason}; `imgcalc confirm {id} --formats {format}` checks it");
+        let confirmation = answer.confirmation.filter(|found| found.recipes.is_some());
+        Ok((Storage::Format(format), confirmation))
     }
 
     /// Requests the final training on a format, and waits for it.
