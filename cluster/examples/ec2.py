@@ -5,16 +5,22 @@ In pools.toml:
 
     command = ["./ec2.py", "workers"]
 
-The argument is the name of a launch template, which sets the image (which contains imgcalc-worker and its credentials), the
+The argument is the name of a launch template, which sets the image (which contains imgcalc-worker), the
 instance type, the network and the role. Instances shut themselves down when the worker exits, which terminates them. Needs
 boto3, which reads the region and the keys in the same way as the AWS CLI.
+
+With `--pools`, the worker's credentials travel in the instance's user data; otherwise the image must contain them.
 """
+
+import shlex
+from pathlib import Path
 
 import boto3
 import verbs
 
 STATES = {"pending": "queued", "running": "running"}
 TAG = "imgcalc-worker"
+COPY = "/run/imgcalc"
 
 ec2 = boto3.client("ec2")
 
@@ -28,6 +34,9 @@ def instances(name):
 
 
 def start(template, name, command):
+    if verbs.CREDENTIALS:
+        writes = (f"printf %s {shlex.quote(file.read_text())} >{COPY}/{file.name}" for file in Path(verbs.CREDENTIALS).iterdir())
+        command = "\n".join(["umask 077", f"mkdir {COPY}", *writes, command])
     script = f"#!/bin/sh\nexport AWS_REGION={ec2.meta.region_name}\n{command} --notice ec2\nshutdown -h now\n"
     tags = [{"Key": TAG, "Value": name}, {"Key": "Name", "Value": name}]
     ec2.run_instances(
@@ -56,4 +65,4 @@ def stop(name):
         ec2.terminate_instances(InstanceIds=ids)
 
 
-verbs.run(start, workers, stop)
+verbs.run(start, workers, stop, COPY)

@@ -9,6 +9,9 @@
 //! PROGRAM stop NAME              stops a worker, or withdraws one that is queued
 //! ```
 //!
+//! If `start` gets the variable `IMGCALC_SEND_CREDENTIALS`, that names a folder on this machine, and the last argument is
+//! `--credentials=` with that folder. Unless the worker shares this disk, the program must copy the folder and change the argument.
+//!
 //! A non-zero exit status means failure, with the reason on stderr. A call that takes longer than 2 minutes fails.
 
 use crate::command::{quoted, run};
@@ -28,9 +31,14 @@ impl Custom {
     }
 
     fn call(&self, arguments: &[String]) -> Result<String, ClusterError> {
+        run(&mut self.command(arguments), "")
+    }
+
+    fn command(&self, arguments: &[String]) -> Command {
         let mut words = self.program.iter();
         let mut command = Command::new(words.next().map_or("", String::as_str));
-        run(command.args(words).args(arguments), "")
+        command.args(words).args(arguments);
+        command
     }
 
     /// Parses a line of output from `list`.
@@ -69,7 +77,11 @@ fn start(worker: &Worker) -> Vec<String> {
 
 impl Provider for Custom {
     fn start(&mut self, worker: &Worker) -> Result<(), ClusterError> {
-        self.call(&start(worker)).map(drop)
+        let credentials = worker
+            .credentials
+            .iter()
+            .map(|folder| ("IMGCALC_SEND_CREDENTIALS", folder));
+        run(self.command(&start(worker)).envs(credentials), "").map(drop)
     }
 
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError> {

@@ -32,6 +32,9 @@ pub enum ClusterError {
         /// Exit status, with the error output.
         reason: String,
     },
+    /// Credentials cannot be brought to a pod.
+    #[error("its pods cannot be given credentials: {reason}")]
+    Credentials { reason: String },
     /// A worker's log file could not be written.
     #[error("cannot write the log {}: {error}", .path.display())]
     Log {

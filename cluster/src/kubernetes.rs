@@ -3,6 +3,8 @@
 //! The user decides what a pod looks like: a `PodTemplate` in the cluster defines it, and the worker's arguments are added
 //! to its first container. A Job is named after its worker, so no state has to be stored.
 
+mod secret;
+
 use crate::command::run;
 use crate::provider::KEPT;
 use crate::{ClusterError, Listed, Provider, Worker, WorkerState};
@@ -45,7 +47,10 @@ impl Kubernetes {
 impl Provider for Kubernetes {
     fn start(&mut self, worker: &Worker) -> Result<(), ClusterError> {
         let job = self.job(worker)?.to_string();
-        run(&mut self.kubectl(&["create", "--filename=-"]), &job).map(drop)
+        match &worker.credentials {
+            Some(folder) => self.create_with_secret(&job, &worker.name, folder),
+            None => run(&mut self.kubectl(&["create", "--filename=-"]), &job).map(drop),
+        }
     }
 
     fn list(&mut self) -> Result<Vec<Listed>, ClusterError> {
@@ -76,6 +81,12 @@ impl Provider for Kubernetes {
     fn preview(&self, worker: &Worker) -> Result<String, ClusterError> {
         let job = self.job(worker)?.to_string();
         let create = ["create", "--dry-run=server", "--output=yaml", "--filename=-"];
+        if worker.credentials.is_some() {
+            run(
+                &mut self.kubectl(&create),
+                &secret::empty(&worker.name).to_string(),
+            )?;
+        }
         run(&mut self.kubectl(&create), &job)
     }
 }
@@ -99,6 +110,11 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
             reason: "the template has no container".into(),
         });
     };
+    let mut worker = worker.clone();
+    if let Some(folder) = &mut worker.credentials {
+        secret::mount(container)?;
+        *folder = secret::FOLDER.into();
+    }
     // Kubernetes would expand `$(NAME)`, even inside a path, and reduce `$$` to `$`.
     let arguments = worker
         .all_arguments()
@@ -106,11 +122,14 @@ fn job(worker: &Worker, mut template: Value) -> Result<Value, ClusterError> {
         .map(|text| text.replace('$', "$$"));
     let host = ["--host".to_string(), format!("$({NODE})")];
     extend(&mut container["args"], arguments.chain(host).map(Value::String));
-    let env = variables(worker, &container["env"]);
+    let env = variables(&worker, &container["env"]);
     container["env"] = env.into();
     // Without a request, a pod gets the smallest share of a busy node, and its times do not match its hardware class.
     if let Some(cpus) = worker.cpus.filter(|_| !pod_has_cpus && !names_cpus(container)) {
         container["resources"]["requests"]["cpu"] = json!(cpus.to_string());
+    }
+    if worker.credentials.is_some() {
+        secret::add_volume(&mut pod["spec"], &worker.name)?;
     }
     pod["spec"]["restartPolicy"] = json!("Never");
     labels[MANAGED_BY] = json!("imgcalc");

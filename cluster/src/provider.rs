@@ -2,6 +2,7 @@
 
 use crate::ClusterError;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Workers that have ended stay listed for this long, unless the cluster has its own retention period.
@@ -22,6 +23,8 @@ pub struct Worker {
     pub env: BTreeMap<String, String>,
     /// CPUs to request from a cluster, unless the user's own settings request some.
     pub cpus: Option<u32>,
+    /// A folder of credentials on this machine, which the provider must bring to the worker.
+    pub credentials: Option<PathBuf>,
 }
 
 impl Worker {
@@ -45,9 +48,14 @@ impl Worker {
             "--name",
             &self.name,
         ];
+        let credentials = self
+            .credentials
+            .iter()
+            .map(|folder| format!("--credentials={}", folder.display()));
         own.into_iter()
             .map(String::from)
             .chain(self.arguments.iter().cloned())
+            .chain(credentials)
             .collect()
     }
 }

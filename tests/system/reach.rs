@@ -106,6 +106,39 @@ fn a_client_can_neither_read_nor_replace_a_workers_files() {
         "shared/idx --classes checks,stripes --out shared/digits",
         "idx3-ubyte",
     );
+    assert_find_uses_the_workers_base(&group);
+}
+
+fn assert_find_uses_the_workers_base(group: &Group) {
+    let sandbox = group.sandbox;
+    let find = |option: &str| {
+        group.asking(&[
+            "find",
+            "shared/photos",
+            r#"--net={"name":"plain","width":4}"#,
+            "--name=found",
+            option,
+        ])
+    };
+    let why = find("--base=private").finish(PATIENCE).refused();
+    assert!(why.contains("accept only"), "{why}");
+
+    let spec = find("--spec-only").finish(PATIENCE).ok().stdout;
+    let spec = fs::read_to_string(spec.trim()).unwrap();
+    assert!(
+        spec.contains(&sandbox.url("base")) && spec.contains("threads = 1\n"),
+        "{spec}"
+    );
+
+    let running = find("--json");
+    assert!(
+        within(PATIENCE, || running.stderr().contains("started build")),
+        "{}",
+        running.stderr()
+    );
+    group.ask(&["cancel", "found"]).ok();
+    assert!(running.finish(PATIENCE).stderr.contains("was cancelled"));
+    assert!(!sandbox.path("default/base").exists());
 }
 
 #[test]

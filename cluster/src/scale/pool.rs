@@ -1,6 +1,7 @@
 //! One pool: what is known about its workers, and what happens to it at each check.
 
 mod capabilities;
+mod ending;
 mod roster;
 
 use super::spec::PoolSpec;
@@ -14,12 +15,10 @@ use roster::{Roster, workers_of};
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// If no machine becomes free for this long, the next pools may serve the tasks too.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// How long workers on this machine have to hand back their tasks.
-const GRACE: Duration = Duration::from_secs(20);
 
 pub struct Pool {
     spec: PoolSpec,
@@ -45,6 +44,7 @@ pub struct Pool {
 }
 
 /// What a new worker must know about the coordinators.
+#[derive(Clone)]
 pub struct Coordinators {
     /// Separated by commas.
     pub addresses: String,
@@ -62,6 +62,8 @@ impl Pool {
             name: spec.name.clone(),
             place: place.name().into(),
             hardware: hardware.clone(),
+            base: spec.base(),
+            threads: Some(spec.threads),
             max: spec.max,
             hours_max: spec.hours,
             ..PoolView::default()
@@ -238,6 +240,9 @@ impl Pool {
     /// Learns from the workers that have registered.
     fn meet(&mut self, registered: &[WorkerView]) {
         let known = registered.iter().find_map(Capabilities::of);
+        if let Some(known) = &known {
+            self.view.base.clone_from(&known.base);
+        }
         self.capabilities = known.or(self.capabilities.take());
         self.view.hardware = self.capabilities.as_ref().map(|known| known.hardware.clone());
         if self.roster.meet(registered) {
@@ -369,7 +374,7 @@ impl Pool {
         self.scaler.failed(now);
         self.view.failed += 1;
         let end = match self.scaler.is_stopped() {
-            true => "; no more will be started until `imgcalc scale` is restarted",
+            true => "; no more will be started until the scaler is restarted",
             false => "",
         };
         self.pause(why + end);
@@ -397,26 +402,6 @@ impl Pool {
         if words != self.last_message {
             note!("{}: {words}", self.spec.name);
             self.last_message = words;
-        }
-    }
-
-    /// Shuts down the workers on this machine cleanly, because they would not outlive this process.
-    pub fn end(&mut self) {
-        if !self.spec.is_local() {
-            return;
-        }
-        let end = Instant::now() + GRACE;
-        while Instant::now() < end {
-            let listed = self.provider.list().unwrap_or_default();
-            let mut running = listed
-                .iter()
-                .filter(|listed| listed.state == WorkerState::Running)
-                .peekable();
-            if running.peek().is_none() {
-                return;
-            }
-            running.for_each(|listed| drop(self.provider.stop(&listed.name)));
-            std::thread::sleep(Duration::from_millis(200));
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The file that defines the worker pools.
 
+mod access;
+
 use crate::{Place, Worker};
 use imgcalc_shared::field::{FieldError, SECONDS_MAX, ensure};
 use serde::Deserialize;
@@ -27,6 +29,8 @@ const SET_BY_SCALER: [&str; 6] = [
 pub struct PoolsFile {
     /// GPU hours that all pools together may use.
     pub hours: Option<f64>,
+    /// HOST or HOST:PORT at which workers reach the coordinator that `--pools` starts.
+    pub coordinator: Option<String>,
     pub pool: Vec<PoolSpec>,
 }
 
@@ -35,13 +39,13 @@ pub struct PoolsFile {
 #[serde(deny_unknown_fields)]
 pub struct PoolSpec {
     /// Prefix of its workers' names: lowercase letters and digits.
-    pub(super) name: String,
+    pub name: String,
     /// Number of workers that are kept even without work.
     #[serde(default)]
     pub(super) min: usize,
     pub(super) max: usize,
     /// CPU threads per worker. They are part of the hardware class, so they are fixed here.
-    pub(super) threads: u16,
+    pub threads: u16,
     /// GPUs per worker, which its trainings use together.
     #[serde(default = "one")]
     pub(super) devices: u16,
@@ -69,6 +73,9 @@ pub struct PoolSpec {
     kubernetes: Option<PodSpec>,
     /// A program that starts workers, and its first arguments.
     command: Option<Vec<String>>,
+    /// As in [`Worker`].
+    #[serde(skip)]
+    credentials: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -88,6 +95,11 @@ fn one() -> u16 {
 }
 
 impl PoolsFile {
+    /// The most workers that the pools can supply at once.
+    pub fn workers_max(&self) -> usize {
+        self.pool.iter().map(|pool| pool.max).sum()
+    }
+
     pub fn check(&self) -> Result<(), FieldError> {
         check_hours("hours", self.hours)?;
         for (at, pool) in self.pool.iter().enumerate() {
@@ -141,6 +153,7 @@ impl PoolSpec {
             arguments: self.worker.iter().cloned().chain(options.flatten()).collect(),
             env: self.env.clone(),
             cpus: Some(u32::from(self.threads) * devices * workers),
+            credentials: self.credentials.clone(),
         }
     }
 

@@ -31,6 +31,12 @@ pub struct PoolView {
     pub place: String,
     /// Hardware class of its workers; `None` until one has registered.
     pub hardware: Option<String>,
+    /// The only base that its workers accept, if one is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<String>,
+    /// CPU threads of each worker; `None` from the scaler of an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub threads: Option<u16>,
     /// Maximum number of workers.
     pub max: usize,
     #[serde(flatten)]

@@ -2,12 +2,15 @@
 
 pub(crate) mod amendment;
 pub(crate) mod build;
+pub(crate) mod credentials;
 pub(crate) mod import;
 pub(crate) mod local;
 pub(crate) mod members;
 pub(crate) mod model;
 pub(crate) mod named;
 pub(crate) mod named_format;
+pub(crate) mod pools;
+pub(crate) mod scaling;
 pub(crate) mod shrink;
 pub(crate) mod source;
 pub(crate) mod space;

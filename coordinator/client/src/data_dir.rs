@@ -3,6 +3,8 @@
 use anyhow::{Context, bail};
 use imgcalc_data::local_files::create_folder;
 use imgcalc_planning::build::BuildId;
+use imgcalc_proto::client::LeaderClient;
+use imgcalc_proto::security::Credentials;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
@@ -19,8 +21,23 @@ pub struct Holder {
     pub address: Option<String>,
     /// Whether its coordinator requires credentials.
     pub is_secure: bool,
+    /// The folder with a client's credentials, if it has made its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<PathBuf>,
     /// The command that it is running, for use in messages.
     pub what: String,
+}
+
+impl Holder {
+    /// A client of its coordinator, once that is listening. `given` are the user's credentials.
+    pub fn client(self, given: Option<&Credentials>) -> anyhow::Result<Option<LeaderClient>> {
+        let Some(address) = self.address else {
+            return Ok(None);
+        };
+        let own = Credentials::load(self.credentials.as_deref())?;
+        let credentials = own.or(given.filter(|_| self.is_secure).cloned());
+        Ok(Some(LeaderClient::new(&[address], credentials)?))
+    }
 }
 
 /// The lock on a data directory. Released when dropped, or when the process ends for any reason.
@@ -45,8 +62,7 @@ impl DataDir {
 
     /// Where it is, in a form that is clear on any machine.
     pub fn place(&self) -> String {
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        format!("{}:{}", host.trim(), self.0.display())
+        format!("{}:{}", host_name(), self.0.display())
     }
 
     pub fn ledger(&self) -> PathBuf {
@@ -90,6 +106,7 @@ impl DataDir {
                     pid: std::process::id(),
                     address: None,
                     is_secure: false,
+                    credentials: None,
                     what: what.into(),
                 })?;
                 Ok(lock)
@@ -125,6 +142,7 @@ impl DataDir {
                 pid: 0,
                 address: None,
                 is_secure: false,
+                credentials: None,
                 what: "unknown".into(),
             }))),
             Err(TryLockError::Error(error)) => Err(error.into()),
@@ -139,6 +157,23 @@ impl Lock {
             pid: std::process::id(),
             address: Some(address.to_string()),
             is_secure,
+            credentials: None,
+            what: what.into(),
+        })
+    }
+
+    /// Like [`Lock::announce`], for a coordinator that accepts the client's credentials in this folder.
+    pub fn announce_with(
+        &self,
+        address: std::net::SocketAddr,
+        what: &str,
+        credentials: PathBuf,
+    ) -> anyhow::Result<()> {
+        self.write(&Holder {
+            pid: std::process::id(),
+            address: Some(address.to_string()),
+            is_secure: true,
+            credentials: Some(credentials),
             what: what.into(),
         })
     }
@@ -152,6 +187,12 @@ impl Lock {
             .and_then(|_| file.write_all(&text));
         written.context("cannot write the data directory's lock file; is the disk full?")
     }
+}
+
+/// The name of this machine; empty if it is unknown.
+pub fn host_name() -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    host.trim().into()
 }
 
 fn read(file: &File) -> Option<Holder> {

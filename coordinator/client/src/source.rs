@@ -32,12 +32,8 @@ impl Source {
         loop {
             match data_dir.holder()? {
                 Some(holder) => {
-                    if let Some(address) = holder.address {
-                        let credentials = credentials.filter(|_| holder.is_secure);
-                        return Ok(Source::Running(LeaderClient::new(
-                            &[address],
-                            credentials.cloned(),
-                        )?));
+                    if let Some(group) = holder.client(credentials)? {
+                        return Ok(Source::Running(group));
                     }
                 }
                 None if !data_dir.ledger().exists() => {

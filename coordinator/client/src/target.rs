@@ -61,9 +61,6 @@ impl Target {
     pub fn of(arguments: TargetArgs) -> anyhow::Result<Target> {
         let data_dir = DataDir::of(arguments.data_dir.as_deref())?;
         // A ledger named on the command line takes precedence over coordinators named only in the environment.
-        let is_typed = |option: &str| {
-            std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(option))
-        };
         let is_here = is_typed("--data-dir") && !is_typed("--to") && data_dir.ledger().exists();
         Ok(Target {
             data_dir,
@@ -81,6 +78,15 @@ impl Target {
         }
     }
 
+    /// Like [`Target::here`], for a command with `--pools`.
+    pub fn for_pools(&self) -> anyhow::Result<Target> {
+        anyhow::ensure!(
+            !is_typed("--to"),
+            "--pools starts a coordinator of its own, and --to names a running one; leave one of them out"
+        );
+        Ok(self.here())
+    }
+
     /// The data directory in a folder.
     pub fn in_folder(folder: &std::path::Path) -> Target {
         Target {
@@ -94,11 +100,18 @@ impl Target {
         self.credentials.as_ref()
     }
 
-    /// The option that makes another command use the same coordinators.
+    /// The options that make another command use the same coordinators.
     pub fn flag(&self) -> String {
         match self.to.as_slice() {
             [] => format!("--data-dir {}", quoted(&self.data_dir.0.display().to_string())),
-            to => format!("--to {}", to.join(",")),
+            to => {
+                let folder = self
+                    .credentials()
+                    .filter(|_| is_typed("--credentials"))
+                    .map(|own| own.folder().to_string_lossy());
+                let credentials = folder.map(|folder| format!(" --credentials {}", quoted(&folder)));
+                format!("--to {}{}", to.join(","), credentials.unwrap_or_default())
+            }
         }
     }
 
@@ -156,15 +169,15 @@ impl Target {
             return Ok(group);
         }
         let holder = self.data_dir.holder()?;
-        let found = holder.and_then(|holder| Some((holder.address?, holder.is_secure)));
-        let (address, is_secure) = found.with_context(|| {
+        let found = holder
+            .map(|holder| holder.client(self.credentials()))
+            .transpose()?;
+        found.flatten().with_context(|| {
             format!(
                 "no coordinator is using {}; start one with `imgcalc coordinator`, or name a running one with --to host:port",
                 self.data_dir.0.display()
             )
-        })?;
-        let credentials = self.credentials.clone().filter(|_| is_secure);
-        Ok(LeaderClient::new(&[address], credentials)?)
+})
     }
 
     fn named(&self) -> anyhow::Result<Option<LeaderClient>> {
@@ -173,4 +186,9 @@ impl Target {
         }
         Ok(Some(LeaderClient::new(&self.to, self.credentials.clone())?))
     }
+}
+
+/// Whether an option is on the command line, and not only in the environment.
+fn is_typed(option: &str) -> bool {
+    std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(option))
 }

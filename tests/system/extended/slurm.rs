@@ -1,10 +1,13 @@
 //! Workers that come and go on a real Slurm cluster, and lose their machines in the middle of a training. The scaler runs as
 //! an ordinary user, and its workers are in a hidden partition.
 
+use image::ImageFormat;
 use imgcalc_cluster::quoted;
+use imgcalc_tests::answers::{assert_never_repeated, attempts, list, number};
 use imgcalc_tests::dice::{Dice, SEED_VARIABLE};
 use imgcalc_tests::group::Group;
-use imgcalc_tests::processes::{self, within};
+use imgcalc_tests::images::class_folders;
+use imgcalc_tests::processes::{self, Role, within};
 use imgcalc_tests::programs::{self, PATIENCE};
 use imgcalc_tests::sandbox::{Sandbox, files};
 use imgcalc_tests::scaling::{self, LOG_FILTER, Scenario, WORKER_ARGUMENTS};
@@ -230,4 +233,89 @@ fn workers_that_are_not_needed_are_withdrawn_whatever_they_wait_for() {
     scaler.interrupt();
     scaler.finish(PATIENCE).ok();
     group.end();
+}
+
+#[test]
+fn one_command_makes_a_net_faster_through_kills_and_leaves_no_job() {
+    let sandbox = Sandbox::new();
+    let slurm = Slurm::start();
+    class_folders(&sandbox.path("photos"), 200, ImageFormat::Png);
+    let write_pool = |option: &str| {
+        let text = format!(
+            "coordinator = 'localhost'\n[[pool]]\nname = 'own'\nmax = 1\nthreads = 1\nslurm = ['{option}']\n\
+             squeue_seconds = 1\nworker = ['--grace-seconds=2']"
+        );
+        std::fs::write(sandbox.path("pools.toml"), text).expect("the pools are written");
+    };
+    let start = |line: &str| {
+        let mut command = sandbox.command(&Vec::from_iter(line.split(' ')));
+        command.args(["--pools=pools.toml", "--json"]);
+        programs::start(command.envs(slurm.env()).envs(programs::python_with_nets()))
+    };
+    let find = r#"find photos --faster --student=none --student-time=200ms --lose=20% --size=16 --epochs=10 --net={"name":"plain","width":8}"#;
+    let jobs = || slurm.jobs("PENDING,RUNNING,COMPLETING");
+
+    write_pool("--partition=nowhere");
+    let why = start(find).finish(PATIENCE).refused();
+    assert!(why.contains("nvalid partition"), "{why}");
+    assert!(!sandbox.path("default/base/datasets").exists());
+
+    write_pool("--hold");
+    let waiting = start(find);
+    assert!(within(LIMIT, || jobs().len() == 1), "{}", waiting.stderr());
+    waiting.signal(Signal::TERM);
+    assert_eq!(waiting.finish(PATIENCE).code, Some(130));
+    assert!(jobs().is_empty());
+
+    write_pool("--partition=main");
+    let first = start(find);
+    assert!(
+        within(LIMIT, || sandbox.logs("default").contains(": done")),
+        "{}",
+        first.stderr()
+    );
+    // Other commands find the run's credentials by themselves.
+    sandbox.imgcalc(&["pools"]).ok();
+    first.kill();
+    let left = jobs();
+    assert_eq!(left.len(), 1);
+
+    let second = start(find);
+    assert!(
+        within(PATIENCE, || second.stderr().contains("build photos-model-")),
+        "{}",
+        second.stderr()
+    );
+    assert!(!jobs().contains(&left[0]));
+    let mut before = attempts(&sandbox, "default");
+    assert!(within(LIMIT, || {
+        before = attempts(&sandbox, "default");
+        before.values().any(|task| task.status == "done")
+    }));
+    let mut workers = sandbox.processes();
+    workers.retain(|process| process.role == Role::Worker);
+    assert!(!workers.is_empty());
+    workers.into_iter().for_each(processes::kill);
+
+    let found = &second.finish(PATIENCE).json()["faster"];
+    assert!(
+        number(found, "accuracy") > 0.6 && found["images"] == 80,
+        "{found:#}"
+    );
+    assert!(
+        list(&found["assumed"]).is_empty() && list(&found["left_out"]).is_empty(),
+        "{found:#}"
+    );
+    let variant = &found["variants"][0];
+    assert!(
+        variant["int8"].is_object() && number(variant, "changed") < 0.2,
+        "{found:#}"
+    );
+    assert_never_repeated(&before, &attempts(&sandbox, "default"));
+    assert!(jobs().is_empty());
+
+    let converted = start("convert photos --like=photos-reference --as=jpeg-75 --out=small");
+    assert_eq!(converted.finish(PATIENCE).json()["new"]["images"], 200);
+    assert!(jobs().is_empty());
+    sandbox.assert_nothing_runs("the last command");
 }

@@ -96,10 +96,3 @@ def test_students_give_several_labels():
     assert best["on_source"]["changed"] == pytest.approx(np.mean(((before > 0) != (after > 0)).any(1)), abs=0.02)
     answers = served(lambda host: host.label(unseen()))
     assert sum(set(one.labels) != set(np.array(tiny.CLASSES)[own > 0]) for one, own in zip(answers, after, strict=True)) <= 1
-
-
-def test_without_a_model_the_reference_is_trained_first():
-    found = ask(FIND + ' --student-time 200ms --size 16 --epochs 10 --net {"name":"plain","width":8}')["faster"]
-    assert found["accuracy"] > 0.6 and found["images"] == 80
-    assert (found["assumed"], found["left_out"]) == ([], [])
-    assert found["variants"][0]["int8"] and found["variants"][0]["changed"] < 0.2

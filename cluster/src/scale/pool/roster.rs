@@ -43,6 +43,10 @@ impl Roster {
         self.unregistered.is_empty()
     }
 
+    pub(super) fn unregistered(&self) -> impl Iterator<Item = &String> {
+        self.unregistered.keys()
+    }
+
     pub(super) fn forget(&mut self, name: &str) {
         self.unregistered.remove(name);
         self.silent.remove(name);

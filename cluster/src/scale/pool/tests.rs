@@ -320,3 +320,31 @@ fn a_worker_that_has_left_its_machine_is_replaced() {
         assert_eq!(place.0.lock().unwrap().started.len(), started);
     }
 }
+
+#[test]
+fn at_the_end_listed_and_unlisted_workers_are_stopped_once_and_no_others() {
+    let (mut pool, place) = pool("min = 2", &[OWN, "a-ffff0000000", "a-0123-mine"]);
+    step(&mut pool, &mut demand(Vec::new()), 0);
+    let coordinators = Coordinators {
+        addresses: String::new(),
+        group: "0123".into(),
+    };
+    let mut stopped = Default::default();
+    for (cannot_stop, left) in [(true, None), (false, Some(2)), (false, Some(1))] {
+        place.0.lock().unwrap().cannot_stop = cannot_stop;
+        assert_eq!(pool.stop_all(&coordinators, &mut stopped).ok(), left);
+    }
+    let state = place.0.lock().unwrap();
+    assert_eq!(state.stopped, [OWN, state.started[0].as_str()]);
+}
+
+#[test]
+fn a_pool_whose_first_two_workers_fail_is_a_dead_end() {
+    let (mut pool, _) = pool("", &[]);
+    pool.capabilities = None;
+    for seconds in [0, 5, 65, 70, 75, 135] {
+        assert_eq!(pool.dead_end(), None);
+        step(&mut pool, &mut demand(Vec::new()), seconds);
+    }
+    assert!(pool.dead_end().unwrap().contains("no longer listed"));
+}

@@ -1,16 +1,24 @@
-//! Runs the build of a spec on this machine.
+//! Runs the build of a spec on this machine, or on the workers of a running coordinator.
 
 use crate::run::local::LocalCoordinator;
+use crate::run::pools;
+use crate::show::watch::watched;
 use anyhow::bail;
 use imgcalc_client::confirm::Forecast;
+use imgcalc_client::source::Source;
+use imgcalc_client::spec_file::SpecFile;
+use imgcalc_client::submit::submit;
 use imgcalc_client::target::Target;
 use imgcalc_client::{classes, earlier_class, first_weights, notes, recorded, spec_file};
 use imgcalc_cluster::hardware_class;
+use imgcalc_cluster::scale::PoolsFile;
 use imgcalc_coordinator::ledger::Record;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::Base;
+use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::plan::{Ended, Stage, plan};
+use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::profile::class_serves;
@@ -127,20 +135,64 @@ pub(crate) async fn to_end(
         if known { "continuing" } else { "started" },
         data_dir.0.display()
     );
-    let dataset = &surroundings.dataset;
+    advise(&build, &surroundings.dataset);
+
+    let view = here.run(&id, workers, file.spec.workers.threads).await?;
+    warn_of_missing(&view);
+    warn_of_flat_times(&view);
+    Ok(view)
+}
+
+/// Submits the spec to the target's running coordinators, and waits until the build ends. `hardware` is the class that the user has
+/// named, and `pools` are those that this process serves.
+pub(crate) async fn on_group(
+    file: &SpecFile,
+    arguments: &BuildArgs,
+    mut hardware: Option<String>,
+    pools: Option<&PoolsFile>,
+    target: &Target,
+) -> anyhow::Result<Box<BuildView>> {
+    let dataset = spec_file::dataset(file)?;
+    let recorded = arguments.profile.as_deref().map(recorded::read).transpose()?;
+    if let Some(pools) = pools {
+        // A mistake in the spec must not wait for a place in the queue.
+        file.spec
+            .resolve(&spec_file::surroundings(file, dataset.clone(), "any".into())?)?;
+        let named = hardware.or(file.spec.profile.hardware.clone());
+        let class = pools::class(pools, named.clone(), target).await?;
+        hardware = if recorded.is_some() { named } else { Some(class) };
+    }
+    let group = target.group().await?;
+    let (id, known) = submit(file, hardware, recorded, arguments.priority, &group, target).await?;
+    let mut source = Source::Running(group);
+    let build = source.view(&id).await?.build;
+    note!(
+        "{} build {id} at {}, on {}",
+        if known { "continuing" } else { "started" },
+        target.place(),
+        imgcalc_program::printable(&build.hardware)
+    );
+    advise(&build, &dataset);
+    let view = watched(&mut source, &id).await?;
+    warn_of_missing(&view);
+    warn_of_flat_times(&view);
+    Ok(Box::new(view))
+}
+
+fn advise(build: &Build, dataset: &DatasetFacts) {
     let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure)
         .filter(|_| build.model.is_none());
     let forecast = build
         .confirm
         .iter()
-        .flat_map(|request| Forecast::of(&build, request).lines().split_off(1));
+        .flat_map(|request| Forecast::of(build, request).lines().split_off(1));
     advice
         .into_iter()
         .chain(forecast)
         .for_each(|line| note!("{line}"));
+}
 
-    let view = here.run(&id, workers, file.spec.workers.threads).await?;
-    warn_of_missing(&view);
+fn warn_of_flat_times(view: &BuildView) {
     if view.build.hardware.starts_with("gpu-") {
         let execute = view.plan().findings.execute;
         let times = execute
@@ -154,7 +206,6 @@ pub(crate) async fn to_end(
             );
         }
     }
-    Ok(view)
 }
 
 /// Whether planes with at least four times the values take hardly longer. `times` holds numbers of values, each with its time.

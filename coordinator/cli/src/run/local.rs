@@ -36,11 +36,7 @@ impl LocalCoordinator {
     pub(crate) async fn open(data_dir: &DataDir, what: &str) -> anyhow::Result<LocalCoordinator> {
         let lock = data_dir.lock(what)?;
         let peer = open_alone(data_dir).await?;
-        // Workers started by an earlier process exited with it, so release their tasks without waiting for the leases
-        // to expire.
-        let why = "the build's process exited".to_string();
-        peer.gone(None, Failure::new(FailureClass::Preempted, why))
-            .await?;
+        release_tasks(&peer).await?;
         let listener = server::listen("127.0.0.1:0".parse()?, None).await?;
         let address = server::serve(peer.clone(), listener).await?;
         lock.announce(address, what, false)?;
@@ -109,6 +105,14 @@ impl LocalCoordinator {
         let provider = Place::Local { logs }.provider()?;
         Ok(Pool::start(provider, (1..=workers).map(worker).collect())?)
     }
+}
+
+/// Workers started by an earlier process have ended, so their tasks need not wait for the leases to expire.
+pub(super) async fn release_tasks(peer: &Peer) -> anyhow::Result<()> {
+    let why = "the build's process exited".to_string();
+    Ok(peer
+        .gone(None, Failure::new(FailureClass::Preempted, why))
+        .await?)
 }
 
 /// Gives the workers time to write their checkpoints, unless Ctrl-C is pressed meanwhile.

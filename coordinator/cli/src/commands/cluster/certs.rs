@@ -1,14 +1,11 @@
 //! `imgcalc certs`: creates a development CA, and folders of credentials signed by it.
 
-mod authority;
-mod files;
-
+use crate::run::credentials::authority::{self, Authority, CA_DAYS, CERTIFICATE_DAYS};
+use crate::run::credentials::{create, issue};
 use crate::show::output;
 use anyhow::{Context, ensure};
-use authority::{Authority, CA_DAYS, CERTIFICATE_DAYS};
-use files::{make_folder, write_secret};
 use imgcalc_program::note;
-use imgcalc_proto::security::{Credentials, Role, Token};
+use imgcalc_proto::security::Role;
 use std::path::{Path, PathBuf};
 
 /// Default host names of a coordinator. They are valid only on its own machine.
@@ -92,21 +89,13 @@ fn new(dir: &Path, hosts: &[String]) -> anyhow::Result<()> {
             dir.display()
         );
     }
-    std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    let ca = dir.join("ca");
-    make_folder(&ca)?;
-    let authority = Authority::new()?;
-    write_secret(&ca.join("ca.pem"), authority.certificate_pem().as_bytes())?;
-    write_secret(&ca.join("key.pem"), authority.key_pem().as_bytes())?;
-    for role in [Role::Worker, Role::Client] {
-        write_token(&ca.join(format!("{role}.token")), Token::random().expose())?;
-    }
+    create(dir, hosts)?;
     for role in Role::ALL {
-        issue(dir, &authority, role, role.name(), hosts)?;
+        show(&dir.join(role.name()), role, hosts)?;
     }
     note!(
         "created a development CA in {}, valid for {CA_DAYS} days; keep its key.pem private: it signs new credentials",
-        ca.display()
+        dir.join("ca").display()
     );
     note!("certificates are valid for {CERTIFICATE_DAYS} days; create more with `imgcalc certs add`");
     Ok(())
@@ -126,40 +115,11 @@ fn add(dir: &Path, role: Role, name: Option<String>, hosts: &[String]) -> anyhow
         (1..=64).contains(&name.len()) && name.bytes().all(plain) && !name.starts_with(['.', '-']),
         "{name:?} is not a valid name; use 1 to 64 letters, digits, '-', '_' or '.', not beginning with '-' or '.'"
     );
-    issue(dir, &authority, role, &name, hosts)
+    issue(dir, &authority, role, &name, hosts)?;
+    show(&dir.join(name), role, hosts)
 }
 
-/// Creates one folder of credentials, ready for `--credentials`.
-fn issue(dir: &Path, authority: &Authority, role: Role, name: &str, hosts: &[String]) -> anyhow::Result<()> {
-    let folder = dir.join(name);
-    let token = |of: Role| {
-        let path = dir.join("ca").join(format!("{of}.token"));
-        std::fs::read_to_string(&path)
-            .with_context(|| format!("cannot read the {of}s' token from {}", path.display()))
-    };
-    let tokens = match role {
-        Role::Peer => vec![
-            ("worker.token", token(Role::Worker)?),
-            ("client.token", token(Role::Client)?),
-        ],
-        // If several tokens are accepted, use the last one: new tokens are appended.
-        Role::Worker | Role::Client => {
-            let text = token(role)?;
-            let last = text.lines().rfind(|line| !line.trim().is_empty());
-            let last = last.with_context(|| format!("{}/ca/{role}.token is empty", dir.display()))?;
-            vec![("token", last.to_string())]
-        }
-    };
-    let (certificate, key) = authority.issue(role, name, hosts)?;
-    make_folder(&folder)?;
-    write_secret(&folder.join("ca.pem"), authority.certificate_pem().as_bytes())?;
-    write_secret(&folder.join("cert.pem"), certificate.as_bytes())?;
-    write_secret(&folder.join("key.pem"), key.as_bytes())?;
-    for (file, text) in &tokens {
-        write_token(&folder.join(file), text)?;
-    }
-    // Load the folder before reporting it, so that unusable credentials are noticed here and not later.
-    Credentials::load(Some(&folder))?;
+fn show(folder: &Path, role: Role, hosts: &[String]) -> anyhow::Result<()> {
     output::line(folder.display())?;
     let shown = folder.display();
     match role {
@@ -171,8 +131,4 @@ fn issue(dir: &Path, authority: &Authority, role: Role, name: &str, hosts: &[Str
         Role::Client => note!("{shown}: for clients: imgcalc --credentials {shown}"),
     }
     Ok(())
-}
-
-fn write_token(path: &Path, text: &str) -> anyhow::Result<()> {
-    write_secret(path, format!("{}\n", text.trim_end()).as_bytes())
 }

@@ -4,33 +4,20 @@
 //! started before. Workers exit on their own after being idle for a while. A busy worker is stopped only if its pool's
 //! hours are used up, or if it is running on this machine when this command exits.
 
-mod pools;
-
+use crate::run::pools::file;
+use crate::run::scaling::{POLL, Scaling, ask};
 use crate::show::output;
 use anyhow::{bail, ensure};
 use imgcalc_client::target::Target;
 use imgcalc_cluster::scale::{Coordinators, Pool, PoolSpec, PoolsFile};
 use imgcalc_coordinator::replica::Identity;
-use imgcalc_coordinator::view::{Demand, ONLOOKER, PoolView, WorkerView};
+use imgcalc_coordinator::view::{Demand, ONLOOKER};
 use imgcalc_program::note;
-use imgcalc_proto::client::LeaderClient;
-use imgcalc_proto::v1::builds_client::BuildsClient;
-use imgcalc_proto::v1::{DrainRequest, ScaleRequest};
-use imgcalc_proto::{from_wire, to_wire};
 use imgcalc_shared::digest::Digest;
-use std::collections::BTreeSet;
-use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
-
-/// Interval between checks of the tasks and the workers.
-const POLL: Duration = Duration::from_secs(5);
-/// Interval between reports during a check. A worker may be registered for only ten seconds, and must not be missed.
-const REPORT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -42,7 +29,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let PoolsFile { hours, pool: specs } = pools::read(&arguments.pools)?;
+    let PoolsFile {
+        hours, pool: specs, ..
+    } = file::read(&arguments.pools)?;
     let group = target.group().await?;
     if target.is_local()
         && specs.iter().any(PoolSpec::is_elsewhere)
@@ -82,46 +71,12 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         "scaling {}; workers on other machines keep running after this command exits",
         names.join(", ")
     );
-    // Some JSON readers represent integers exactly only up to 2^53.
-    let scaler = ONLOOKER + 1 + (RandomState::new().hash_one(()) >> 12);
     // Signals that arrive during a check must not be lost: a cluster's program may take minutes to answer.
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    let begin = Instant::now();
-    let mut is_silent = false;
-    // Workers that the leader has reported during the previous check and this one.
-    let met: Arc<Mutex<Vec<WorkerView>>> = Arc::default();
+    let mut scaling = Scaling::new(group.clone(), hours);
     loop {
-        let views: Vec<PoolView> = pools.iter().map(Pool::view).collect();
-        let gone = pools.iter_mut().flat_map(Pool::gone).collect();
-        match ask(&group, scaler, views.clone(), gone).await {
-            Ok((mut demand, id)) => {
-                is_silent = false;
-                Pool::count_hours(&mut pools, &demand, hours);
-                let (coordinators, now) = (coordinators(id), begin.elapsed());
-                let of_last_check = met.lock().unwrap_or_else(PoisonError::into_inner).len();
-                let reports = tokio::spawn(keep_reporting(group.clone(), scaler, views, met.clone()));
-                let step = |pool: &mut Pool| pool.step(&mut demand, &met, &coordinators, now);
-                let leaving: Vec<String> = block_in_place(|| pools.iter_mut().flat_map(step).collect());
-                reports.abort();
-                met.lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .drain(..of_last_check);
-                for worker in leaving {
-                    let cancel = false;
-                    // If this fails, the next check tries again.
-                    let _ = group
-                        .call(BuildsClient::drain, DrainRequest { worker, cancel })
-                        .await;
-                }
-            }
-            // Without an answer, nothing is known about the tasks, so nothing is started or withdrawn.
-            Err(error) if !is_silent => {
-                note!("no workers will be started until a coordinator answers: {error:#}");
-                is_silent = true;
-            }
-            Err(_) => {}
-        }
+        scaling.check(&mut pools, coordinators).await;
         tokio::select! {
             () = tokio::time::sleep(POLL) => {}
             _ = interrupt.recv() => break,
@@ -161,39 +116,4 @@ fn dry_run(pools: Vec<Pool>, mut demand: Demand, coordinators: &Coordinators) ->
 fn is_private(address: &str) -> bool {
     let address = address.parse::<SocketAddr>();
     address.is_ok_and(|address| address.ip().is_loopback() || address.ip().is_unspecified())
-}
-
-/// Repeats the last report during a long check. Otherwise, the leader would give the pools to another scaler. Adds the
-/// workers that the leader reports to `met`.
-async fn keep_reporting(
-    group: LeaderClient,
-    scaler: u64,
-    pools: Vec<PoolView>,
-    met: Arc<Mutex<Vec<WorkerView>>>,
-) {
-    let mut names = BTreeSet::new();
-    loop {
-        tokio::time::sleep(REPORT).await;
-        if let Ok((demand, _)) = ask(&group, scaler, pools.clone(), Vec::new()).await {
-            let workers = demand.workers.into_iter();
-            let new = workers.filter(|worker| names.insert(worker.name.clone()));
-            met.lock().unwrap_or_else(PoisonError::into_inner).extend(new);
-        }
-    }
-}
-
-/// Tells the leader about the pools and about workers that have exited. Returns the demand and the id of the group.
-async fn ask(
-    group: &LeaderClient,
-    scaler: u64,
-    pools: Vec<PoolView>,
-    gone: Vec<String>,
-) -> anyhow::Result<(Demand, String)> {
-    let request = ScaleRequest {
-        scaler,
-        pools_json: to_wire(&pools),
-        gone,
-    };
-    let reply = group.call(BuildsClient::scale, request).await?;
-    Ok((from_wire("demand", &reply.demand_json)?, reply.group))
 }

@@ -4,6 +4,7 @@ mod account;
 mod answers;
 mod group;
 
+use crate::run::pools::{self, Fleet};
 use crate::run::source::SourceArgs;
 use crate::show::image_progress::Display;
 use crate::show::output::Output;
@@ -17,6 +18,7 @@ use imgcalc_planning::confirm::result::Winner;
 use imgcalc_program::{note, now_ms, printable, printable_path};
 use imgcalc_shared::task::{Portion, Storage};
 use serde_json::json;
+use std::path::{Path, PathBuf};
 use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
@@ -35,10 +37,13 @@ pub(crate) struct Args {
     /// The name of the dataset, for a format [default: that of the build].
     #[arg(long)]
     name: Option<String>,
-    /// Do only share I of N, counted from 0. For a format, run all shares, and then all again [default: with --to, the group's
+    /// Do only share I of N, counted from 0. For a format, run all shares, and then all again [default: with --to or --pools,
     /// workers do the work; otherwise all is done here].
     #[arg(long, value_name = "I/N")]
     part: Option<Portion>,
+    /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["part", "verify", "withdraw"])]
+    pools: Option<PathBuf>,
     /// Change nothing, but check every result against the source, and say what deleting the source would lose. The status is 0 only
     /// if nothing is missing.
     #[arg(long, conflicts_with_all = ["part", "withdraw"])]
@@ -54,6 +59,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let here = arguments.pools.as_ref().map(|_| target.for_pools()).transpose()?;
+    let target = here.as_ref().unwrap_or(target);
     let view = target.view(Some(&arguments.like)).await?;
     if arguments.withdraw {
         return group::withdraw(&view, &arguments.out, &arguments.output, target).await;
@@ -64,17 +71,18 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     let storage = request.recipe.storage;
     let name = request.name.clone();
+    let fleet = |path| block_in_place(|| arguments.fleet(path, &request, &view, target));
+    let fleet = arguments.pools.as_deref().map(fleet).transpose()?;
     let out = block_in_place(|| Base::open(&arguments.out))?;
     let mut conversion = block_in_place(|| Conversion::open(out.clone(), request, &Display::new()))?;
     warn(&conversion.warnings());
-    loop {
-        if !arguments.work(&conversion, &out, &view, target).await? {
-            return Ok(());
-        }
-        block_in_place(|| conversion.finish())?;
-        if arguments.part.is_some() || !block_in_place(|| conversion.go_on())? {
-            break;
-        }
+    let rounds = arguments.rounds(&mut conversion, &out, &view, target);
+    let is_complete = match fleet {
+        Some(fleet) => fleet.serve(rounds).await?,
+        None => rounds.await?,
+    };
+    if !is_complete {
+        return Ok(());
     }
     let summary = block_in_place(|| conversion.close(&Display::new()))?;
     warn(&summary.warnings);
@@ -106,6 +114,42 @@ fn warn(warnings: &[String]) {
 }
 
 impl Args {
+    /// The pools in a file, with workers that may reach all that the conversion reads and writes.
+    fn fleet(
+        &self,
+        path: &Path,
+        request: &Request,
+        view: &BuildView,
+        target: &Target,
+    ) -> anyhow::Result<Fleet> {
+        let out = imgcalc_program::arguments::base(&self.out, "".as_ref()).map_err(anyhow::Error::msg)?;
+        let mut places = vec![request.source.clone(), out.to_string()];
+        // Other names are those of files in the source.
+        let labels = request.labels.files.iter().map(|file| file.display().to_string());
+        places.extend(labels.filter(|file| file.starts_with('/') || file.contains("://")));
+        let what = format!("imgcalc convert {}", request.source);
+        Fleet::prepare(&pools::read(path)?, &view.build.base, &places, &what, target)
+    }
+
+    /// Does all rounds. Returns false if other parts are still to do their steps.
+    async fn rounds(
+        &self,
+        conversion: &mut Conversion,
+        out: &Base,
+        view: &BuildView,
+        target: &Target,
+    ) -> anyhow::Result<bool> {
+        loop {
+            if !self.work(conversion, out, view, target).await? {
+                return Ok(false);
+            }
+            block_in_place(|| conversion.finish())?;
+            if self.part.is_some() || !block_in_place(|| conversion.go_on())? {
+                return Ok(true);
+            }
+        }
+    }
+
     /// Does the steps of a round. Returns false if other parts are still to do theirs.
     async fn work(
         &self,
@@ -115,7 +159,7 @@ impl Args {
         target: &Target,
     ) -> anyhow::Result<bool> {
         for &step in conversion.steps() {
-            if !target.is_local() && self.part.is_none() {
+            if self.pools.is_some() || !target.is_local() && self.part.is_none() {
                 group::work(conversion, step, out.url(), &view.id, target).await?;
                 continue;
             }

@@ -8,15 +8,17 @@ mod model;
 mod net;
 mod proof;
 mod reference;
+mod site;
 mod spec;
 
-use crate::run::build::{BuildArgs, Cost, to_end};
+use crate::run::build::{BuildArgs, Cost, on_group, to_end};
 use crate::run::import;
 use crate::run::model::ModelArgs;
 use crate::run::source::SourceArgs;
 use crate::show::answer::print_confirmation;
 use crate::show::output::Output;
 use anyhow::{Context, ensure};
+use imgcalc_client::spec_file;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, parse_size};
 use imgcalc_cluster::hardware_class;
@@ -33,6 +35,7 @@ use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 
 use net::Named;
+use site::Site;
 use spec::Recipe;
 use std::path::{Path, PathBuf};
 use tokio::task::block_in_place;
@@ -91,12 +94,21 @@ pub(crate) struct Args {
     /// Name of the dataset and the build [default: that of the folder].
     #[arg(long)]
     name: Option<String>,
-    /// Base for the dataset and the nets: a folder or an s3://, gs:// or az:// URL [default: `base` in the data directory].
+    /// Base for the dataset and the nets: a folder or an s3://, gs:// or az:// URL [default: that of the workers of --to or
+    /// --pools, or else `base` in the data directory].
     #[arg(long)]
     base: Option<String>,
     /// Number of local workers [default: one with a GPU; otherwise two; with --model, up to four].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: Option<u16>,
+    /// Get workers from the pools in this file, such as a Slurm partition, and end them afterwards.
+    #[arg(long, value_name = "FILE", conflicts_with = "workers")]
+    pools: Option<PathBuf>,
+    /// With --to or --pools, the hardware class to measure times on [default: the group's only one, or that of the first pool].
+    #[arg(long, value_name = "CLASS", hide_short_help = true)]
+    hardware: Option<String>,
+    #[arg(skip)]
+    site: Site,
     /// Import the images and write the spec, but do not build it.
     #[arg(long, conflicts_with = "json")]
     spec_only: bool,
@@ -106,11 +118,14 @@ pub(crate) struct Args {
     running: ModelArgs,
 }
 
-pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let target = &target.here();
+pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let here = arguments.pools.as_ref().map(|_| target.for_pools()).transpose()?;
+    let target = here.as_ref().unwrap_or(target);
     let data_dir = &target.data_dir.0;
     arguments.speed.check(arguments.goal)?;
-    let mut spec = block_in_place(|| match &arguments.model {
+    arguments.choose_site(target).await?;
+    let fleet = block_in_place(|| arguments.fleet(target))?;
+    let spec = block_in_place(|| match &arguments.model {
         Some(place) => arguments.prepare_for_model(place, data_dir),
         None => arguments.prepare(data_dir),
     })?;
@@ -123,13 +138,20 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         }
         return crate::show::output::line(printable_path(&spec));
     }
-    if trains_reference {
-        // A student that cannot be had is refused before the training.
-        let table = block_in_place(|| arguments.faster_table(true, data_dir))?;
-        let trained = arguments.build(spec, target).await?;
-        spec = block_in_place(|| arguments.prepare_for_reference(&trained, &table, data_dir))?;
-    }
-    let view = arguments.build(spec, target).await?;
+    // A student that cannot be had is refused before the training.
+    let table = trains_reference
+        .then(|| block_in_place(|| arguments.faster_table(true, data_dir)))
+        .transpose()?;
+    let builds = async {
+        let first = arguments.build(spec, target).await?;
+        let Some(table) = table else { return Ok(first) };
+        let spec = block_in_place(|| arguments.prepare_for_reference(&first, &table, data_dir))?;
+        arguments.build(spec, target).await
+    };
+    let view = match fleet {
+        Some(fleet) => fleet.serve(builds).await?,
+        None => builds.await?,
+    };
     let name = &view.build.name;
     if let Ok(mut source) = target.source().await
         && let Ok(latest) = source.find(Some(name.as_str())).await
@@ -144,19 +166,28 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
         &view,
         arguments.output,
         None,
-        &arguments.images.as_typed(),
+        &arguments.source_to_convert(),
         target,
     )
 }
 
 impl Args {
+    /// Describes this process to others that want the data directory.
+    fn what(&self) -> String {
+        format!("imgcalc find {}", self.images.source.display())
+    }
+
     async fn build(&self, spec: PathBuf, target: &Target) -> anyhow::Result<Box<BuildView>> {
-        let what = format!("imgcalc find {}", self.images.source.display());
         let build = BuildArgs {
             spec,
             ..BuildArgs::default()
         };
-        let view = to_end(&build, &what, target).await?;
+        let view = if self.site.is_here() {
+            to_end(&build, &self.what(), target).await?
+        } else {
+            let file = spec_file::read(&build.spec)?;
+            on_group(&file, &build, self.hardware.clone(), self.site.pools(), target).await?
+        };
         if let Some(why) = imgcalc_client::status::refusal(&view.phase) {
             anyhow::bail!("the build cannot be done: {why}");
         }
@@ -224,19 +255,8 @@ impl Args {
         recipe.file(&expected(&found, size, 3))?;
         let channels = net.add(&base, self.weights.as_deref(), size, &mut recipe)?;
         let channels = channels.unwrap_or(if found.grey { 1 } else { 3 });
-        let seconds = duration::seconds(&recipe, &expected(&found, size, channels))?;
-        let Size { height, width } = size;
-        note!(
-            "at {height}×{width} pixels, {} takes about {} here. After Ctrl-C, the same command continues",
-            if only_trains {
-                "training the reference"
-            } else {
-                "a first run"
-            },
-            units::time_left(seconds)
-        );
-        if seconds > PATIENCE {
-            note!("{}", net.how_to_save_time());
+        if self.site.is_here() {
+            duration::say(&recipe, &net, &expected(&found, size, channels))?;
         }
         if !only_trains && !avif::is_available() {
             note!("AVIF will not be compared, because libavif is missing; `pip install pillow` brings it");
@@ -314,6 +334,9 @@ impl Args {
     /// The number of workers, and the threads of each. There are two threads for each core: a lone task then uses them
     /// all, and a second one fills the gaps in which the first uses only one.
     fn workers(&self) -> anyhow::Result<(u16, u16)> {
+        if let Some(threads) = self.site.threads() {
+            return Ok((self.workers.unwrap_or(1), threads));
+        }
         let cores = cores();
         let has_gpu = !hardware_class(1, 1)?.starts_with("cpu-");
         let workers = self.workers.unwrap_or(if has_gpu { 1 } else { cores.min(2) });

@@ -73,14 +73,17 @@ pub(super) async fn work(
                 .context("the build has lost the conversion; run the same command again")?
         }
     };
-    note!(
-        "the workers of build {id} do the step “{step}”, also after Ctrl-C; the same command with --withdraw stops them"
-    );
-    tokio::spawn(async {
-        if tokio::signal::ctrl_c().await.is_ok() {
-            std::process::exit(Exit::INTERRUPTED.0.into());
-        }
-    });
+    // The workers of `--pools` end with this command, which must live to stop them.
+    if !target.is_local() {
+        note!(
+            "the workers of build {id} do the step “{step}”, also after Ctrl-C; the same command with --withdraw stops them"
+        );
+        tokio::spawn(async {
+            if tokio::signal::ctrl_c().await.is_ok() {
+                std::process::exit(Exit::INTERRUPTED.0.into());
+            }
+        });
+    }
     let mut watch = Watch::new(conversion, step, all)?;
     let why = loop {
         if let Some(why) = view.build.withdrawal(position) {

@@ -1,10 +1,14 @@
 //! How long `imgcalc find` takes on this machine.
 
+use super::PATIENCE;
+use super::net::Named;
 use super::spec::Recipe;
 use crate::run::worker_program;
-use imgcalc_client::spec_file;
+use imgcalc_client::{spec_file, units};
 use imgcalc_planning::plan::{Stage, Work, plan, rehearse};
 use imgcalc_planning::spec::DatasetFacts;
+use imgcalc_program::note;
+use imgcalc_shared::format::Size;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -13,8 +17,26 @@ const PROFILES: f64 = 60.0;
 /// Tasks also load weights, encode images and write checkpoints.
 const OVERHEAD: f64 = 1.3;
 
+pub(super) fn say(recipe: &Recipe, net: &Named, dataset: &DatasetFacts) -> anyhow::Result<()> {
+    let seconds = seconds(recipe, dataset)?;
+    let Size { height, width } = dataset.size;
+    note!(
+        "at {height}×{width} pixels, {} takes about {} here. After Ctrl-C, the same command continues",
+        if recipe.only_trains {
+            "training the reference"
+        } else {
+            "a first run"
+        },
+        units::time_left(seconds)
+    );
+    if seconds > PATIENCE {
+        note!("{}", net.how_to_save_time());
+    }
+    Ok(())
+}
+
 /// Prices the build with made-up results, and times a few steps of its net on all cores.
-pub(super) fn seconds(recipe: &Recipe, dataset: &DatasetFacts) -> anyhow::Result<f64> {
+fn seconds(recipe: &Recipe, dataset: &DatasetFacts) -> anyhow::Result<f64> {
     let file = recipe.file(dataset)?;
     let build = file
         .spec

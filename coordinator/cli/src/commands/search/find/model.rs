@@ -66,7 +66,7 @@ impl Args {
             toml::Value::from(base.url()),
             self.lose,
             self.goal.goal().name(),
-            cores.div_ceil(workers)
+            self.site.threads().unwrap_or(cores.div_ceil(workers))
         );
         let file = spec_file::parse(text.as_bytes(), Path::new(""))?;
         let build = file.spec.resolve(&spec_file::surroundings(
@@ -76,6 +76,9 @@ impl Args {
         )?)?;
         if let Some(faster) = build.faster().filter(|faster| !faster.labels.is_empty()) {
             note!("labels from the table: {}", faster.labels.len());
+        }
+        if !self.site.is_here() {
+            return save(data_dir, &build.name, &text);
         }
         let seconds = build
             .confirm

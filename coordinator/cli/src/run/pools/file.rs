@@ -6,7 +6,7 @@ use imgcalc_planning::spec::toml_error;
 use std::path::Path;
 
 /// Reads and checks a file.
-pub(super) fn read(path: &Path) -> anyhow::Result<PoolsFile> {
+pub(crate) fn read(path: &Path) -> anyhow::Result<PoolsFile> {
     let name = || path.display().to_string();
     let text = std::fs::read_to_string(path).with_context(name)?;
     parse(&text).with_context(name)

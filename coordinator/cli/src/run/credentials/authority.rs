@@ -11,15 +11,15 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 /// Validity of the CA, in days.
-pub(super) const CA_DAYS: u64 = 3_650;
+pub(crate) const CA_DAYS: u64 = 3_650;
 /// Validity of a certificate, in days.
-pub(super) const CERTIFICATE_DAYS: u64 = 365;
+pub(crate) const CERTIFICATE_DAYS: u64 = 365;
 const DAY: Duration = Duration::from_secs(86_400);
 /// Certificates are backdated by this much to allow for clock skew.
 const SKEW: Duration = Duration::from_secs(3_600);
 
 /// Checks that a string is a host name or an IP address that a certificate can contain.
-pub(super) fn host(text: &str) -> Result<String, String> {
+pub(crate) fn host(text: &str) -> Result<String, String> {
     let label = |label: &str| {
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
         (1..=63).contains(&label.len()) && label.bytes().all(allowed)
@@ -32,7 +32,7 @@ pub(super) fn host(text: &str) -> Result<String, String> {
 }
 
 /// A CA's private key and certificate.
-pub(super) struct Authority {
+pub(crate) struct Authority {
     certificate_pem: String,
     issuer: Issuer<'static, KeyPair>,
 }
@@ -50,7 +50,7 @@ impl Authority {
     }
 
     /// Reads the CA that `imgcalc certs new` wrote to `folder`.
-    pub(super) fn open(folder: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn open(folder: &Path) -> anyhow::Result<Self> {
         let read = |name| {
             let path = folder.join(name);
             std::fs::read_to_string(&path).with_context(|| {
