@@ -108,7 +108,7 @@ bench-ledger bench-serve: set-up-fashion-mnist
 bench-papers: python-release set-up-fashion-mnist set-up-coco set-up-pretrained set-up-pytorch-cpu
 bench-ledger: set-up-etcd
 # The section `hyper` trains nothing, unless it records its grid.
-bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist)
+bench-search: setup set-up-optuna $(if $(filter-out hyper,$(or $(SECTIONS),all))$(RECORD),build set-up-fashion-mnist set-up-pretrained set-up-pytorch-cpu)
 bench-serve: set-up-servers
 bench-convert: build set-up-seaweedfs set-up-pretrained set-up-pytorch-cpu
 bench-jpeg: set-up-turbo

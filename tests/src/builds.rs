@@ -86,7 +86,7 @@ impl Builds {
     }
 
     /// Runs `imgcalc` and returns its stdout. Its progress appears on stderr.
-    fn imgcalc(&self, arguments: &[&str]) -> anyhow::Result<String> {
+    pub fn imgcalc(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut command = programs::imgcalc();
         command
             .arg("--data-dir")

@@ -12,9 +12,8 @@ use crate::{classes, progress};
 use anyhow::{Context, bail};
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::build::Build;
-use imgcalc_planning::plan::Scaling;
 use imgcalc_planning::plan::{
-    Plan, Planned, Rehearsal, Results, Stage, TRIALS_GUESSED, Unrehearsed, rehearse,
+    Plan, Planned, Rehearsal, Results, Scaling, Stage, TRIALS_GUESSED, Unrehearsed, rehearse,
 };
 use imgcalc_planning::search::Budget;
 use imgcalc_planning::spec::{DatasetFacts, SourceFacts};
@@ -138,7 +137,7 @@ pub fn dry_run(
         trainings_compared: compared,
         trainings_baselines: baselines,
         cost_epochs_baselines: baselines_cost,
-        segments: build.chain_segments() as u16,
+        segments: build.segments,
         nets_candidates: nets.map_or(0, |facts| facts.candidates.len()),
         nets_trainings: nets.map_or(0, |facts| facts.chosen().len()),
         nets_epochs: nets.map_or(0, |facts| facts.chosen().len() as u64 * u64::from(facts.epochs)),

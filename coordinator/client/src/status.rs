@@ -5,6 +5,7 @@ use crate::progress;
 use imgcalc_coordinator::ledger::{BuildPhase, Ending};
 use imgcalc_coordinator::view::{BuildView, RunningAttempt, TaskAttempts};
 use imgcalc_planning::build::BuildId;
+use imgcalc_planning::chain::control::Control;
 use imgcalc_planning::confirm::faster::Speedup;
 use imgcalc_planning::confirm::result::Confirmation;
 use imgcalc_planning::design::DesignFacts;
@@ -49,6 +50,7 @@ pub struct Status<'a> {
     bytes_beside: BytesRead,
     batch_size: u32,
     chain: &'a [ChainLink],
+    control: Option<Control>,
     strategies: &'a [StrategyFacts],
     design: Option<&'a DesignFacts>,
     embedding: Option<&'a EmbeddingFacts>,
@@ -102,6 +104,7 @@ impl<'a> Status<'a> {
             bytes_beside: progress::bytes_beside(view, plan),
             batch_size: plan.findings.batch.unwrap_or(view.build.scratch.batch_size),
             chain: &answer.chain,
+            control: answer.control,
             strategies: &answer.strategies,
             design: answer.design.as_ref(),
             embedding: answer.embedding.as_ref(),

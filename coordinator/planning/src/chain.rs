@@ -22,6 +22,12 @@
 //! of earlier rounds or the densest one, so each can run on its own worker. The price: the first format of
 //! a segment may start from weights that are farther away than its predecessor's. The published chain has a single
 //! segment. Sparse to dense is the mirror image.
+//!
+//! Unless a spec asks for segments, the chain is a tree: see [`levels`].
+
+pub mod control;
+pub mod levels;
+pub mod sampling;
 
 use imgcalc_shared::format::Format;
 use serde::{Deserialize, Serialize};

@@ -9,11 +9,9 @@
 //! agreement of a format  its cosine with the mean of all formats, in which every family has the same weight
 //! ```
 //!
-//! A format is good if the net computes the same codes from it as from all others. Then the format holds the
-//! information, **and** a convolutional net can find it. Similarity to the densest format would measure only
-//! the first: that format holds the most information, but it is the hardest to read. The walk therefore takes the
-//! format with the highest agreement from each inference-time bucket. Given a time budget, it recommends the step
-//! with the highest agreement within that budget.
+//! From each inference-time bucket, the walk takes the format with the highest agreement: the net finds in it what it finds in
+//! the others. Between buckets, agreement would favour the middle of any space. So for a time budget, the walk recommends the
+//! step that is most like the densest format.
 
 mod map;
 mod search;
@@ -22,4 +20,5 @@ mod walk;
 
 pub use map::coordinates;
 pub use search::{EmbeddingFacts, EmbeddingSearch};
+pub(crate) use walk::highest_within;
 pub use walk::{FormatCost, Step, TraceError, best_within, trace};

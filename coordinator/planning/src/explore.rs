@@ -12,6 +12,7 @@ mod tests;
 mod trials;
 
 use crate::build::BuildId;
+use crate::chain::control::Control;
 use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
 use crate::design::DesignFacts;
@@ -62,6 +63,9 @@ pub struct Answer {
     pub buckets: Vec<BucketFacts>,
     /// The trainings of the chain, in order.
     pub chain: Vec<ChainLink>,
+    /// How much its links gain from inheriting weights, if that was measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control: Option<Control>,
     /// The build's own strategy, then those compared with it. Empty if none are compared.
     pub strategies: Vec<StrategyFacts>,
     /// Results of the design so far, if the build is one.
@@ -119,7 +123,7 @@ pub struct Candidate {
     pub scored: bool,
     /// Its own score. It differs from `accuracy` only in a design of release e82cca72.
     pub score: Option<f64>,
-    /// What orders scored formats, instead of their accuracy: see [`DesignFacts::accuracies`].
+    /// What orders formats instead of their accuracy: see [`DesignFacts::accuracies`] and [`Control::inherited`].
     pub rank: Option<f64>,
     /// Whether its whole interval is above what guessing would score. Absent if `accuracy` is.
     pub beats_guessing: Option<bool>,

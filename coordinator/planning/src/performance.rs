@@ -9,12 +9,14 @@
 //!   linearly between sampled buckets (Sirin and Idreos, SIGMOD 2024, equation 3).
 
 mod gaussian;
+mod trend;
 
 use crate::bucket::Buckets;
 use gaussian::GaussianProcess;
 use imgcalc_shared::format::{Format, spread};
 use imgcalc_shared::task::Trained;
 use std::collections::BTreeSet;
+use trend::Trend;
 
 /// Maximum number of observations that the model uses. Fitting time grows with the cube of their number, and this
 /// many are enough to describe the space. If there are more, those that cover it best are used (the "subset of data"
@@ -39,6 +41,9 @@ pub struct Prediction {
 #[derive(Clone, Debug)]
 pub struct PerformanceModel {
     process: GaussianProcess,
+    /// A trend and the deviations from it, which replace the mean of `process`. The trend passes through its own observations, so
+    /// they would give too narrow an interval.
+    trend: Option<(Trend, GaussianProcess)>,
 }
 
 impl PerformanceModel {
@@ -59,12 +64,30 @@ impl PerformanceModel {
         let noise = (mean * (1.0 - mean) / f64::from(images.max(1))).max(1e-6);
         let points: Vec<_> = observed.iter().map(|(format, _)| format.features()).collect();
         let values: Vec<f64> = observed.iter().map(|(_, accuracy)| *accuracy).collect();
-        GaussianProcess::fit(points, &values, noise).map(|process| PerformanceModel { process })
+        GaussianProcess::fit(points, &values, noise).map(|process| PerformanceModel { process, trend: None })
+    }
+
+    /// The same, around a curve over the size of the planes.
+    pub fn fit_with_trend(observed: &[(Format, f64)], images: u32) -> Option<PerformanceModel> {
+        let mut model = PerformanceModel::fit(observed, images)?;
+        let mut observed = observed.to_vec();
+        observed.sort_by_key(|(format, _)| *format);
+        let mean = observed.iter().map(|(_, accuracy)| accuracy).sum::<f64>() / observed.len() as f64;
+        // The noise of counting depends on the mean, so that stays.
+        let trend = Trend::of(&observed, mean);
+        for (format, accuracy) in &mut observed {
+            *accuracy -= trend.at(*format);
+        }
+        model.trend = Some((trend, PerformanceModel::fit(&observed, images)?.process));
+        Some(model)
     }
 
     /// Predicts the accuracy of a format, trained or not.
     pub fn predict(&self, format: Format) -> Prediction {
         let (mean, variance) = self.process.predict(&format.features());
+        let mean = self.trend.as_ref().map_or(mean, |(trend, deviations)| {
+            trend.at(format) + deviations.predict(&format.features()).0
+        });
         let half = SIGMAS * variance.sqrt();
         let share = |value: f64| value.clamp(0.0, 1.0);
         Prediction {

@@ -153,7 +153,7 @@ pub struct BucketSpec {
 #[serde(deny_unknown_fields, default)]
 pub struct ChainSpec {
     /// Number of segments into which the formats of a round are split, so that they can be trained in parallel, one
-    /// worker per segment. Default: the number of workers. [`crate::chain`] describes the gain and the cost.
+    /// worker per segment. Without it, the chain is a tree. [`crate::chain`] describes the gain and the cost.
     pub segments: Option<u16>,
 }
 

@@ -20,6 +20,7 @@ impl Core {
         // Until all coordinators are upgraded, builds follow the rules that all of them know.
         if self.state.format() < build.search_rules().ledger_format() {
             build.width = None;
+            build.confirm.take_if(|confirm| confirm.is_implied);
         }
         let effect = self.propose(Command::Submit {
             build,

@@ -1,13 +1,14 @@
 //! Builds over a small space of formats, and their results.
 
+use imgcalc_planning::chain::control::Control;
 use imgcalc_planning::embedding::EmbeddingFacts;
 use imgcalc_shared::format::Format;
 use imgcalc_tests::builds::Builds;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// 36 formats, with pictures of eight sizes from 2×2 to 32×32. It names every list, because a design has other defaults.
-const SMALL_SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = [20, 50, 100]\n\
+/// 36 formats, with pictures of eight sizes from a sixteenth of the side to all of it. It names every list, because a design has other defaults.
+pub const SMALL_SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\nquants = [20, 50, 100]\n\
     keeps = { list = [1, 2, 3, 4, 6, 8] }\nshapes = [\"upper-left\"]\ndead_zones = [0]\n[baselines]\nfiles = []\n\
     [training]\npreset = \"small-images\"\ninput = \"picture\"\nlearning_rate = 0.1\nlearning_rate_transfer = 0.05\n\
     batch_size = 64\ntrain_images = 2000\nvalidation_images = 1000\n";
@@ -21,6 +22,7 @@ pub struct Found {
     /// In epochs on full-size images, as `imgcalc plan` counts them.
     pub planned_cost: f64,
     pub embedding: Option<EmbeddingFacts>,
+    pub control: Option<Control>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -39,11 +41,14 @@ pub struct Candidate {
     pub bytes: f64,
     /// Measured or predicted; `None` if nothing was trained.
     pub accuracy: Option<f64>,
+    /// What orders the formats instead, if anything.
+    pub rank: Option<f64>,
 }
 
 #[derive(Deserialize)]
 struct Status {
     chain: Vec<Training>,
+    control: Option<Control>,
     embedding: Option<EmbeddingFacts>,
 }
 
@@ -57,6 +62,7 @@ fn found(builds: &Builds, name: &str, spec: &str) -> anyhow::Result<Found> {
     let (build, status) = builds.status::<Status>(name, spec)?;
     Ok(Found {
         trained: status.chain,
+        control: status.control,
         embedding: status.embedding,
         candidates: builds.json(&["explore", &build, "--all", "--json"])?,
         planned_cost: builds

@@ -11,6 +11,7 @@ use crate::SEEDS;
 use crate::builds::{self, Candidate, Found};
 use crate::measures::{BUDGETS, Run, ordered, regrets, tau};
 use imgcalc_bench::{Bench, Table};
+use imgcalc_planning::embedding::best_within;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_tests::builds::Builds;
 
@@ -20,7 +21,10 @@ const CHAIN: &str = "epochs = 8\ntest_images = 3000\nepochs_transfer = 4\n[bucke
 const DESIGN: &str =
     "epochs = 40\n[design]\nblock = 8\nsizes = [100]\nfactors = []\nrivals = false\ncalibration = 256";
 /// It trains no net with labels.
-const EMBEDDING: &str = "epochs = 8\n[buckets]\ncount = 12\n[embedding]\nsteps = 300\nverify = false";
+const EMBEDDING: &str = "epochs = 8\n[buckets]\ncount = 12\n[embedding]\nverify = false\n";
+/// For the larger images. Its embedding shrinks with it.
+const CHEAP_NET: &str = "[net]\nname = \"plain\"\nwidth = 8";
+const CHEAP_EMBEDDING: &str = "steps = 100\nbatch_size = 64\nwidth = 8\nprobes = 128";
 
 /// The results of brute force.
 struct Truth {
@@ -32,19 +36,45 @@ struct Truth {
     by_bytes: Vec<usize>,
 }
 
-/// A row for each method.
-pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
+pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
+    let larger = Builds::prepare(&bench.folder, &crate::folder("PHOTOS")?, 96)?;
+    Ok(vec![
+        compare(
+            bench,
+            &crate::prepare(bench)?,
+            "Fashion-MNIST at 32 pixels",
+            "",
+            "steps = 300",
+        )?,
+        compare(
+            bench,
+            &larger,
+            "`PHOTOS` at 96 pixels",
+            CHEAP_NET,
+            CHEAP_EMBEDDING,
+        )?,
+    ])
+}
+
+/// A row for each method. `net` and `embedding` are parts of the specs.
+fn compare(
+    bench: &Bench,
+    builds: &Builds,
+    images: &str,
+    net: &str,
+    embedding: &str,
+) -> anyhow::Result<Table> {
     let seeds = bench.quick_or(&SEEDS[..1], &SEEDS);
     let each = |name: &str, head: &str, rest: &str| -> anyhow::Result<Vec<Found>> {
         seeds
             .iter()
-            .map(|&seed| builds::small(builds, name, seed, head, rest))
+            .map(|&seed| builds::small(builds, name, seed, &format!("{head}\n{net}"), rest))
             .collect()
     };
     let brute = each("brute", "", BRUTE)?;
     let truth = Truth::of(&brute);
     let title = format!(
-        "Means over {} seeds and {BUDGETS} budgets; regret in points",
+        "{images}: regret in points, over {} seeds and {BUDGETS} budgets",
         seeds.len()
     );
     let head = [
@@ -59,15 +89,18 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     let mut row = |name: &str, runs: &[Found], cost: fn(&Found) -> f64| {
         let estimate = |found: &Found, format: Format| {
             if let Some(embedding) = &found.embedding {
-                return Some(
-                    embedding
-                        .steps
-                        .iter()
-                        .find(|step| step.format == format)?
-                        .agreement,
-                );
+                // The order in which the search recommends its steps.
+                let mut left = embedding.steps.clone();
+                loop {
+                    let best = best_within(&left, f64::INFINITY)?.format;
+                    if best == format {
+                        return Some(left.len() as f64);
+                    }
+                    left.retain(|step| step.format != best);
+                }
             }
-            found.candidates.iter().find(|one| one.format == format)?.accuracy
+            let own = found.candidates.iter().find(|one| one.format == format)?;
+            own.rank.or(own.accuracy)
         };
         let values = runs.iter().map(|found| {
             truth
@@ -86,7 +119,11 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
     );
     row(
         "embedding, without labels",
-        &each("embedding", "method = \"embedding\"", EMBEDDING)?,
+        &each(
+            "embedding",
+            "method = \"embedding\"",
+            &format!("{EMBEDDING}{embedding}"),
+        )?,
         |found| found.planned_cost,
     );
     row("chain", &each("chain", "", CHAIN)?, trained_cost);
@@ -108,7 +145,7 @@ pub fn run(bench: &Bench, builds: &Builds) -> anyhow::Result<Vec<Table>> {
         .map(|format| Some(denser(format) as f64))
         .collect();
     table.row("densest within the budget", truth.cells(vec![densest], 0.0));
-    Ok(vec![table])
+    Ok(table)
 }
 
 impl Truth {
@@ -179,5 +216,8 @@ fn trained_cost(found: &Found) -> f64 {
         .trained
         .iter()
         .map(|training| training.curve.len() as f64 * training.format.area_share(SIZE));
-    costs.sum()
+    let control = found
+        .control
+        .map(|control| found.trained[0].curve.len() as f64 * control.format.area_share(SIZE));
+    costs.chain(control).sum()
 }

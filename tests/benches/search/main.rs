@@ -1,6 +1,8 @@
-//! `make bench-search`: compares searches with alternatives of the same cost, on Fashion-MNIST.
+//! `make bench-search`: compares searches with alternatives of the same cost.
 //!
 //! - `formats`: the design, the chain and the embedding, compared with brute force over a small space; see [`formats`].
+//!   It runs on Fashion-MNIST, and on `PHOTOS=folder` at 96 pixels.
+//! - `workers`: what more workers gain, with `PHOTOS` and their classifier `MODEL=folder`; see [`workers`].
 //! - `hyper`: hyper-parameter searches, compared with Optuna's; see [`hyper`].
 //!
 //! `imgcalc build` runs all trainings in one data directory, so nothing is trained twice and an interrupted
@@ -11,17 +13,21 @@ mod builds;
 mod formats;
 mod hyper;
 mod measures;
+mod workers;
 
+use anyhow::Context;
 use imgcalc_bench::{Bench, Section};
 use imgcalc_tests::builds::Builds;
+use std::path::PathBuf;
 
-const SECTIONS: [Section<()>; 2] = [
-    ("formats", |bench, ()| formats::run(bench, &prepare(bench)?)),
+const SECTIONS: [Section<()>; 3] = [
+    ("formats", |bench, ()| formats::run(bench)),
+    ("workers", |bench, ()| workers::run(bench)),
     ("hyper", |bench, ()| hyper::run(bench)),
 ];
 
-/// Seeds for the trainings.
-const SEEDS: [u64; 3] = [1, 2, 3];
+/// Seeds for the trainings. Develop the searches on others.
+const SEEDS: [u64; 3] = [11, 12, 13];
 
 fn main() -> anyhow::Result<()> {
     imgcalc_bench::run(file!(), &SECTIONS, |_| Ok(()))
@@ -31,4 +37,11 @@ fn main() -> anyhow::Result<()> {
 fn prepare(bench: &Bench) -> anyhow::Result<Builds> {
     let images = imgcalc_bench::root().join(".deps/fashion-mnist");
     Builds::prepare(&bench.folder, &images, 32)
+}
+
+/// The folder that a setting names.
+fn folder(setting: &str) -> anyhow::Result<PathBuf> {
+    let named =
+        imgcalc_bench::setting(setting).with_context(|| format!("this section needs {setting}=folder"))?;
+    Ok(imgcalc_bench::root().join(named))
 }

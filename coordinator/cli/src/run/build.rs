@@ -76,7 +76,10 @@ pub(crate) async fn to_end(
         surroundings.hardware.clone_from(&class);
         hardware = class;
     }
-    let mut build = file.spec.resolve(&surroundings)?.on_workers(workers.into());
+    let mut build = file
+        .spec
+        .resolve(&surroundings)?
+        .on_workers(workers.max(file.spec.workers.count).into());
     if let Some(confirm) = &mut build.confirm {
         confirm.hardware.clone_from(&hardware);
     }

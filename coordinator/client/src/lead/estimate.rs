@@ -46,12 +46,17 @@ pub(super) fn lead(answer: &Answer) -> Option<Summary> {
     );
     let scaled = "The net saw your files at the dataset's size. If the import shrank them, the ratios include that saving, but its \
                   loss was not measured.";
+    let control = answer.control.map(|control| {
+        format!("Starting from a denser format's weights changed the accuracy of {} by {:+.1} points. Formats are ranked without that effect, \
+             so a lower accuracy may come first.", control.format, 100.0 * control.gain)
+    });
     let is_source = reference.is_some_and(|(jpeg, _)| !matches!(jpeg.files, Files::Encoded(_)));
     Some(Summary {
         headline,
         warnings: Vec::from_iter((guessers > 0).then_some(warning)),
         notes: [note]
             .into_iter()
+            .chain(control)
             .chain(is_source.then(|| scaled.into()))
             .collect(),
         ..Summary::default()

@@ -1,5 +1,7 @@
-//! How a build spreads over its pool of workers.
+//! How a build spreads over its pool of workers, and the rules of its searches.
 
+use crate::performance::PerformanceModel;
+use imgcalc_shared::format::Format;
 use imgcalc_shared::release::Release;
 use serde::{Deserialize, Serialize};
 
@@ -41,13 +43,18 @@ impl Build {
         Release::V0_3.when(self.width.is_some())
     }
 
-    /// The number of segments in a round of its chain.
-    pub fn chain_segments(&self) -> usize {
-        if self.width.is_some_and(|width| !width.keeps_segments) {
-            self.workers()
+    /// What predicts the formats that it has not trained: see [`PerformanceModel::fit`].
+    pub fn performance_model(&self, observed: &[(Format, f64)], images: u32) -> Option<PerformanceModel> {
+        if self.search_rules() >= Release::V0_3 {
+            PerformanceModel::fit_with_trend(observed, images)
         } else {
-            self.segments.into()
+            PerformanceModel::fit(observed, images)
         }
+    }
+
+    /// Whether its chain is a tree, which fills any pool and gives the same results on each: see [`crate::chain::levels`].
+    pub fn has_levels(&self) -> bool {
+        self.width.is_some_and(|width| !width.keeps_segments)
     }
 
     /// The steps of a bisection that run at once, for every outcome. Formats and files each get half of the pool.

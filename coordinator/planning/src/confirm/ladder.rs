@@ -222,13 +222,21 @@ mod tests {
             );
             let bytes = |name| rungs.iter().find(|rung| rung.storage == name).unwrap().bytes;
             for limit in (400..5000).step_by(97).map(f64::from) {
-                let searched = bisect(&rungs, 6, 1, &[], |name| {
+                let train = |name| {
                     Some(Tried {
                         name,
                         accuracy: Some(0.9),
                         qualifies: bytes(name) >= limit,
                     })
+                };
+                let searched = bisect(&rungs, 6, 1, &[], train);
+                let mut first_round = 0;
+                bisect(&rungs, 6, 3, &[], |_| {
+                    first_round += 1;
+                    None
                 });
+                assert_eq!(first_round, 7);
+                assert_eq!(bisect(&rungs, 6, 3, &[], train).finalists, searched.finalists);
                 let found = Vec::from_iter(searched.finalists.unwrap().into_iter().rev().map(bytes));
                 assert!(searched.tried.len() <= 6);
                 assert!(

@@ -3,6 +3,7 @@
 use super::vectors::{common, cosine, unit};
 use crate::bucket::Buckets;
 use imgcalc_shared::format::Format;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::FormatVector;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ pub struct Step {
     pub of: usize,
     /// Its rank among them by agreement, starting at 1.
     pub rank: usize,
-    /// Cosine similarity to the mean vector of all formats. The walk chooses formats based on this value.
+    /// Cosine similarity to the mean vector of all formats. It decides within a bucket.
     pub agreement: f64,
     /// Cosine similarity to the densest format.
     pub to_densest: f64,
@@ -74,6 +75,7 @@ pub fn trace(
     densest: Format,
     costs: &[FormatCost],
     count: usize,
+    rules: Release,
 ) -> Result<Vec<Step>, TraceError> {
     let expected = rows.first().map_or(0, |row| row.vector.len());
     let mut vectors = BTreeMap::new();
@@ -110,16 +112,26 @@ pub fn trace(
         vectors,
         costs: known,
         densest,
+        rules,
     };
     Ok(walk.steps())
 }
 
-/// The step with the highest agreement within a time budget; on a tie the faster one.
+/// The step within a time budget that is most like the densest format; on a tie the faster one.
 pub fn best_within(steps: &[Step], time_us: f64) -> Option<&Step> {
+    let best = highest_within(steps, time_us, |step| step.to_densest)?;
+    let finer = steps
+        .iter()
+        .filter(|step| step.time_us <= time_us && is_finer(step.format, best.format));
+    finer.min_by_key(|step| step.format.quant()).or(Some(best))
+}
+
+/// The same by any merit.
+pub(crate) fn highest_within(steps: &[Step], time_us: f64, merit: fn(&Step) -> f64) -> Option<&Step> {
     let within = steps.iter().filter(|step| step.time_us <= time_us);
     within.max_by(|a, b| {
-        a.agreement
-            .total_cmp(&b.agreement)
+        merit(a)
+            .total_cmp(&merit(b))
             .then(b.time_us.total_cmp(&a.time_us))
     })
 }
@@ -130,6 +142,7 @@ struct FormatWalk {
     vectors: BTreeMap<Format, Vec<f64>>,
     costs: BTreeMap<Format, FormatCost>,
     densest: Format,
+    rules: Release,
 }
 
 impl FormatWalk {
@@ -145,7 +158,11 @@ impl FormatWalk {
             steps.push(self.step(self.densest, self.densest, bucket, &candidates));
         }
         for bucket in (0..self.buckets.len()).rev() {
-            let formats: Vec<Format> = of_bucket(faster, bucket).collect();
+            let mut formats: Vec<Format> = of_bucket(faster, bucket).collect();
+            if self.rules >= Release::V0_3 {
+                let all = formats.clone();
+                formats.retain(|&format| !all.iter().any(|&other| is_finer(other, format)));
+            }
             let Some(previous) = steps.last().map(|step| step.format) else {
                 break;
             };
@@ -193,6 +210,13 @@ impl FormatWalk {
             false => cosine(&self.vectors[&a], &self.vectors[&b]),
         }
     }
+}
+
+/// Whether `one` keeps the same coefficients as `other`, with a smaller factor. If the coarser of them seems better, that is chance.
+fn is_finer(one: Format, other: Format) -> bool {
+    one.family() == other.family()
+        && one.keeps() == other.keeps()
+        && one.quant().factor() < other.quant().factor()
 }
 
 /// The formats of one bucket, fastest first.

@@ -5,13 +5,14 @@ use super::{
 };
 use crate::bucket::Buckets;
 use crate::build::Build;
+use crate::chain::control::Control;
 use crate::chain::{Link, Strategy};
 use crate::confirm::model::ImageAnswers;
 use crate::confirm::recipe::Recipes;
 use crate::confirm::result::Confirmation;
 use crate::design::DesignFacts;
 use crate::embedding::EmbeddingFacts;
-use crate::performance::{PerformanceModel, bucket_maxima, measured};
+use crate::performance::{bucket_maxima, measured};
 use crate::sensitivity::{Cost, SensitivityFacts, analyse};
 use crate::time_budget::References;
 use imgcalc_shared::format::Format;
@@ -50,8 +51,9 @@ pub struct Findings {
     pub chain: Vec<TrainedLink>,
     /// Trainings of the same formats with each compared strategy, in order.
     pub compared: Vec<(Strategy, Vec<TrainedLink>)>,
-    /// Formats that were trained again for a sensitivity analysis, each with the accuracy of that training.
+    /// Formats that were trained again, for a sensitivity analysis or as a control, each with the accuracy of that training.
     pub repeated: Vec<(Format, f64)>,
+    pub control: Option<Control>,
     /// The training on the pixels of the dataset.
     pub pixels: Option<Trained>,
     /// The trainings on the contents of files, for baselines that do not use the training on the dataset's pixels.
@@ -142,7 +144,7 @@ impl Findings {
         let top5: BTreeMap<Format, f64> = self.chain.iter().filter_map(top5).collect();
         let map = |link: &TrainedLink| Some((link.link.format, link.trained.map()?));
         let maps: BTreeMap<Format, _> = self.chain.iter().filter_map(map).collect();
-        let model = PerformanceModel::fit(&accuracies, images);
+        let model = build.performance_model(&accuracies, images);
         let bucket_of: BTreeMap<Format, usize> = self
             .buckets
             .iter()
@@ -176,7 +178,10 @@ impl Findings {
                 measured: found.is_some(),
                 scored: scored.is_some(),
                 score: own_scores.get(&format).copied(),
-                rank: ranks.get(&format).copied(),
+                rank: ranks
+                    .get(&format)
+                    .copied()
+                    .or_else(|| Some(predicted?.accuracy - self.control?.inherited(format))),
                 beats_guessing: best.zip(guessing).map(|(best, guessing)| best.low > guessing),
                 top5_accuracy: top5.get(&format).copied(),
                 map: maps.get(&format).copied(),
@@ -201,6 +206,7 @@ impl Findings {
                 .iter()
                 .map(|link| chain_link(link, &bucket_of))
                 .collect(),
+            control: self.control,
             strategies: self.strategies(build),
             design: self.design.clone(),
             embedding: self.embedding.clone(),

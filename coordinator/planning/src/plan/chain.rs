@@ -11,8 +11,11 @@
 use super::draft::Draft;
 use super::embedding::{self, Walked};
 use super::{Readiness, Stage, training};
-use crate::bucket::{Buckets, next_round};
+use crate::bucket::{Buckets, Choice, next_round};
 use crate::build::{Amendment, Build};
+use crate::chain::control::Control;
+use crate::chain::levels::extend_by_levels;
+use crate::chain::sampling::{near_bend, spine};
 use crate::chain::{Link, Strategy, extend};
 use crate::embedding::EmbeddingSearch;
 use crate::explore::TrainedLink;
@@ -72,11 +75,18 @@ pub(super) fn plan(draft: &mut Draft) -> Chain {
         }
         (None, Some(search), _) => rounds.along_embedding(search, &buckets),
         (None, None, Some(sensitivity)) => rounds.of_design(&sensitivity.formats, &buckets),
+        (None, None, None) if follows_curve(build, &buckets) => rounds.along_curve(&buckets),
         (None, None, None) => rounds.sample(&buckets),
     };
     rounds.refine(&buckets, &mut chain);
     draft.findings.buckets = Some(buckets);
     chain
+}
+
+/// Whole buckets, and the chain in segments, are sampled as published.
+fn follows_curve(build: &Build, buckets: &Buckets) -> bool {
+    let is_partial = |bucket| buckets.formats(bucket).len() > build.formats_per_bucket.into();
+    build.has_levels() && build.choice == Choice::Bend && (0..buckets.len()).all(is_partial)
 }
 
 /// The formats to train in a bucket: evenly spread by density, starting with the densest.
@@ -169,6 +179,48 @@ impl Rounds<'_, '_> {
         }
     }
 
+    /// Plans the two rounds of [`crate::chain::sampling`].
+    fn along_curve(&mut self, buckets: &Buckets) -> Chain {
+        let expected = buckets.len().min(self.draft.build.buckets_sampled.into()) * self.per_bucket();
+        let first = spine(buckets, expected);
+        let control = Control::format_of(&first, expected)
+            .filter(|_| self.draft.build.strategy == Strategy::DenseToSparse);
+        let has_curve =
+            self.round_of(1, &first, buckets) & control.is_none_or(|format| self.repeat(format, 0));
+        self.draft.findings.control = self.control();
+        let complete = has_curve && {
+            let links = self.draft.findings.chain.iter();
+            let trained: Vec<_> = links.map(|one| (one.link.format, one.trained.accuracy)).collect();
+            let more = near_bend(
+                buckets,
+                &first,
+                &trained,
+                self.per_bucket(),
+                expected - first.len() - control.iter().count(),
+            );
+            self.round_of(2, &more, buckets)
+        };
+        Chain {
+            expected,
+            complete,
+            sampled: complete,
+            rounds_left: usize::from(!has_curve),
+        }
+    }
+
+    /// `None` unless a link and its control both have a result.
+    fn control(&self) -> Option<Control> {
+        let findings = &self.draft.findings;
+        let &(format, from_scratch) = findings.repeated.first()?;
+        let (root, links) = findings.chain.split_first()?;
+        let link = links.iter().find(|one| one.link.format == format)?;
+        Some(Control {
+            root: root.link.format,
+            format,
+            gain: link.trained.accuracy - from_scratch,
+        })
+    }
+
     /// Plans a single round with the formats of the walk, if they are to be trained.
     fn along_embedding(&mut self, search: &EmbeddingSearch, buckets: &Buckets) -> Chain {
         let (expected, complete, rounds_left) = match embedding::plan(self.draft, search) {
@@ -176,7 +228,7 @@ impl Rounds<'_, '_> {
                 let expected = if search.verify { buckets.len() } else { 0 };
                 (expected, false, expected.div_ceil(self.per_bucket()))
             }
-            Walked::To(formats) if search.verify => (formats.len(), self.only_round(&formats, buckets), 0),
+            Walked::To(formats) if search.verify => (formats.len(), self.round_of(1, &formats, buckets), 0),
             Walked::To(_) | Walked::Failed => (0, true, 0),
         };
         Chain {
@@ -190,7 +242,7 @@ impl Rounds<'_, '_> {
     /// Plans a single round with the formats of a sensitivity analysis. Formats that occur more than once are trained
     /// repeatedly, each time with the next seed.
     fn of_design(&mut self, formats: &[Format], buckets: &Buckets) -> Chain {
-        let mut complete = self.only_round(formats, buckets);
+        let mut complete = self.round_of(1, formats, buckets);
         let mut seeds: BTreeMap<Format, u64> = BTreeMap::new();
         for &format in formats {
             let seed = seeds.entry(format).or_default();
@@ -289,16 +341,16 @@ impl Rounds<'_, '_> {
         usize::from(self.draft.build.formats_per_bucket).max(1)
     }
 
-    /// Plans the first and only round of a build. Returns whether all trainings of the build's own strategy
+    /// Plans a round with formats from any buckets. Returns whether all trainings of the build's own strategy
     /// have finished.
-    fn only_round(&mut self, formats: &[Format], buckets: &Buckets) -> bool {
+    fn round_of(&mut self, number: usize, formats: &[Format], buckets: &Buckets) -> bool {
         let holds = |bucket: &usize| {
             let inside = buckets.formats(*bucket);
             formats.iter().any(|format| inside.contains(format))
         };
-        let visited = (0..buckets.len()).filter(holds).map(|bucket| (bucket, 1));
+        let visited = (0..buckets.len()).filter(holds).map(|bucket| (bucket, number));
         self.draft.findings.sampled.extend(visited);
-        self.round(1, formats)
+        self.round(number, formats)
     }
 
     /// Plans a round for every strategy. Returns whether all trainings of the build's own strategy have
@@ -316,15 +368,20 @@ impl Rounds<'_, '_> {
     fn track_round(&mut self, track: usize, number: usize, formats: &[Format]) -> bool {
         let strategy = self.tracks[track].strategy;
         let trained = self.tracks[track].formats.clone();
-        let segments = self.draft.build.chain_segments();
+        let build = self.draft.build;
         let mut ended = true;
-        extend(strategy, &trained, formats, segments, |link| {
+        let train = |link| {
             let status = self.link(track, link, number);
             ended &= status.has_ended();
             // A link that failed permanently cannot be a parent, so the links after it start from the nearest
             // trained one. They had to wait for the failed link, so none of them can have started before it failed.
             status != Readiness::Quarantined
-        });
+        };
+        if build.has_levels() {
+            extend_by_levels(strategy, &trained, formats, train);
+        } else {
+            extend(strategy, &trained, formats, build.segments.into(), train);
+        }
         ended
     }
 

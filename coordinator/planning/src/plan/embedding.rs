@@ -77,8 +77,16 @@ fn facts(
     let densest = formats.iter().min_by(|a, b| a.density_order(**b));
     // This cannot fail: the ledger only accepts vectors for the requested formats, and all of these have a
     // time.
-    let steps =
-        densest.and_then(|densest| trace(&embedded.rows, *densest, &costs, build.buckets.into()).ok());
+    let steps = densest.and_then(|densest| {
+        trace(
+            &embedded.rows,
+            *densest,
+            &costs,
+            build.buckets.into(),
+            build.search_rules(),
+        )
+        .ok()
+    });
     let places = coordinates(&embedded.rows);
     let map = embedded.rows.iter().zip(places);
     EmbeddingFacts {

@@ -22,9 +22,14 @@ impl Plan {
 /// Estimated cost of the longest sequence in `rounds` rounds of one bucket each.
 pub(super) fn later_rounds(build: &Build, feasible: &[Format], rounds: usize) -> f64 {
     let per_bucket = usize::from(build.formats_per_bucket);
+    let segments = if build.has_levels() {
+        per_bucket
+    } else {
+        build.segments.into()
+    };
     let epoch = mean_epoch(build, feasible);
     let in_sequence = |strategy: Strategy| {
-        let links = strategy.in_sequence(per_bucket, build.chain_segments(), false);
+        let links = strategy.in_sequence(per_bucket, segments, false);
         let epochs = build.hyper(strategy != Strategy::Scratch, None).epochs;
         links as f64 * f64::from(epochs) * epoch
     };

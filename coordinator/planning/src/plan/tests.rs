@@ -9,6 +9,7 @@ mod model;
 mod nets;
 mod recipe;
 mod refine;
+mod scaling;
 mod sensitivity;
 mod students;
 mod supernet;
@@ -41,6 +42,15 @@ fn is_doomed(doomed: u64, task: &Task) -> bool {
     (doomed >> (u64::from(digit) % 64)) & 1 == 1
 }
 
+/// The chain as published, which stored builds also have.
+fn in_segments(segments: u16) -> Build {
+    Build {
+        segments,
+        width: None,
+        ..build()
+    }
+}
+
 /// Whether a task trains a format from scratch.
 fn is_root(task: &Task) -> bool {
     matches!(
@@ -58,7 +68,7 @@ fn a_build_runs_to_its_end_and_predicts_every_feasible_format() {
     let build = build();
     let (done, results) = run(&build, |_| 0, |_| false);
     assert!(done.complete && done.refused.is_none());
-    assert_eq!(done.findings.chain.len(), 15);
+    assert_eq!(done.findings.chain.len(), 14);
     assert_eq!(done.chain_expected, 15);
     let answer = done.answer(&build);
     assert_eq!(answer.candidates.len(), 96);
@@ -74,22 +84,20 @@ fn a_build_runs_to_its_end_and_predicts_every_feasible_format() {
             .iter()
             .filter(|candidate| candidate.measured)
             .count(),
-        15
+        14
     );
-    assert_eq!(
+    assert!(
         answer
             .buckets
             .iter()
-            .filter(|bucket| bucket.round.is_some())
-            .count(),
-        5
+            .all(|bucket| bucket.round.is_some() == (bucket.trained > 0))
     );
     // Access profiles for 4 families; 28 input shapes: 4k×4k, 2k×4k, 4k×2k, and 2k×2k for odd k; 2 baselines.
     assert_eq!(done.progress(Stage::Profile), (4 + 28 + 2, 4 + 28 + 2));
     assert_eq!(
         done.tasks.iter().filter(|planned| is_root(&planned.task)).count(),
-        1,
-        "one root"
+        2,
+        "the root and the control"
     );
     assert_eq!(results.len(), done.tasks.len());
 }
@@ -197,7 +205,7 @@ fn a_budget_that_nothing_fits_is_refused_before_any_training() {
 #[test]
 fn segments_shorten_the_sequence_but_keep_the_number_of_trainings() {
     let cut = |segments| {
-        let build = Build { segments, ..build() };
+        let build = in_segments(segments);
         let (done, _) = run(&build, |_| 0, |_| false);
         assert!(done.complete);
         assert_eq!(done.findings.chain.len(), 15);
@@ -223,10 +231,7 @@ fn segments_shorten_the_sequence_but_keep_the_number_of_trainings() {
 
 #[test]
 fn a_path_includes_everything_that_waits_for_the_task() {
-    let build = Build {
-        segments: 2,
-        ..build()
-    };
+    let build = in_segments(2);
     let nothing = plan(&build, &BTreeMap::new());
     let profiles = nothing
         .tasks
@@ -284,12 +289,12 @@ proptest! {
         order in prop::collection::vec(0..64usize, 64),
         segments in 1..5u16,
     ) {
-        ends_the_same(&Build { segments, ..build() }, &order)?;
+        ends_the_same(&if segments == 4 { build() } else { in_segments(segments) }, &order)?;
     }
 
     #[test]
     fn a_build_with_failures_ends_and_names_what_is_missing(doomed in any::<u64>(), segments in 1..5u16) {
-        let build = Build { segments, ..build() };
+        let build = if segments > 2 { build() } else { in_segments(segments) };
         let (found, _) = run(&build, |_| 0, |task| is_doomed(doomed, task));
         prop_assert!(found.complete);
         let given_up = found.tasks.iter().filter(|planned| planned.status == Readiness::Quarantined).count();

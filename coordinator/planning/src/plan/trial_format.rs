@@ -4,9 +4,10 @@ use super::Readiness;
 use super::chain::Chain;
 use super::draft::Draft;
 use crate::build::Build;
-use crate::embedding::{Step, best_within};
+use crate::embedding::{Step, best_within, highest_within};
 use crate::explore::{Findings, Query};
 use imgcalc_shared::format::Format;
+use imgcalc_shared::release::Release;
 
 pub(super) enum TrialFormat {
     /// Not known yet: the chain has to find it.
@@ -66,7 +67,12 @@ fn found(build: &Build, time_us: Option<f64>, feasible: &[Format], findings: &Fi
     }
     let steps = findings.embedding.iter().flat_map(|found| &found.steps);
     let steps: Vec<Step> = steps.cloned().collect();
-    let recommended = best_within(&steps, time_us.unwrap_or(f64::INFINITY));
+    let budget = time_us.unwrap_or(f64::INFINITY);
+    let recommended = if build.search_rules() >= Release::V0_3 {
+        best_within(&steps, budget)
+    } else {
+        highest_within(&steps, budget, |step| step.agreement)
+    };
     let recommended = recommended.map(|step| step.format);
     let query = Query {
         time_us,

@@ -312,3 +312,37 @@ fn a_checkpoint_of_one_leg_is_refused_by_every_other_and_by_the_whole() {
         );
     }
 }
+
+#[test]
+fn replicas_on_other_images_continue_from_their_mean() {
+    setup();
+    let hyper = &hypers()[1];
+    let own = data(6, 2);
+    let states = [&own, &data(4, 2)].map(|images| {
+        run(leg(hyper, 0, 1), images, Init::Scratch, None)
+            .unwrap()
+            .0
+            .state
+            .unwrap()
+    });
+    let frozen = Hyper {
+        learning_rate: 1e-12,
+        ..hyper.clone()
+    };
+    let (continued, _) = run(leg(&frozen, 1, 2), &own, Init::Mean(&states), None).unwrap();
+    let numbers = |bytes: &[u8]| {
+        let file = safetensors::SafeTensors::deserialize(bytes).unwrap();
+        let view = file.tensor("head.weight").unwrap();
+        Vec::from_iter(
+            view.data()
+                .as_chunks()
+                .0
+                .iter()
+                .map(|&four| f32::from_le_bytes(four)),
+        )
+    };
+    let [first, second, mean] = [&states[0], &states[1], &continued.weights].map(|bytes| numbers(bytes));
+    assert_ne!(first, second);
+    assert!((0..mean.len()).all(|at| (mean[at] - first[at].midpoint(second[at])).abs() < 1e-6));
+    assert!(run(leg(hyper, 2, 3), &own, Init::Mean(&states), None).is_err());
+}

@@ -32,19 +32,23 @@ pub(super) fn teach(
     let mut values = Vec::new();
     let mut probabilities = Vec::new();
     let mut invariance = None;
-    for first in task.images.clone().step_by(AT_ONCE as usize) {
-        stop_if_asked(observer)?;
-        let originals = loaded.decode(first..task.images.end.min(first.saturating_add(AT_ONCE)))?;
-        let inputs: Vec<&Picture> = originals.iter().map(|original| &original.input).collect();
-        let predictions = loaded.predict(inputs.iter().copied())?;
-        for (original, own) in originals.iter().zip(&predictions) {
-            values.push(transform.values(original.in_format(), format)?);
-            probabilities.extend(own.probabilities());
-        }
-        if first == 0 {
-            invariance = Some(invariance_of(loaded, model, &inputs, &predictions)?);
-        }
-    }
+    loaded.each_part(
+        task.images.clone(),
+        AT_ONCE as usize,
+        |loaded, part, originals| {
+            stop_if_asked(observer)?;
+            let inputs: Vec<&Picture> = originals.iter().map(|original| &original.input).collect();
+            let predictions = loaded.predict(inputs.iter().copied())?;
+            for (original, own) in originals.iter().zip(&predictions) {
+                values.push(transform.values(original.in_format(), format)?);
+                probabilities.extend(own.probabilities());
+            }
+            if part.start == 0 {
+                invariance = Some(invariance_of(loaded, model, &inputs, &predictions)?);
+            }
+            Ok(())
+        },
+    )?;
     let values: Vec<&[i16]> = values.iter().map(Vec::as_slice).collect();
     Ok(Lesson {
         images: values.len() as u32,

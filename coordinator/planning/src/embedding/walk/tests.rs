@@ -37,7 +37,7 @@ fn each_bucket_gives_the_format_that_agrees_most_with_the_mean() {
     ];
     let rows = rows(&all.map(|(text, angle, _)| (text, angle)));
     let costs = all.map(|(text, _, time)| cost(text, time));
-    let steps = trace(&rows, format("1x1-b8-k8-q20"), &costs, 3).unwrap();
+    let steps = trace(&rows, format("1x1-b8-k8-q20"), &costs, 3, Release::V0_3).unwrap();
     let found: Vec<(String, usize, usize, usize)> = steps
         .iter()
         .map(|step| (step.format.to_string(), step.bucket, step.rank, step.of))
@@ -55,12 +55,28 @@ fn each_bucket_gives_the_format_that_agrees_most_with_the_mean() {
     assert!((steps[2].to_previous - 6_f64.to_radians().cos()).abs() < 1e-3);
     assert_eq!((steps[0].to_densest, steps[0].to_previous), (1.0, 1.0));
 
-    // With an unlimited budget, the best step is the one with the highest agreement, not the densest.
+    // The middle of the space agrees most, but more time buys more detail.
     let best = |time| best_within(&steps, time).map(|step| step.format.to_string());
-    assert_eq!(best(100.0).as_deref(), Some("1x1-b8-k4-q20"));
+    assert_eq!(best(100.0).as_deref(), Some("1x1-b8-k8-q20"));
+    assert_eq!(best(79.0).as_deref(), Some("1x1-b8-k6-q20"));
     assert_eq!(best(39.0).as_deref(), Some("1x1-b8-k2-q20"));
     assert_eq!(best(10.0).as_deref(), Some("1x1-b8-k1-q20"));
     assert_eq!(best(9.0), None);
+}
+
+#[test]
+fn a_coarser_factor_wins_only_in_stored_builds() {
+    let all = [
+        ("1x1-b8-k8-q20", 30.0, 80.0),
+        ("1x1-b8-k2-q20", 0.0, 11.0),
+        ("1x1-b8-k2-q50", 1.0, 10.0),
+    ];
+    let rows = rows(&all.map(|(text, angle, _)| (text, angle)));
+    let costs = all.map(|(text, _, time)| cost(text, time));
+    for (rules, factor) in [(Release::V0_3, 20), (Release::A55b8344, 50)] {
+        let steps = trace(&rows, rows[0].format, &costs, 1, rules).unwrap();
+        assert_eq!(best_within(&steps, 20.0).unwrap().format.quant().factor(), factor);
+    }
 }
 
 #[test]
@@ -73,7 +89,7 @@ fn every_family_has_the_same_weight_in_the_mean() {
         ("1x1-b16-k16-q20", 60.0),
     ]);
     let costs = [cost("1x1-b16-k16-q20", 9.0), cost("1x1-b8-k3-q20", 5.0)];
-    let steps = trace(&rows, format("1x1-b16-k16-q20"), &costs, 2).unwrap();
+    let steps = trace(&rows, format("1x1-b16-k16-q20"), &costs, 2, Release::V0_3).unwrap();
     let [densest, other] = &steps[..] else {
         panic!("{steps:?}");
     };
@@ -85,7 +101,7 @@ fn invalid_vectors_and_costs_are_refused() {
     let good = rows(&[("1x1-b8-k8-q20", 0.0), ("1x1-b8-k1-q20", 10.0)]);
     let costs = [cost("1x1-b8-k8-q20", 9.0), cost("1x1-b8-k1-q20", 1.0)];
     let densest = format("1x1-b8-k8-q20");
-    let walk = |rows: &[FormatVector], costs: &[FormatCost]| trace(rows, densest, costs, 2);
+    let walk = |rows: &[FormatVector], costs: &[FormatCost]| trace(rows, densest, costs, 2, Release::V0_3);
     assert!(walk(&good, &costs).is_ok());
     let (no_time, no_vector) = (
         TraceError::NoTime { format: densest },
@@ -151,7 +167,7 @@ proptest! {
         count in 1_usize..20,
     ) {
         let densest = rows[0].format;
-        let steps = trace(&rows, densest, &costs, count).unwrap();
+        let steps = trace(&rows, densest, &costs, count, Release::V0_3).unwrap();
         prop_assert_eq!(steps[0].format, densest);
         prop_assert!(steps.windows(2).all(|pair| pair[1].time_us <= pair[0].time_us));
 
@@ -177,18 +193,18 @@ proptest! {
     #[test]
     fn a_walk_does_not_depend_on_the_order_of_its_inputs((rows, costs) in formats(), count in 1_usize..20) {
         let densest = rows[0].format;
-        let steps = trace(&rows, densest, &costs, count).unwrap();
+        let steps = trace(&rows, densest, &costs, count, Release::V0_3).unwrap();
         let (mut rows, mut costs) = (rows, costs);
         rows.reverse();
         costs.reverse();
-        prop_assert_eq!(trace(&rows, densest, &costs, count).unwrap(), steps);
+        prop_assert_eq!(trace(&rows, densest, &costs, count, Release::V0_3).unwrap(), steps);
     }
 
     #[test]
-    fn more_time_never_gives_a_format_that_agrees_less((rows, costs) in formats(), count in 1_usize..20) {
-        let steps = trace(&rows, rows[0].format, &costs, count).unwrap();
-        let agreements = (0..60).filter_map(|time| Some(best_within(&steps, f64::from(time))?.agreement));
-        let agreements: Vec<f64> = agreements.collect();
-        prop_assert!(agreements.windows(2).all(|pair| pair[0] <= pair[1]));
+    fn more_time_never_gives_a_format_that_is_less_like_the_densest((rows, costs) in formats(), count in 1_usize..20) {
+        let steps = trace(&rows, rows[0].format, &costs, count, Release::V0_3).unwrap();
+        let cosines = (0..60).filter_map(|time| Some(highest_within(&steps, f64::from(time), |step| step.to_densest)?.to_densest));
+        let cosines: Vec<f64> = cosines.collect();
+        prop_assert!(cosines.windows(2).all(|pair| pair[0] <= pair[1]));
     }
 }

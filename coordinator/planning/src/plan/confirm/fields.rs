@@ -4,7 +4,6 @@ use super::{Confirming, Pending, all};
 use crate::confirm::curve::line;
 use crate::confirm::field::{Candidate, Field, Ranking, Set, ordinary_files};
 use crate::design::Estimate;
-use crate::performance::PerformanceModel;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::AccessProfile;
 use imgcalc_shared::release::Release;
@@ -44,7 +43,7 @@ impl<'a> Confirming<'_, 'a> {
         }
         let links = findings.chain.iter().filter(|link| link.round < next_round);
         let trained = Vec::from_iter(links.map(|link| (link.link.format, link.trained.accuracy)));
-        let model = PerformanceModel::fit(&trained, build.images.validation);
+        let model = build.performance_model(&trained, build.images.validation);
         let estimated = |&format: &Format| {
             let measured = trained
                 .iter()

@@ -331,3 +331,26 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn what_links_only_inherit_does_not_outrank_the_densest_format() {
+    let build = build();
+    for (slope, is_densest_best) in [(0.02, true), (-0.02, false)] {
+        let (done, _) = crate::plan::testing::run_with(
+            &build,
+            |_| 0,
+            |task| {
+                let mut found = crate::plan::testing::outcome(task);
+                if let (Task::Train(task), Outcome::Train(trained)) = (task, &mut found) {
+                    let area = task.input.area_share(build.size);
+                    trained.accuracy =
+                        0.8 + slope * area + 0.06 * f64::from(task.start != Start::Scratch) * (1.0 - area);
+                }
+                Some(found)
+            },
+        );
+        let answer = done.answer(&build);
+        let best = answer.within(Default::default())[0].format;
+        assert_eq!(best == done.feasible[0], is_densest_best, "{best}");
+    }
+}

@@ -1,0 +1,112 @@
+//! What more workers change, and what they gain.
+
+use imgcalc_shared::task::{Task, TrainTask};
+
+use super::model::resolved;
+use crate::build::Build;
+use crate::chain::Strategy;
+use crate::plan::testing::{build, outcome, run, searching};
+use crate::plan::{Plan, Scaling, Timeline};
+use crate::search::Algorithm;
+
+fn scaling(build: Build, workers: usize) -> Scaling {
+    Scaling::of(&build.on_workers(workers), &|| false).unwrap()
+}
+
+fn whole_space() -> Build {
+    Build {
+        buckets: 1,
+        buckets_sampled: 1,
+        formats_per_bucket: 96,
+        baselines: Vec::new(),
+        ..build()
+    }
+}
+
+#[test]
+fn independent_trainings_share_the_workers_and_a_line_cannot() {
+    let timed = |task: &Task| (outcome(task), f64::from(matches!(task, Task::Train(_))));
+    let length = |build: &Build, workers| Timeline::of(build, workers, &timed, &|| false).unwrap().length();
+    let scratch = Build {
+        strategy: Strategy::Scratch,
+        ..whole_space()
+    };
+    assert_eq!(
+        [1, 10, 96].map(|workers| length(&scratch, workers)),
+        [96.0, 10.0, 1.0]
+    );
+    let line = scaling(
+        Build {
+            width: None,
+            ..whole_space()
+        },
+        64,
+    );
+    assert_eq!(
+        (line.tasks_in_sequence, line.workers_useful, line.speedup_max),
+        (96, 1, 1.0)
+    );
+}
+
+#[test]
+fn a_chain_trains_the_same_on_any_pool_and_waits_mostly_for_its_root() {
+    let [alone, together] = [1, 64].map(|workers| run(&build().on_workers(workers), |_| 0, |_| false).1);
+    assert_eq!(alone, together);
+    let tree = scaling(whole_space(), 64);
+    assert!(
+        tree.cost_in_sequence < 1.2 * tree.cost_longest && tree.speedup > 2.0,
+        "{tree:?}"
+    );
+    assert_eq!(
+        build().on_workers(64).id(),
+        Build {
+            width: None,
+            ..build()
+        }
+        .id()
+    );
+}
+
+#[test]
+fn trials_fill_the_pool_unless_the_spec_fixes_their_number() {
+    let mut build = searching(Algorithm::Random {}, Some("1x1-b8-k8-q20"));
+    let fixed = scaling(build.clone(), 16);
+    build.search_hyper.as_mut().unwrap().widens = true;
+    assert!(scaling(build, 16).speedup > 1.1 * fixed.speedup);
+}
+
+fn continued(plan: &Plan) -> impl Iterator<Item = (&TrainTask, u32)> {
+    plan.tasks.iter().filter_map(|planned| match &planned.task {
+        Task::Train(task) => task
+            .range
+            .filter(|range| range.after > 0)
+            .map(|range| (task, range.until - range.after)),
+        _ => None,
+    })
+}
+
+#[test]
+fn replicas_see_the_images_of_one_training_and_end_sooner() {
+    let build = resolved(
+        "[faster]\nint8 = false\nepochs = 4\nplain = [[4, 8]]",
+        6000,
+        &["x"],
+    )
+    .unwrap();
+    let [narrow, wide] = [1, 64].map(|workers| {
+        crate::plan::rehearse(&build.clone().on_workers(workers), &|| false)
+            .unwrap()
+            .plan
+    });
+    let seen = |plan| {
+        continued(plan)
+            .filter(|(task, _)| task.until() <= 4)
+            .map(|(task, epochs)| task.images.train * epochs)
+            .sum::<u32>()
+    };
+    assert_eq!(seen(&wide), seen(&narrow));
+    let (closing, _) = continued(&wide).last().unwrap();
+    assert_eq!(closing.lessons.as_ref().unwrap().mean_of.len(), 4);
+    assert!(wide.findings.faster.is_some());
+    assert!(scaling(build, 64).speedup > 2.5);
+}

@@ -1,0 +1,181 @@
+//! What more workers gain. The real planner runs in virtual time, with durations that are recorded here.
+//!
+//! - A small chain really runs on one worker and on two, and is then simulated with its own tasks.
+//! - `find --faster` really runs twice, on two workers: planned for one, and planned for the whole pool.
+//! - A chain of the paper's size cannot run here. Its trainings take what steps of a ResNet-50 take at their size.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::Context;
+use imgcalc_bench::{Bench, Table, fresh, root, short};
+use imgcalc_client::spec_file;
+use imgcalc_client::target::Target;
+use imgcalc_planning::confirm::faster::Speedup;
+use imgcalc_planning::plan::{Timeline, testing};
+use imgcalc_shared::format::Size;
+use imgcalc_shared::task::Task;
+use imgcalc_tests::builds::Builds;
+use imgcalc_tests::programs;
+
+const POOL: usize = 64;
+const HEAD: &str = "name = 'chain'\nbase = 'base'\ndataset = 'fashion-mnist-32'\n";
+/// Six whole buckets. The space and the epochs are the published ones by default.
+const PAPER: &str = "net.name = 'resnet50'\ntraining.train_images = 5000\nbuckets = { sampled = 6, formats_per_bucket = 1000 }";
+/// The sides at which its steps are timed. The last is that of the images.
+const SIDES: [u32; 4] = [8, 64, 128, 256];
+
+pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
+    let mut times = Table::new(
+        "Seconds for a whole build",
+        ["one worker", "workers", "on those", "× as fast"],
+    );
+    let mut row = |name: &str, workers: usize, [alone, together]: [f64; 2]| {
+        times.row(
+            name,
+            [
+                short(alone),
+                workers.to_string(),
+                short(together),
+                short(alone / together),
+            ],
+        );
+    };
+    let small = bench.folder.join("small");
+    row(
+        "small chain, real",
+        2,
+        [small_chain(&small, 1)?, small_chain(&small, 2)?],
+    );
+    row(
+        "small chain, simulated",
+        2,
+        [replay(&small, "chain", 1)?.0, replay(&small, "chain", 2)?.0],
+    );
+    row("the paper's chain, simulated", POOL, large_chain(&small)?);
+    let (alone, narrow) = faster(&bench.folder.join("faster"), 1)?;
+    let (together, wide) = faster(&bench.folder.join("faster"), POOL)?;
+    row("`find --faster`, simulated", POOL, [alone, together]);
+    let mut answers = Table::new(
+        "What `find --faster` really found",
+        [
+            "best student's agreement, %",
+            "answered by the model, %",
+            "calculated speed-up",
+        ],
+    );
+    for (workers, found) in [(1, narrow), (POOL, wide)] {
+        let best = found.best.context("nothing was faster")?;
+        let agreement = found.students.iter().map(|one| one.agreement).fold(0.0, f64::max);
+        let left = best.steps.last().map_or(1.0, |step| step.answers);
+        answers.row(
+            format!("planned for {workers}"),
+            [
+                100.0 * agreement,
+                100.0 * left,
+                best.converted.unwrap_or(best.on_source).speedup,
+            ]
+            .map(short),
+        );
+    }
+    Ok(vec![times, answers])
+}
+
+/// The seconds that it takes in an empty data directory.
+fn small_chain(folder: &Path, workers: usize) -> anyhow::Result<f64> {
+    let builds = Builds::prepare(&fresh(folder.into())?, &root().join(".deps/fashion-mnist"), 32)?;
+    let spec = builds.spec("chain");
+    let whole = "epochs = 4\nepochs_transfer = 2\n[buckets]\ncount = 1\nsampled = 1\nformats_per_bucket = 36";
+    std::fs::write(&spec, [HEAD, crate::builds::SMALL_SPACE, whole].concat())?;
+    let start = Instant::now();
+    builds.imgcalc(&["build", &spec.to_string_lossy(), &format!("--workers={workers}")])?;
+    Ok(start.elapsed().as_secs_f64())
+}
+
+/// Simulates a finished build with its own results and durations.
+fn replay(folder: &Path, name: &str, workers: usize) -> anyhow::Result<(f64, Option<Speedup>)> {
+    let view = tokio::runtime::Runtime::new()?.block_on(Target::in_folder(folder).view(Some(name)))?;
+    let recorded = |task: &Task| {
+        let ended = &view.results[&task.id()];
+        let (_, took) = ended.took.as_ref().expect("every task has run here");
+        (
+            ended.outcome.clone().expect("no task was abandoned"),
+            took.device_ms() as f64 / 1e3,
+        )
+    };
+    Ok((
+        Timeline::of(&view.build, workers, &recorded, &|| false)?.length(),
+        view.plan().findings.faster,
+    ))
+}
+
+fn faster(folder: &Path, workers: usize) -> anyhow::Result<(f64, Speedup)> {
+    let builds = Builds::without_import(folder, "");
+    let images = crate::folder("PHOTOS")?;
+    let model = crate::folder("MODEL")?;
+    let text = builds.imgcalc(&[
+        "find",
+        &images.to_string_lossy(),
+        "--model",
+        &model.to_string_lossy(),
+        "--faster",
+        "--workers=2",
+        "--spec-only",
+    ])?;
+    let name = format!("for-{workers}");
+    let mut spec: toml::Table = text.parse()?;
+    spec["name"] = name.clone().into();
+    spec["workers"]["count"] = (workers as i64).into();
+    std::fs::write(builds.spec(&name), spec.to_string())?;
+    builds.imgcalc(&["build", &builds.spec(&name).to_string_lossy(), "--workers=2"])?;
+    let (seconds, found) = replay(folder, &name, workers)?;
+    Ok((seconds, found.context("the search has no answer")?))
+}
+
+/// The seconds on one worker and on the pool. Profiles and columns count as nothing.
+fn large_chain(folder: &Path) -> anyhow::Result<[f64; 2]> {
+    let file = spec_file::parse([HEAD, PAPER].concat().as_bytes(), folder)?;
+    let mut dataset = spec_file::dataset(&file)?;
+    dataset.size = Size::square(SIDES[3]);
+    dataset.channels = 3;
+    let build = file
+        .spec
+        .resolve(&spec_file::surroundings(&file, dataset, "any".into())?)?;
+    let net = serde_json::to_string(&build.net)?;
+    let paces = SIDES.map(|side| {
+        let mut command = Command::new(programs::program("imgcalc-worker"));
+        command.args([
+            "pace",
+            "--threads=1",
+            &format!("--height={side}"),
+            &format!("--width={side}"),
+            &net,
+        ]);
+        let seconds = programs::run(&mut command)
+            .json()
+            .as_f64()
+            .expect("it prints seconds for an image");
+        ((f64::from(side) / f64::from(SIDES[3])).powi(2), seconds)
+    });
+    let seconds = |task: &Task| {
+        let Task::Train(train) = task else {
+            return 0.0;
+        };
+        let area = train.input.area_share(build.size);
+        let above = paces.partition_point(|(own, _)| *own < area).max(1);
+        let (left, low) = paces[above - 1];
+        let (right, high) = paces[above];
+        f64::from(train.hyper.epochs * train.images.train)
+            * (low + (high - low) * (area - left) / (right - left))
+    };
+    let on = |workers| {
+        Timeline::of(
+            &build.clone().on_workers(workers),
+            workers,
+            &|task| (testing::outcome(task), seconds(task)),
+            &|| false,
+        )
+    };
+    Ok([on(1)?.length(), on(POOL)?.length()])
+}
