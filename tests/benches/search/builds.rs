@@ -17,7 +17,7 @@ pub const SMALL_SPACE: &str = "[space]\nsamplings = [\"1x1\"]\nblocks = [8, 16]\
 pub struct Found {
     /// Trainings, in order.
     pub trained: Vec<Training>,
-    /// All formats.
+    /// All formats, the best first.
     pub candidates: Vec<Candidate>,
     /// In epochs on full-size images, as `imgcalc plan` counts them.
     pub planned_cost: f64,
@@ -39,10 +39,6 @@ pub struct Candidate {
     pub format: Format,
     pub time_us: f64,
     pub bytes: f64,
-    /// Measured or predicted; `None` if nothing was trained.
-    pub accuracy: Option<f64>,
-    /// What orders the formats instead, if anything.
-    pub rank: Option<f64>,
 }
 
 #[derive(Deserialize)]

@@ -11,7 +11,6 @@ use crate::SEEDS;
 use crate::builds::{self, Candidate, Found};
 use crate::measures::{BUDGETS, Run, ordered, regrets, tau};
 use imgcalc_bench::{Bench, Table};
-use imgcalc_planning::embedding::best_within;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_tests::builds::Builds;
 
@@ -66,9 +65,11 @@ fn compare(
 ) -> anyhow::Result<Table> {
     let seeds = bench.quick_or(&SEEDS[..1], &SEEDS);
     let each = |name: &str, head: &str, rest: &str| -> anyhow::Result<Vec<Found>> {
+        // With the seeds of the truth, a search would share its luck.
+        let offset = if rest == BRUTE { 0 } else { 10 };
         seeds
             .iter()
-            .map(|&seed| builds::small(builds, name, seed, &format!("{head}\n{net}"), rest))
+            .map(|&seed| builds::small(builds, name, seed + offset, &format!("{head}\n{net}"), rest))
             .collect()
     };
     let brute = each("brute", "", BRUTE)?;
@@ -88,19 +89,12 @@ fn compare(
     let mut table = Table::new(title, head);
     let mut row = |name: &str, runs: &[Found], cost: fn(&Found) -> f64| {
         let estimate = |found: &Found, format: Format| {
-            if let Some(embedding) = &found.embedding {
-                // The order in which the search recommends its steps.
-                let mut left = embedding.steps.clone();
-                loop {
-                    let best = best_within(&left, f64::INFINITY)?.format;
-                    if best == format {
-                        return Some(left.len() as f64);
-                    }
-                    left.retain(|step| step.format != best);
-                }
-            }
-            let own = found.candidates.iter().find(|one| one.format == format)?;
-            own.rank.or(own.accuracy)
+            let is_ranked = found
+                .embedding
+                .iter()
+                .all(|walk| walk.steps.iter().any(|step| step.format == format));
+            let place = found.candidates.iter().position(|one| one.format == format)?;
+            is_ranked.then_some(-(place as f64))
         };
         let values = runs.iter().map(|found| {
             truth

@@ -23,7 +23,7 @@ pub fn spine(buckets: &Buckets, trainings: usize) -> Vec<Format> {
     (0..count).map(|nth| formats[nth + skipped(nth)]).collect()
 }
 
-/// Further formats, from the fastest bucket that has reached the top and then from its neighbours, the faster one first. A bucket
+/// Further formats, from both sides of the place where the buckets reach the top, the cheaper side first. A bucket
 /// gets up to `each`, with those that are `given`. `trained` are those with an accuracy.
 pub fn near_bend(
     buckets: &Buckets,
@@ -43,7 +43,7 @@ pub fn near_bend(
         .find(|(_, format)| is_at_top(*format))
         .map_or(0, |(bucket, _)| bucket);
     let mut order: Vec<usize> = (0..buckets.len()).collect();
-    order.sort_by_key(|bucket| bucket.abs_diff(bend));
+    order.sort_by_key(|bucket| (2 * bucket + 1).abs_diff(2 * bend));
     let more = |bucket: usize| {
         let mut formats = buckets.formats(bucket).to_vec();
         formats.sort_by(|a, b| {
@@ -87,7 +87,7 @@ mod tests {
             .collect();
         assert_eq!(
             named(&near_bend(&buckets, &first, &trained, 2, 3)),
-            [(3, 100), (2, 20), (2, 100)]
+            [(2, 20), (2, 100), (3, 100)]
         );
     }
 }
