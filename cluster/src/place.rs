@@ -48,9 +48,16 @@ impl Place {
     }
 
     /// The hardware class of workers with these threads and devices, if it can be known before one of them runs.
-    pub fn hardware_class(&self, threads: u16, devices: u16) -> Result<Option<String>, ClusterError> {
+    pub fn hardware_class(
+        &self,
+        threads: u16,
+        devices: u16,
+        env: &[(String, String)],
+    ) -> Result<Option<String>, ClusterError> {
         match self {
-            Place::Local { .. } => crate::hardware_class(threads, devices).map(Some),
+            Place::Local { .. } => {
+                crate::program::class_of(&crate::find_program()?, threads, devices, env).map(Some)
+            }
             Place::Slurm { .. } | Place::Kubernetes { .. } | Place::Custom { .. } => Ok(None),
         }
     }

@@ -36,13 +36,19 @@ pub fn find_beside(name: &str) -> Option<PathBuf> {
 /// Hardware class of a worker with this many threads and devices on this machine. Only the worker program itself
 /// knows whether it can use a GPU, so this function runs it.
 pub fn hardware_class(threads: u16, devices: u16) -> Result<String, ClusterError> {
-    class_of(&find_program()?, threads, devices)
+    class_of(&find_program()?, threads, devices, &[])
 }
 
-fn class_of(program: &Path, threads: u16, devices: u16) -> Result<String, ClusterError> {
+pub(crate) fn class_of(
+    program: &Path,
+    threads: u16,
+    devices: u16,
+    env: &[(String, String)],
+) -> Result<String, ClusterError> {
     let output = Command::new(program)
         .args(["hardware", "--threads", &threads.to_string()])
         .args(["--devices", &devices.to_string()])
+        .envs(env.iter().cloned())
         .stdin(Stdio::null())
         .output()
         .map_err(|error| ClusterError::Start {
@@ -98,9 +104,9 @@ mod tests {
 
     #[test]
     fn a_program_that_prints_no_class_is_an_error_that_names_it() {
-        let error = class_of(Path::new("/bin/false"), 1, 1).unwrap_err();
+        let error = class_of(Path::new("/bin/false"), 1, 1, &[]).unwrap_err();
         assert!(error.to_string().starts_with("`/bin/false hardware`"), "{error}");
-        let error = class_of(Path::new("/nowhere/worker"), 1, 1).unwrap_err();
+        let error = class_of(Path::new("/nowhere/worker"), 1, 1, &[]).unwrap_err();
         assert!(
             error.to_string().starts_with("cannot start /nowhere/worker"),
             "{error}"

@@ -100,12 +100,13 @@ impl Slurm {
         })?;
         let mut command = self.site.command("sbatch");
         // A requeued job waits for two minutes; a new worker does not.
-        command.args(["--no-requeue", "--parsable", "--job-name", &worker.name]);
+        command.args(["--no-requeue", "--parsable"]);
         command.arg("--output").arg(log);
-        run_fully(
-            command.args(self.request(worker)).args(more),
-            &self.script(worker),
-        )
+        // The last name wins, and jobs are found by this one.
+        command
+            .args(self.request(worker))
+            .args(["--job-name", &worker.name]);
+        run_fully(command.args(more), &self.script(worker))
     }
 
     fn scancel(&self, name: &str, filters: &[&str]) -> Result<(), ClusterError> {

@@ -180,7 +180,7 @@ fn a_killed_refinement_gives_the_result_of_one_during_the_build() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
     // No training from scratch is interrupted.
-    let long = Spec::long().with("training.epochs", 2);
+    let long = Spec::long().with("training.epochs", 2).with("chain.segments", 1);
     profile::made_up(&sandbox, &long, "profile");
     let spec = sandbox.spec("calm.toml", &long);
     let recorded = ["--profile", "profile"];

@@ -38,6 +38,8 @@ pub struct Pool {
     max: usize,
     /// What its workers have in common; `None` until their hardware class is known.
     capabilities: Option<Capabilities>,
+    /// Whether one of its workers has ever registered.
+    has_worked: bool,
     view: PoolView,
     /// The previous message, kept to avoid repeating it.
     last_message: String,
@@ -56,7 +58,7 @@ pub struct Coordinators {
 impl Pool {
     pub fn new(spec: PoolSpec, logs: PathBuf) -> Result<Pool, ClusterError> {
         let place = spec.place(logs);
-        let hardware = place.hardware_class(spec.threads, spec.devices)?;
+        let hardware = place.hardware_class(spec.threads, spec.devices, &spec.device_env())?;
         let hardware = hardware.or(spec.hardware.clone());
         let view = PoolView {
             name: spec.name.clone(),
@@ -78,6 +80,7 @@ impl Pool {
             list_age: Duration::ZERO,
             max: spec.max,
             capabilities: hardware.map(|hardware| Capabilities { hardware, base: None }),
+            has_worked: false,
             view,
             last_message: String::new(),
             spec,
@@ -241,6 +244,7 @@ impl Pool {
     fn meet(&mut self, registered: &[WorkerView]) {
         let known = registered.iter().find_map(Capabilities::of);
         if let Some(known) = &known {
+            self.has_worked = true;
             self.view.base.clone_from(&known.base);
         }
         self.capabilities = known.or(self.capabilities.take());

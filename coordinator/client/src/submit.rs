@@ -69,6 +69,11 @@ pub async fn submit(
     notes::leave_note(&build, &source.needs().await?, target);
     let id = BuildId(reply.build);
     let view = source.view(&id).await?;
+    if !reply.known && view.build.width.is_none() {
+        note!(
+            "warning: this build searches as release a55b8344 did, because a coordinator is older or has never answered; `imgcalc peers list` shows which"
+        );
+    }
     if let Err(missing) = first_weights::check(&view) {
         direct(&id.0, Some(Wanted::Cancel), None, target).await?;
         bail!("{missing}\n  the build was cancelled; submit it again afterwards");

@@ -135,3 +135,6 @@ fn confirmed_answers(build: &Build, results: &impl Results, training: TaskId) ->
         }
     })
 }
+
+#[cfg(test)]
+mod tests;

@@ -147,7 +147,7 @@ fn finish(build: &Build, ending: Ending) -> Command {
 proptest! {
     #[test]
     fn any_history_keeps_the_invariants_and_replays_to_the_same_state(steps in steps()) {
-        let build = testing::build();
+        let build = testing::stored();
         let tasks = testing::tasks(&build);
         let mut state = State::default();
         let mut log = Vec::new();
@@ -184,7 +184,7 @@ proptest! {
 
 #[test]
 fn a_late_result_is_accepted_while_its_task_has_none_and_never_replaces_another() {
-    let build = testing::build();
+    let build = testing::stored();
     let task = testing::tasks(&build).remove(0);
     let id = task.id();
     let mut state = State::default();
@@ -225,7 +225,7 @@ fn a_late_result_is_accepted_while_its_task_has_none_and_never_replaces_another(
 
 #[test]
 fn an_adopted_result_keeps_the_time_of_earlier_attempts() {
-    let build = testing::build();
+    let build = testing::stored();
     let task = testing::tasks(&build).remove(0);
     let mut state = State::default();
     state.apply(&submit(&build));
@@ -241,7 +241,7 @@ fn an_adopted_result_keeps_the_time_of_earlier_attempts() {
 
 #[test]
 fn only_failures_of_the_task_itself_quarantine_it() {
-    let build = testing::build();
+    let build = testing::stored();
     let task = testing::tasks(&build).remove(0);
     let mut state = State::default();
     state.apply(&submit(&build));
@@ -266,7 +266,7 @@ fn only_failures_of_the_task_itself_quarantine_it() {
 
 #[test]
 fn bad_data_must_be_found_by_two_workers_or_again_and_again() {
-    let build = testing::build();
+    let build = testing::stored();
     let task = testing::tasks(&build).remove(0);
     for (workers, given_up) in [("ab", true), ("aa", false), ("aab", true), ("aaa", true)] {
         let mut state = State::default();
@@ -285,7 +285,7 @@ fn bad_data_must_be_found_by_two_workers_or_again_and_again() {
 
 #[test]
 fn an_amendment_reopens_a_finished_build_under_the_same_id_and_is_kept() {
-    let build = testing::build();
+    let build = testing::stored();
     let id = build.id();
     let mut state = State::default();
     let refused = |effects: Vec<Effect>| match effects.as_slice() {
@@ -342,7 +342,7 @@ fn an_amendment_reopens_a_finished_build_under_the_same_id_and_is_kept() {
 
 #[test]
 fn a_paused_build_can_be_amended_and_stays_paused_but_a_cancelled_or_refused_one_cannot() {
-    let build = testing::build();
+    let build = testing::stored();
     let id = build.id();
     let mut state = State::default();
     state.apply(&submit(&build));
@@ -375,7 +375,7 @@ fn a_paused_build_can_be_amended_and_stays_paused_but_a_cancelled_or_refused_one
 
 #[test]
 fn a_refused_build_is_tried_again_when_it_is_submitted_again() {
-    let (build, mut state) = (testing::build(), State::default());
+    let (build, mut state) = (testing::stored(), State::default());
     state.apply(&submit(&build));
     state.apply(&finish(&build, Ending::Refused("no profile".into())));
     state.apply(&submit(&build));
@@ -384,7 +384,7 @@ fn a_refused_build_is_tried_again_when_it_is_submitted_again() {
 
 #[test]
 fn the_first_build_decides_where_tokens_start_and_a_removed_one_gives_none_back() {
-    let build = testing::build();
+    let build = testing::stored();
     let task = testing::tasks(&build).remove(0);
     let mut state = State::default();
     let submit = |tokens_after| Command::Submit {

@@ -89,6 +89,14 @@ pub(super) fn outcome(lease: &Lease) -> Outcome {
 
 /// Checks that the ledger has exactly the results of an undisturbed run of the build.
 pub(super) fn check_end(state: &State, build: &Build, (expected_plan, expected): &Undisturbed) {
+    // It arrived before the leader had heard from every peer.
+    if state.builds()[&build.id()].build.width != build.width {
+        let stored = Build {
+            width: None,
+            ..build.clone()
+        };
+        return check_end(state, &stored, &undisturbed(&stored));
+    }
     let unmarked = |(id, record): (&TaskId, &Arc<TaskRecord>)| {
         let mut outcome = record.ended()?.outcome.clone()?;
         if let Outcome::Train(trained) = &mut outcome {

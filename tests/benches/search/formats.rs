@@ -106,11 +106,13 @@ fn compare(
         let cost = runs.iter().map(cost).sum::<f64>() / runs.len() as f64;
         table.row(name, truth.cells(values.collect(), cost));
     };
-    row(
-        "design",
-        &each("design", "method = \"design\"", DESIGN)?,
-        |found| found.planned_cost,
-    );
+    if net.is_empty() {
+        row(
+            "design",
+            &each("design", "method = \"design\"", DESIGN)?,
+            |found| found.planned_cost,
+        );
+    }
     row(
         "embedding, without labels",
         &each(

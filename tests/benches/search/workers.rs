@@ -114,7 +114,7 @@ fn faster(folder: &Path, workers: usize) -> anyhow::Result<(f64, Speedup)> {
     let builds = Builds::without_import(folder, "");
     let images = crate::folder("PHOTOS")?;
     let model = crate::folder("MODEL")?;
-    let text = builds.imgcalc(&[
+    let path = builds.imgcalc(&[
         "find",
         &images.to_string_lossy(),
         "--model",
@@ -124,7 +124,7 @@ fn faster(folder: &Path, workers: usize) -> anyhow::Result<(f64, Speedup)> {
         "--spec-only",
     ])?;
     let name = format!("for-{workers}");
-    let mut spec: toml::Table = text.parse()?;
+    let mut spec: toml::Table = std::fs::read_to_string(path.trim_end())?.parse()?;
     spec["name"] = name.clone().into();
     spec["workers"]["count"] = (workers as i64).into();
     std::fs::write(builds.spec(&name), spec.to_string())?;

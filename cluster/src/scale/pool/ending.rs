@@ -18,7 +18,7 @@ impl Pool {
     pub fn dead_end(&self) -> Option<&str> {
         let seen = self.view.seen;
         let is_empty = seen.busy + seen.idle + seen.starting + seen.queued == 0;
-        let never_worked = self.capabilities.is_none() && self.view.failed >= FIRST_FAILURES_MAX;
+        let never_worked = !self.has_worked && self.view.failed >= FIRST_FAILURES_MAX;
         let is_over = never_worked || self.is_spent() || self.scaler.is_stopped();
         self.view.paused.as_deref().filter(|_| is_empty && is_over)
     }

@@ -64,6 +64,15 @@ impl PoolSpec {
         Ok(())
     }
 
+    /// The variables that decide the hardware class of its workers.
+    pub(in crate::scale) fn device_env(&self) -> Vec<(String, String)> {
+        let device = self
+            .values("--device", "IMGCALC_DEVICE")
+            .pop()
+            .map(|device| ("IMGCALC_DEVICE".into(), device));
+        self.env.clone().into_iter().chain(device).collect()
+    }
+
     /// What its workers get for an option, or else for the variable that stands for it.
     fn values(&self, option: &str, variable: &str) -> Vec<String> {
         let mut values = take(&mut self.worker.clone(), option);

@@ -178,7 +178,7 @@ impl Fleet {
 }
 
 /// Waits until the scaler has reported its pools. Returns `named`, or else the hardware class of the first pool.
-pub(super) async fn class(
+pub(crate) async fn class(
     file: &PoolsFile,
     named: Option<String>,
     target: &Target,

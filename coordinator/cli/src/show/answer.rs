@@ -206,7 +206,8 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
     }
     if let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
         note!(
-            "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best}"
+            "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best} {}",
+            target.flag()
         );
     }
     for missing in &answer.missing {

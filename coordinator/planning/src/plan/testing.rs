@@ -24,6 +24,14 @@ pub fn build() -> Build {
     Spec::parse(text).unwrap().resolve(&surroundings(32)).unwrap()
 }
 
+/// The same build as the first release stored it.
+pub fn stored() -> Build {
+    Build {
+        width: None,
+        ..build()
+    }
+}
+
 /// The same build with a search over hyper-parameters, on this format or on the best one from the chain.
 pub fn searching(algorithm: Algorithm, format: Option<&str>) -> Build {
     let parameters = [

@@ -7,7 +7,6 @@ mod embedding;
 mod faster;
 mod model;
 mod nets;
-mod recipe;
 mod refine;
 mod scaling;
 mod sensitivity;

@@ -65,7 +65,7 @@ impl Work {
                 }
                 work
             }
-            Task::Table(_) => Work {
+            Task::Table(_) | Task::Embed(_) | Task::Supernet(_) => Work {
                 epochs,
                 avif_pixels: 0.0,
             },

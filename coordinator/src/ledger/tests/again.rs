@@ -7,7 +7,7 @@ use imgcalc_shared::task::{Failure, FailureClass};
 
 #[test]
 fn the_time_between_two_attempts_is_not_machine_time() {
-    let (build, mut state) = (testing::build(), State::default());
+    let (build, mut state) = (testing::stored(), State::default());
     let task = testing::tasks(&build).remove(0);
     let mut lease = lease(&build, &task, "w");
     state.apply(&submit(&build));
@@ -38,7 +38,7 @@ fn the_time_between_two_attempts_is_not_machine_time() {
 
 #[test]
 fn a_build_whose_plan_has_grown_since_it_ended_can_continue() {
-    let (build, mut state) = (testing::build(), State::default());
+    let (build, mut state) = (testing::stored(), State::default());
     let again = Command::Retry {
         tasks: Vec::new(),
         builds: vec![build.id()],

@@ -24,7 +24,7 @@ fn complete(id: TaskId, task: &Task, token: u64) -> Command {
 
 #[test]
 fn recorded_ids_tokens_and_quarantines_are_not_derived_again() {
-    let build = testing::build();
+    let build = testing::stored();
     let task = testing::tasks(&build).remove(0);
     let mut state = upgraded(&build);
     // Another release has other versions, and gives up sooner.
@@ -72,7 +72,7 @@ fn commands_of_a_later_format_wait_for_the_upgrade() {
 
 #[test]
 fn a_confirmation_waits_for_the_upgrade_and_a_plain_build_does_not() {
-    let (mut state, plain) = (State::default(), testing::build());
+    let (mut state, plain) = (State::default(), testing::stored());
     let request = testing::confirmation(&plain);
     let amend = Command::Amend {
         build: plain.id(),
@@ -113,7 +113,7 @@ fn run(state: &mut State, build: &Build) -> Vec<TaskId> {
 
 #[test]
 fn a_lost_result_counts_until_it_is_replaced_and_keeps_its_place() {
-    let build = testing::build();
+    let build = testing::stored();
     let mut state = upgraded(&build);
     run(&mut state, &build);
     state.apply(&finish(&build, Ending::Done));

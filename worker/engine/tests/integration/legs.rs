@@ -318,7 +318,14 @@ fn replicas_on_other_images_continue_from_their_mean() {
     setup();
     let hyper = &hypers()[1];
     let own = data(6, 2);
-    let states = [&own, &data(4, 2)].map(|images| {
+    let states = [
+        &own,
+        &TrainData {
+            train: crate::support::samples(60, 6, 2, 4),
+            ..data(6, 2)
+        },
+    ]
+    .map(|images| {
         run(leg(hyper, 0, 1), images, Init::Scratch, None)
             .unwrap()
             .0

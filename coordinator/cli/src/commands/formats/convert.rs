@@ -288,7 +288,17 @@ fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
         view.build.faster().is_none(),
         "{id} makes a model faster, and its host reads single files; `imgcalc encode --format {id}` writes those"
     );
-    let found = view.plan().answer(&view.build).confirmation.with_context(|| {
+    let answer = view.plan().answer(&view.build);
+    if let Some(best) = answer
+        .best(Default::default())
+        .filter(|best| best.accuracy.is_none() && answer.confirmation.is_none())
+    {
+        anyhow::bail!(
+            "{id} has measured no accuracy; to take its recommendation anyway, add --as {}",
+            best.format
+        );
+    }
+    let found = answer.confirmation.with_context(|| {
         format!("{id} has confirmed nothing yet; run `imgcalc confirm {id}`, or choose with --as")
     })?;
     ensure!(

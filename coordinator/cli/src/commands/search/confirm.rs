@@ -2,6 +2,7 @@
 
 use crate::run::amendment::{HowArgs, amend};
 use crate::run::build::Cost;
+use crate::run::pools::{self, Fleet};
 use crate::show::answer::print_confirmation;
 use crate::show::output::Output;
 use anyhow::Context;
@@ -15,6 +16,7 @@ use imgcalc_program::note;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::training::Measure;
 use std::path::PathBuf;
+use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -51,6 +53,9 @@ pub(crate) struct Args {
     /// Number of local workers to start if no coordinator is running.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     workers: u16,
+    /// Get workers from the pools in this file, and end them afterwards.
+    #[arg(long, value_name = "FILE", conflicts_with = "workers")]
+    pools: Option<PathBuf>,
     /// Write the report to this file [default: a file in the data directory].
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
@@ -66,6 +71,24 @@ enum MeasureName {
 }
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let Some(path) = &arguments.pools else {
+        return confirm(arguments, target).await;
+    };
+    let target = &target.for_pools()?;
+    let file = pools::read(path)?;
+    let view = target.view(Some(&arguments.build)).await?;
+    let what = format!("imgcalc confirm {}", view.id);
+    let fleet = block_in_place(|| Fleet::prepare(&file, &view.build.base, &[], &what, target))?;
+    fleet
+        .serve(async {
+            // Finalists are timed on that class.
+            pools::class(&file, None, target).await?;
+            confirm(arguments, target).await
+        })
+        .await
+}
+
+async fn confirm(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let mut source = target.source().await?;
     let id = &source.find(Some(&arguments.build)).await?;
     let before = source.view(id).await?;

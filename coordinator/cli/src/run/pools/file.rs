@@ -13,6 +13,14 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<PoolsFile> {
 }
 
 fn parse(text: &str) -> anyhow::Result<PoolsFile> {
+    let table: toml::Table = text.parse().unwrap_or_default();
+    match table.get("pool") {
+        Some(toml::Value::Table(_)) => anyhow::bail!("write [[pool]], with two brackets, above each pool"),
+        Some(toml::Value::Array(pools)) if pools.iter().any(|pool| pool.get("coordinator").is_some()) => {
+            anyhow::bail!("move `coordinator` above the first [[pool]]")
+        }
+        _ => {}
+    }
     let file: PoolsFile = toml::from_str(text).map_err(|error| anyhow::anyhow!(toml_error(text, &error)))?;
     file.check()?;
     Ok(file)
@@ -29,6 +37,8 @@ mod tests {
             .pool;
         assert!(pools[0].is_local());
         for (text, why) in [
+            ("[pool]\nname = 'a'", "two brackets"),
+            ("[[pool]]\ncoordinator = 'h'", "move `coordinator`"),
             ("[[pool]]\nname = \"a-b\"\nmax = 2\nthreads = 1", "pool.name"),
             ("[[pool]]\nname = \"a\"\nmax = 0\nthreads = 1", "pool.max = 0"),
             (

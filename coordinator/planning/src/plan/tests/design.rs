@@ -181,6 +181,7 @@ fn blocks_and_sizes_suit_the_images_and_errors_name_their_field() {
 #[test]
 fn a_stored_design_keeps_its_id_and_gets_avif_only_from_another_confirmation() {
     let mut stored = confirmed();
+    stored.width = None;
     let design = stored.design.as_mut().unwrap();
     design.has_strong_rivals = false;
     design.has_avif = false;

@@ -1,6 +1,6 @@
 //! Tests refinements: they add rounds after the chain and leave the earlier rounds unchanged.
 
-use super::super::testing::{build, ended, run};
+use super::super::testing::{build, ended, run, stored};
 use super::super::{Plan, Stage, plan};
 use super::{ends_the_same, is_doomed};
 use crate::build::{Amendment, Build};
@@ -11,7 +11,7 @@ use imgcalc_shared::task::{Input, Task, TrainTask};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
-/// The fastest bucket, which the small build samples.
+/// The fastest bucket, which the published chain samples.
 const SAMPLED: u16 = 0;
 
 /// The first bucket that the small build does not sample.
@@ -82,13 +82,13 @@ fn a_refinement_adds_a_round_after_the_chain_and_measures_its_bucket() {
     let inside: Vec<String> = inside.iter().map(Format::to_string).collect();
     assert_eq!(
         new[old.len()],
-        format!("5: {}", inside.join(" ")),
+        format!("3: {}", inside.join(" ")),
         "the whole bucket, densest first"
     );
     let facts = &answer.buckets[usize::from(unsampled)];
     assert_eq!(
         (facts.round, facts.refined, facts.trained),
-        (Some(5), Some(5), facts.formats)
+        (Some(3), Some(3), facts.formats)
     );
     assert!(facts.best_measured.is_some());
     let inside = answer.candidates.iter();
@@ -111,9 +111,17 @@ fn a_refinement_adds_a_round_after_the_chain_and_measures_its_bucket() {
 
 #[test]
 fn a_refinement_counts_the_formats_trained_before_and_adds_the_rest() {
-    let unsampled = unsampled();
+    let (_, before) = done(&stored());
+    let unsampled = before
+        .buckets
+        .iter()
+        .position(|bucket| bucket.round.is_none())
+        .unwrap() as u16;
     let trained = |requests: &[(u16, Option<u16>)], bucket: u16| -> BTreeSet<Format> {
-        let build = refined(requests);
+        let build = Build {
+            width: None,
+            ..refined(requests)
+        };
         let (plan, _) = done(&build);
         let buckets = plan.findings.buckets.as_ref().unwrap();
         let links = plan.findings.chain.iter().map(|link| link.link.format);

@@ -1,6 +1,6 @@
 //! Tests how the plan applies the training settings of a spec: strategies, batch size and initial weights.
 
-use super::super::testing::{build, ended, outcome, run};
+use super::super::testing::{build, ended, outcome, run, stored};
 use super::super::{Plan, Readiness, Stage, plan};
 use super::{ends_the_same, is_doomed};
 use crate::build::Build;
@@ -39,7 +39,7 @@ fn compared_strategies_train_the_same_formats_and_change_no_answer() {
         let roots = links.iter().filter(|link| link.link.parent.is_none()).count();
         assert_eq!(
             roots,
-            if *strategy == Strategy::Scratch { 15 } else { 1 },
+            if *strategy == Strategy::Scratch { 14 } else { 1 },
             "{strategy:?}"
         );
     }
@@ -69,7 +69,7 @@ fn compared_strategies_train_the_same_formats_and_change_no_answer() {
 #[test]
 fn every_strategy_can_be_the_builds_own() {
     for strategy in Strategy::ALL {
-        let build = Build { strategy, ..build() };
+        let build = Build { strategy, ..stored() };
         let (done, _) = run(&build, |_| 0, |_| false);
         assert!(done.complete, "{strategy:?}");
         assert_eq!(done.findings.chain.len(), 15, "{strategy:?}");
@@ -202,7 +202,7 @@ fn a_batch_size_that_could_not_be_measured_is_the_default_and_reported_as_missin
 #[test]
 fn trainings_without_a_parent_start_from_the_weights_of_the_build() {
     let file = Start::File(Digest::of(b"weights"));
-    for (strategy, expected) in [(Strategy::DenseToSparse, 3), (Strategy::Scratch, 17)] {
+    for (strategy, expected) in [(Strategy::DenseToSparse, 4), (Strategy::Scratch, 17)] {
         let build = Build {
             start: file,
             strategy,
@@ -284,8 +284,8 @@ fn a_start_from_an_unknown_training_is_refused_before_any_work() {
         .collect();
     assert_eq!(
         inputs,
-        [false, true, false],
-        "the root, pixels, downscaled images"
+        [false, false, true, false],
+        "the root, the control, pixels, downscaled images"
     );
     results.retain(|id, outcome| *id == training || !matches!(outcome, Outcome::Train(_)));
     let derived = plan(&build, &ended(&results));
