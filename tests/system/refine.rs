@@ -37,7 +37,7 @@ fn id(sandbox: &Sandbox, data_dir: &str) -> String {
 fn a_refinement_measures_a_bucket_that_was_only_predicted() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("base", IMAGES);
-    let spec = sandbox.spec("spec.toml", &Spec::tiny());
+    let spec = sandbox.spec("spec.toml", &Spec::tiny().with("chain.segments", 1));
     sandbox.built("data", &spec, &[]);
     let before = buckets(&sandbox, "data");
     let at = unsampled(&before);

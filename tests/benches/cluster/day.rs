@@ -337,6 +337,7 @@ fn made(kind: u8) -> Build {
         0 => build(),
         1 => Build {
             segments: 4,
+            width: None,
             ..build()
         },
         2 => {
