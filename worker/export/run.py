@@ -4,6 +4,7 @@ It writes them to a temporary folder together with the inputs, and expects the f
 imports only the packages that it needs.
 """
 
+import gc
 import importlib.util
 import json
 import logging
@@ -114,4 +115,7 @@ def main(verb: str, *arguments: str) -> None:
 
 
 if __name__ == "__main__":
+    # PyTorch's modules hold very many objects, which the collector would scan again and again, and once more at the exit.
+    gc.set_threshold(100_000)
     main(*sys.argv[1:])
+    gc.freeze()

@@ -169,7 +169,7 @@ impl From<CadenceArgs> for Cadence {
 #[derive(Clone, Copy, Debug, Args)]
 struct MeasureArgs {
     /// Time limit for each measurement of a profile, in seconds. At least 15 repeats are measured, even if they take
-    /// longer.
+    /// longer. 0 gives rough times from 5.
     #[arg(long, value_name = "SECONDS", default_value_t = MEASURE_LIMIT.as_secs_f64(), hide = true)]
     #[arg(value_parser = seconds, env = "IMGCALC_MEASURE_SECONDS")]
     measure_seconds: f64,

@@ -30,15 +30,17 @@ pub(super) fn run(
     })?;
     imgcalc_engine::set_threads(threads.into());
     let limit = steady.limit;
+    let warm_up = steady.repeats(WARM_UP);
+    let least = steady.repeats(REPEATS_MIN);
     let mut measure = |images: u32| {
         // Prepared beforehand, so that the power that is measured is that of the forward passes.
         let execution = Execution::new(net, shape, classes, images)?;
         let (timing, circumstances) = steady.measure(|| {
             stop_if_asked(observer)?;
-            let times = |repeats, limit| execution.times(WARM_UP, repeats, limit);
+            let times = |repeats, limit| execution.times(warm_up, repeats, limit);
             let mut durations = times(REPEATS_MAX, limit)?;
-            if durations.len() < REPEATS_MIN {
-                durations = times(REPEATS_MIN, limit.max(LIMIT_MAX))?;
+            if durations.len() < least {
+                durations = times(least, limit.max(LIMIT_MAX))?;
             }
             let micros = durations.iter().map(|duration| duration.as_secs_f64() * 1e6);
             let timing = Timing::of(micros.collect(), images);

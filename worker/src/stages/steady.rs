@@ -73,6 +73,11 @@ impl Default for Steady {
 }
 
 impl Steady {
+    /// A limit of zero asks only for rough times, and gets a third of the usual repeats.
+    pub(super) fn repeats(&self, usual: usize) -> usize {
+        if self.limit.is_zero() { usual / 3 } else { usual }
+    }
+
     /// Measures until the fastest result so far is reliable or a limit is reached, and returns that result with the
     /// circumstances of its measurement. `once` takes one measurement, and returns the timing of the whole
     /// measurement and its result.
@@ -95,7 +100,7 @@ impl Steady {
         };
         let (mut timing, mut result, took) = timed()?;
         self.first += took;
-        for _ in 1..MEASUREMENTS_MAX {
+        for _ in 1..self.repeats(MEASUREMENTS_MAX) {
             if !timing.is_doubtful() || self.again > AGAIN + self.first.mul_f64(AGAIN_SHARE) {
                 break;
             }

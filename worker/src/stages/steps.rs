@@ -35,11 +35,11 @@ pub(super) fn run(
     })?;
     imgcalc_engine::set_threads((*threads).into());
     let net = definition::of(base, net)?;
+    let repeats = (WARM_UP, steady.repeats(REPEATS_MAX));
     let mut rows = Vec::new();
     for &batch in batches {
         let measured = steady.measure(|| {
             stop_if_asked(observer)?;
-            let repeats = (WARM_UP, REPEATS_MAX);
             let times =
                 imgcalc_engine::step_times(&net, *shape, classes, *precision, batch, repeats, BUDGET)?;
             let micros = times.iter().map(|time| time.as_secs_f64() * 1e6);

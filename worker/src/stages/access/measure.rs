@@ -37,21 +37,23 @@ pub(in crate::stages) fn access<T: Default>(
 ) -> Result<Access, Failure> {
     let repeats = if images == 1 { REPEATS_SINGLE } else { REPEATS };
     let limit = steady.limit;
+    let warm_up = steady.repeats(WARMUP);
+    let least = steady.repeats(REPEATS_MIN);
     let (access, circumstances) = steady.measure(|| {
         let mut spent = Vec::with_capacity(repeats);
         let mut planes = T::default();
         let start = Instant::now();
-        for repeat in 0..WARMUP + repeats {
-            if spent.len() >= REPEATS_MIN && start.elapsed() > limit {
+        for repeat in 0..warm_up + repeats {
+            if spent.len() >= least && start.elapsed() > limit {
                 break;
             }
             let (times, integers) = once(repeat)?;
-            if repeat >= WARMUP {
+            if repeat >= warm_up {
                 spent.push(times);
             }
             planes = integers;
         }
-        let transfers = transfer(&planes, WARMUP, spent.len())?;
+        let transfers = transfer(&planes, warm_up, spent.len())?;
         Ok(summary(images, bytes, &spent, &transfers))
     })?;
     Ok(Access {
