@@ -100,13 +100,14 @@ fn replicas_see_the_images_of_one_training_and_end_sooner() {
     });
     let seen = |plan| {
         continued(plan)
-            .filter(|(task, _)| task.until() <= 4)
             .map(|(task, epochs)| task.images.train * epochs)
             .sum::<u32>()
     };
     assert_eq!(seen(&wide), seen(&narrow));
     let (closing, _) = continued(&wide).last().unwrap();
     assert_eq!(closing.lessons.as_ref().unwrap().mean_of.len(), 4);
+    let (whole, _) = continued(&narrow).last().unwrap();
+    assert_eq!((&closing.hyper, closing.images), (&whole.hyper, whole.images));
     assert!(wide.findings.faster.is_some());
     assert!(scaling(build, 64).speedup > 2.5);
 }

@@ -202,11 +202,8 @@ impl<'a> Search<'_, '_, '_, 'a> {
         };
         let task = self.task(&best.student, best.epochs, Some(rest), Start::State(best.task))?;
         let (smaller, whole) = if replicas > 1 {
-            let shared = replicas::train(self.runner, &task, best.trained, replicas);
-            both(
-                self.transfer(&best, ranked),
-                self.trial(&best.student, best.epochs, shared),
-            )?
+            let whole = self.finish(&best.student, task, Some(best.trained));
+            both(self.transfer(&best, ranked), whole)?
         } else {
             let Some(whole) = self.train(&best.student, task)? else {
                 return Ok(());
@@ -249,10 +246,23 @@ impl<'a> Search<'_, '_, '_, 'a> {
             return Ok(None);
         };
         let epochs = (TRANSFER_SHARE * f64::from(epochs)).ceil() as u32;
-        self.train(
-            student,
-            self.task(student, epochs, None, Start::Weights(from.task))?,
-        )
+        let task = self.task(student, epochs, None, Start::Weights(from.task))?;
+        self.finish(student, task, None)
+    }
+
+    /// Trains to the end, with replicas on a large pool. `before` has the state from which the task continues, if it does.
+    fn finish(
+        &mut self,
+        student: &Student,
+        task: TrainTask,
+        before: Option<&Trained>,
+    ) -> Result<Option<Trial<'a>>, Pending> {
+        let replicas = replicas::count(self.runner.confirming.draft.build, &self.lessons);
+        if replicas == 1 {
+            return self.train(student, task);
+        }
+        let ended = replicas::train(self.runner, &task, before, replicas);
+        self.trial(student, task.hyper.epochs, ended)
     }
 
     /// Its rate falls to zero, as in a whole training. While the rate is high, the accuracy varies by tens of points.
