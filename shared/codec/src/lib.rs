@@ -8,7 +8,10 @@
 //! coefficient (i, j) of d in ascending order of i, for each block in row-major order. The values for a
 //! smaller keep are therefore a prefix of those for a larger one. For shapes other than the triangle, read "ring" for
 //! "anti-diagonal" throughout this crate: see `BlockShape`.
-
+//!
+//! # Examples
+//!
+#![cfg_attr(doc, doc = concat!("```ignore\n", include_str!("../tests/integration/examples.rs"), "```"))]
 #![warn(missing_docs)]
 
 pub mod batch;

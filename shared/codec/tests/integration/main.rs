@@ -8,6 +8,7 @@ mod common;
 mod contexts;
 mod corpus;
 mod encoded;
+mod examples;
 mod extended;
 mod golden;
 mod oracle;
