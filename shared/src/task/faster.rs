@@ -116,9 +116,6 @@ pub struct Lessons {
     pub classes: u16,
     /// From where a label counts; `None` if the classes exclude each other.
     pub threshold: Option<f64>,
-    /// The states of replicas, which may have learned from other lessons. If there are any, the training continues from their mean.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mean_of: Vec<ObjectRef>,
 }
 
 /// The outcome of [`FasterStep::Lighten`].

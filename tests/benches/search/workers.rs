@@ -8,11 +8,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use anyhow::Context;
 use imgcalc_bench::{Bench, Table, fresh, root, short};
 use imgcalc_client::spec_file;
 use imgcalc_client::target::Target;
-use imgcalc_planning::confirm::faster::Speedup;
 use imgcalc_planning::plan::{Timeline, testing};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Task;
@@ -51,35 +49,16 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     row(
         "small chain, simulated",
         2,
-        [replay(&small, "chain", 1)?.0, replay(&small, "chain", 2)?.0],
+        [replay(&small, "chain", 1)?, replay(&small, "chain", 2)?],
     );
     row("the paper's chain, simulated", POOL, large_chain(&small)?);
-    let (alone, narrow) = faster(&bench.folder.join("faster"), 1)?;
-    let (together, wide) = faster(&bench.folder.join("faster"), POOL)?;
-    row("`find --faster`, simulated", POOL, [alone, together]);
-    let mut answers = Table::new(
-        "What `find --faster` really found",
-        [
-            "best student's agreement, %",
-            "answered by the model, %",
-            "calculated speed-up",
-        ],
+    let folder = bench.folder.join("faster");
+    row(
+        "`find --faster`, simulated",
+        POOL,
+        [faster(&folder, 1)?, faster(&folder, POOL)?],
     );
-    for (workers, found) in [(1, narrow), (POOL, wide)] {
-        let best = found.best.context("nothing was faster")?;
-        let agreement = found.students.iter().map(|one| one.agreement).fold(0.0, f64::max);
-        let left = best.steps.last().map_or(1.0, |step| step.answers);
-        answers.row(
-            format!("planned for {workers}"),
-            [
-                100.0 * agreement,
-                100.0 * left,
-                best.converted.unwrap_or(best.on_source).speedup,
-            ]
-            .map(short),
-        );
-    }
-    Ok(vec![times, answers])
+    Ok(vec![times])
 }
 
 /// The seconds that it takes in an empty data directory.
@@ -94,7 +73,7 @@ fn small_chain(folder: &Path, workers: usize) -> anyhow::Result<f64> {
 }
 
 /// Simulates a finished build with its own results and durations.
-fn replay(folder: &Path, name: &str, workers: usize) -> anyhow::Result<(f64, Option<Speedup>)> {
+fn replay(folder: &Path, name: &str, workers: usize) -> anyhow::Result<f64> {
     let view = tokio::runtime::Runtime::new()?.block_on(Target::in_folder(folder).view(Some(name)))?;
     let recorded = |task: &Task| {
         let ended = &view.results[&task.id()];
@@ -104,13 +83,10 @@ fn replay(folder: &Path, name: &str, workers: usize) -> anyhow::Result<(f64, Opt
             took.device_ms() as f64 / 1e3,
         )
     };
-    Ok((
-        Timeline::of(&view.build, workers, &recorded, &|| false)?.length(),
-        view.plan().findings.faster,
-    ))
+    Ok(Timeline::of(&view.build, workers, &recorded, &|| false)?.length())
 }
 
-fn faster(folder: &Path, workers: usize) -> anyhow::Result<(f64, Speedup)> {
+fn faster(folder: &Path, workers: usize) -> anyhow::Result<f64> {
     let builds = Builds::without_import(folder, "");
     let images = crate::folder("PHOTOS")?;
     let model = crate::folder("MODEL")?;
@@ -123,14 +99,13 @@ fn faster(folder: &Path, workers: usize) -> anyhow::Result<(f64, Speedup)> {
         "--workers=2",
         "--spec-only",
     ])?;
-    let name = format!("for-{workers}");
+    let name = format!("on-{workers}");
     let mut spec: toml::Table = std::fs::read_to_string(path.trim_end())?.parse()?;
     spec["name"] = name.clone().into();
     spec["workers"]["count"] = (workers as i64).into();
     std::fs::write(builds.spec(&name), spec.to_string())?;
     builds.imgcalc(&["build", &builds.spec(&name).to_string_lossy(), "--workers=2"])?;
-    let (seconds, found) = replay(folder, &name, workers)?;
-    Ok((seconds, found.context("the search has no answer")?))
+    replay(folder, &name, workers)
 }
 
 /// The seconds on one worker and on the pool. Profiles and columns count as nothing.

@@ -34,8 +34,6 @@ pub enum Init<'a> {
     /// and the optimiser's state, which starts from zero if the optimiser differs. The hyper-parameters may change at
     /// this point.
     State(&'a [u8]),
-    /// The mean of such states, from replicas that may have seen other images.
-    Mean(&'a [Vec<u8>]),
 }
 
 /// A position between two steps of a training.
@@ -144,7 +142,6 @@ pub fn train<'a>(
         _ if course.team.is_some_and(|team| !team.leads()) => {}
         (Some(bytes), _) => checkpoint::restore(bytes, &mut run)?,
         (None, Init::State(bytes)) => checkpoint::continue_from(bytes, &mut run)?,
-        (None, Init::Mean(states)) => checkpoint::continue_from_mean(states, &mut run)?,
         (None, _) if course.after() > 0 => {
             let after = course.after();
             let why = format!("a leg that starts after epoch {after} needs the state at that epoch");

@@ -41,6 +41,7 @@ pub(super) fn run(
     let TrainTask {
         net,
         hyper,
+        start,
         threads,
         range,
         ..
@@ -54,7 +55,7 @@ pub(super) fn run(
     let mut watch = Watch::new(observer, checkpoints, until);
     let net = context.definition(net)?;
     let is_large = context.images.is_large();
-    let first = || first_weights(&context.base, task, attempt);
+    let first = || first_weights(&context.base, start, attempt);
     let trained = with_fitting_batch(hyper, &mut context.images, &mut watch, |hyper, watch| {
         let devices = companions::useful(context.devices, feeds.train.len().min(hyper.batch_size as usize));
         let mut train = |team: Option<&Team>| {
@@ -166,7 +167,6 @@ fn train_at(
         First::Weights(bytes) => Init::Weights(bytes),
         First::File(bytes) => Init::File(bytes),
         First::State(bytes) => Init::State(bytes),
-        First::Mean(states) => Init::Mean(states),
     };
     Ok(imgcalc_engine::train(net, course, feeds, init, None, watch)?)
 }
@@ -177,22 +177,10 @@ enum First {
     Weights(Bytes),
     File(Bytes),
     State(Bytes),
-    Mean(Vec<Vec<u8>>),
 }
 
-fn first_weights(base: &Base, task: &TrainTask, attempt: Attempt) -> Result<First, Failure> {
-    if let Some(lessons) = task
-        .lessons
-        .as_ref()
-        .filter(|lessons| !lessons.mean_of.is_empty())
-    {
-        let states = lessons
-            .mean_of
-            .iter()
-            .map(|state| base.get_verified(state).map(Vec::from));
-        return states.collect::<Result<_, _>>().map(First::Mean);
-    }
-    match (&task.start, attempt.weights) {
+fn first_weights(base: &Base, start: &Start, attempt: Attempt) -> Result<First, Failure> {
+    match (start, attempt.weights) {
         (Start::Scratch, _) => Ok(First::Scratch),
         (Start::File(digest), _) => nets::load_weights(base, digest).map(First::File),
         (Start::Weights(_), Some(object)) => base.get_verified(object).map(First::Weights),

@@ -1,12 +1,12 @@
 //! What more workers change, and what they gain.
 
-use imgcalc_shared::task::{Task, TrainTask};
+use imgcalc_shared::task::Task;
 
 use super::model::resolved;
 use crate::build::Build;
 use crate::chain::Strategy;
 use crate::plan::testing::{build, outcome, run, searching};
-use crate::plan::{Plan, Scaling, Timeline};
+use crate::plan::{Scaling, Timeline};
 use crate::search::Algorithm;
 
 fn scaling(build: Build, workers: usize) -> Scaling {
@@ -75,20 +75,10 @@ fn trials_fill_the_pool_unless_the_spec_fixes_their_number() {
     assert!(scaling(build, 16).speedup > 1.1 * fixed.speedup);
 }
 
-fn continued(plan: &Plan) -> impl Iterator<Item = (&TrainTask, u32)> {
-    plan.tasks.iter().filter_map(|planned| match &planned.task {
-        Task::Train(task) => task
-            .range
-            .filter(|range| range.after > 0)
-            .map(|range| (task, range.until - range.after)),
-        _ => None,
-    })
-}
-
 #[test]
-fn replicas_see_the_images_of_one_training_and_end_sooner() {
+fn a_large_pool_tries_rates_in_advance_and_finds_the_same_students() {
     let build = resolved(
-        "[faster]\nint8 = false\nepochs = 4\nplain = [[4, 8]]",
+        "[faster]\nint8 = false\nepochs = 4\nplain = [[4, 8], [5, 8], [6, 8], [7, 8], [8, 8]]",
         6000,
         &["x"],
     )
@@ -98,16 +88,8 @@ fn replicas_see_the_images_of_one_training_and_end_sooner() {
             .unwrap()
             .plan
     });
-    let seen = |plan| {
-        continued(plan)
-            .map(|(task, epochs)| task.images.train * epochs)
-            .sum::<u32>()
-    };
-    assert_eq!(seen(&wide), seen(&narrow));
-    let (closing, _) = continued(&wide).last().unwrap();
-    assert_eq!(closing.lessons.as_ref().unwrap().mean_of.len(), 4);
-    let (whole, _) = continued(&narrow).last().unwrap();
-    assert_eq!((&closing.hyper, closing.images), (&whole.hyper, whole.images));
+    assert_eq!(wide.tasks.len(), narrow.tasks.len() + 1);
+    assert_eq!(wide.findings.faster, narrow.findings.faster);
     assert!(wide.findings.faster.is_some());
     assert!(scaling(build, 64).speedup > 2.5);
 }

@@ -183,34 +183,6 @@ pub(crate) fn continue_from(bytes: &[u8], run: &mut Run) -> Result<(), EngineErr
     put(body, &values, run)
 }
 
-/// Continues a run from the mean of the weights, statistics and moments of replicas (Stich, "Local SGD Converges Fast and
-/// Communicates Little", 2019).
-pub(crate) fn continue_from_mean(states: &[Vec<u8>], run: &mut Run) -> Result<(), EngineError> {
-    let read = |bytes: &[u8]| -> Result<(Body, Values), Refusal> {
-        let (body, mut values) = container::read::<Body>(MAGIC, bytes)?;
-        let own = &run.identity;
-        if body.identity.net != own.net || body.curve.len() != run.course.after() as usize {
-            return Err("a replica has another net, or is at another epoch".into());
-        }
-        weights::take_input(&mut values, own.shape.channels, own.blocks.side())?;
-        optimizer::check_values(own.hyper.optimizer, &run.network, &values)?;
-        Ok((body, values))
-    };
-    let mut replicas = states
-        .iter()
-        .map(|bytes| read(bytes).map_err(Refusal::of_weights));
-    let (body, mut mean) = replicas
-        .next()
-        .ok_or_else(|| EngineError::BadWeights("there is no replica".into()))??;
-    for (replica, count) in replicas.zip(2_u16..) {
-        let numbers = replica?.1.into_values().flat_map(|(_, numbers)| numbers);
-        for (mean, number) in mean.values_mut().flat_map(|(_, numbers)| numbers).zip(numbers) {
-            *mean += (number - *mean) / f32::from(count);
-        }
-    }
-    put(body, &mean, run)
-}
-
 /// The contents of a checkpoint, if they fit the run.
 fn read(
     bytes: &[u8],

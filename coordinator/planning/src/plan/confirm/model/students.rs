@@ -4,9 +4,7 @@
 //! profiles ─▶ buckets ─▶ a short leg for each ─▶ the best, against a higher rate ─▶ the rest of its budget ─▶ a smaller keep
 //! ```
 //!
-//! On a large pool, all students try both rates at once, and the smaller keep starts from the short leg. Replicas share the rest.
-
-mod replicas;
+//! On a large pool, every student tries the higher rate in advance. The answer is the same on any pool.
 
 use std::ops::Range;
 
@@ -135,7 +133,6 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
             validation,
             classes: setup.width as u16,
             threshold,
-            mean_of: Vec::new(),
         },
         trials,
     };
@@ -192,8 +189,8 @@ fn profile(runner: &mut Runner, student: &Student) -> Result<[f64; 2], Pending> 
 impl<'a> Search<'_, '_, '_, 'a> {
     /// Students are given with the epochs of their budgets.
     fn bucket(&mut self, members: &[(&Student, u32)], ranked: &[(&Student, u32)]) -> Result<(), Pending> {
-        let replicas = replicas::count(self.runner.confirming.draft.build, &self.lessons);
-        let Some(best) = self.most_promising(members, replicas > 1)? else {
+        let is_wide = self.runner.confirming.draft.build.workers() >= 2 * ranked.len();
+        let Some(best) = self.most_promising(members, is_wide)? else {
             return Ok(());
         };
         let rest = EpochRange {
@@ -201,16 +198,11 @@ impl<'a> Search<'_, '_, '_, 'a> {
             until: best.epochs,
         };
         let task = self.task(&best.student, best.epochs, Some(rest), Start::State(best.task))?;
-        let (smaller, whole) = if replicas > 1 {
-            let whole = self.finish(&best.student, task, Some(best.trained));
-            both(self.transfer(&best, ranked), whole)?
-        } else {
-            let Some(whole) = self.train(&best.student, task)? else {
-                return Ok(());
-            };
-            (self.transfer(&whole, ranked)?, Some(whole))
+        let Some(whole) = self.train(&best.student, task)? else {
+            return Ok(());
         };
-        self.trials.finished.extend(smaller.into_iter().chain(whole));
+        let smaller = self.transfer(&whole, ranked)?;
+        self.trials.finished.extend(smaller.into_iter().chain([whole]));
         Ok(())
     }
 
@@ -223,18 +215,18 @@ impl<'a> Search<'_, '_, '_, 'a> {
             learning_rate: HIGHER_RATE * student.learning_rate,
             ..student.clone()
         };
-        let mut legs = Vec::new();
-        for &(student, epochs) in members {
-            legs.push(self.first_leg(student, epochs));
-            legs.extend(is_wide.then(|| self.first_leg(&bolder(student), epochs)));
-        }
-        match self.best(all(legs.into_iter())?) {
-            Some(best) if !is_wide => {
-                let other = self.first_leg(&bolder(&best.student), best.epochs)?;
-                Ok(self.best(vec![other, Some(best)]))
-            }
-            best => Ok(best),
-        }
+        let legs = all(members
+            .iter()
+            .map(|&(student, epochs)| self.first_leg(student, epochs)));
+        let ahead = all(members
+            .iter()
+            .filter(|_| is_wide)
+            .map(|&(student, epochs)| self.first_leg(&bolder(student), epochs)));
+        let Some(best) = self.best(both(legs, ahead)?.0) else {
+            return Ok(None);
+        };
+        let other = self.first_leg(&bolder(&best.student), best.epochs)?;
+        Ok(self.best(vec![other, Some(best)]))
     }
 
     /// Passes the weights on to the same net with the next smaller pictures, if that is among the students.
@@ -247,22 +239,7 @@ impl<'a> Search<'_, '_, '_, 'a> {
         };
         let epochs = (TRANSFER_SHARE * f64::from(epochs)).ceil() as u32;
         let task = self.task(student, epochs, None, Start::Weights(from.task))?;
-        self.finish(student, task, None)
-    }
-
-    /// Trains to the end, with replicas on a large pool. `before` has the state from which the task continues, if it does.
-    fn finish(
-        &mut self,
-        student: &Student,
-        task: TrainTask,
-        before: Option<&Trained>,
-    ) -> Result<Option<Trial<'a>>, Pending> {
-        let replicas = replicas::count(self.runner.confirming.draft.build, &self.lessons);
-        if replicas == 1 {
-            return self.train(student, task);
-        }
-        let ended = replicas::train(self.runner, &task, before, replicas);
-        self.trial(student, task.hyper.epochs, ended)
+        self.train(student, task)
     }
 
     /// Its rate falls to zero, as in a whole training. While the rate is high, the accuracy varies by tens of points.
@@ -338,15 +315,6 @@ impl<'a> Search<'_, '_, '_, 'a> {
     fn train(&mut self, student: &Student, task: TrainTask) -> Result<Option<Trial<'a>>, Pending> {
         let epochs = task.hyper.epochs;
         let ended = self.runner.want(Task::Train(task));
-        self.trial(student, epochs, ended)
-    }
-
-    fn trial(
-        &mut self,
-        student: &Student,
-        epochs: u32,
-        ended: Result<(TaskId, &'a Outcome), Pending>,
-    ) -> Result<Option<Trial<'a>>, Pending> {
         let ended = optional(ended, &mut self.trials.left_out)?;
         Ok(ended.and_then(|(task, outcome)| {
             Some(Trial {
