@@ -64,7 +64,7 @@ fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
     let spec = sandbox.spec("spec.toml", &spec.with("workers.count", 2));
     let built = sandbox.built("data", &spec, &[]).stdout.replace('\n', " ");
     assert!(
-        built.starts_with("Estimate: ") && built.contains("no better than guessing, which scores 94.2 %"),
+        built.contains("Estimate: ") && built.contains("no better than guessing, which scores 94.2 %"),
         "{built}"
     );
     let deploy = |more: &[&str]| {

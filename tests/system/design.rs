@@ -87,10 +87,11 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         snapshots.push(attempts(&sandbox, "data"));
     }
     let printed = sandbox.imgcalc(&find("data", &[])).ok().stdout;
+    let headline = text(&expected["lead"], "headline").replace(format, "the learned format `my-photos`");
     assert!(
-        printed
-            .replace('\n', " ")
-            .starts_with(text(&expected["lead"], "headline")),
+        printed.starts_with("Your images can be ")
+            && printed.replace('\n', " ").contains(&headline)
+            && printed.matches(format).count() == 1,
         "{replay}\n{printed}"
     );
     // The lines for the user's code depend on what wins.
@@ -139,6 +140,7 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     assert!(plan.contains("then 3 tables and 97 scores in parallel"), "{plan}");
     let report = sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok().stdout;
     assert_eq!(report.matches("<img ").count(), 9);
+    assert!(report.contains("the choice: learned format “my-photos”"));
     assert!(report.contains("What the task needs") && report.contains("Cr, red against green, frequency 0"));
     assert!(
         sandbox

@@ -173,7 +173,7 @@ fn explores(sandbox: &Sandbox, jpeg: f64) {
         )
         .unwrap();
     assert!(
-        answer.starts_with("Estimate: ") && table.starts_with("format"),
+        answer.contains("Estimate: ") && table.starts_with("format"),
         "{printed}"
     );
     assert_eq!(table.lines().count(), front.len().min(8) + 1, "{printed}");

@@ -10,6 +10,8 @@ pub mod python;
 pub mod reading;
 pub mod recipe;
 
+use crate::names::{Name, Names};
+use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::confirm::result::{Confirmation, Winner};
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;
@@ -21,6 +23,9 @@ pub use estimate::{accuracy_words, within};
 pub struct Summary {
     /// Whether it rests on a confirmation.
     pub confirmed: bool,
+    /// What the user gains, in a sentence that comes before the headline. It may be empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub gain: String,
     /// The answer, in a few sentences.
     pub headline: String,
     /// Reasons to distrust it.
@@ -33,10 +38,13 @@ pub struct Summary {
     /// For a model, the lines of Python that write and read the recommended images.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub code: String,
+    /// The formats that have a short name in the headline.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<Name>,
 }
 
 impl Summary {
-    /// `None` until a format has an accuracy, or an embedding recommends one.
+    /// With full names, for JSON. `None` until a format has an accuracy, or an embedding recommends one.
     pub fn of(answer: &Answer) -> Option<Summary> {
         let lead = match &answer.confirmation {
             Some(
@@ -53,13 +61,56 @@ impl Summary {
         };
         lead.map(|lead| recipe::add(lead, answer))
     }
+
+    /// With short names, for a reader.
+    pub fn short(answer: &Answer) -> Option<Summary> {
+        let mut lead = Summary::of(answer)?;
+        // The headline of a faster model starts with its gain.
+        if answer.faster.is_some()
+            && let Some((gain, rest)) = lead.headline.split_once('\n')
+        {
+            lead.gain = gain.to_string();
+            lead.headline = rest.to_string();
+        }
+        let names = Names::of(answer);
+        lead.names = names.within(&lead.headline);
+        lead.headline = names.shorten(&lead.headline);
+        let cells = lead.rows.iter_mut().flatten();
+        for text in cells.chain(&mut lead.warnings).chain(&mut lead.notes) {
+            *text = names.shorten(text);
+        }
+        Some(lead)
+    }
 }
 
-/// What the recommendation or the best guess saves, in a sentence; empty if there is none, or the reference was scaled.
-pub fn savings(found: &Confirmation) -> String {
+/// What the recommendation saves, starting with the goal; empty if there is none, or the reference was scaled.
+fn gain(found: &Confirmation) -> String {
+    if found.scaled || found.winner == Winner::Reference {
+        return String::new();
+    }
+    let [size, timed, speed] = ratios(found);
+    if found.goal == Goal::Time && found.used().speed.differs_from(&found.reference.speed) {
+        format!("Your {timed} can be {speed}, with images that are {size}.")
+    } else {
+        format!("Your images can be {size}, and {timed} is {speed}.")
+    }
+}
+
+/// What an answer without notes must add to its gain, or what the best guess would save. It may be empty.
+pub fn about_savings(found: &Confirmation) -> String {
     if found.scaled || found.winner == Winner::Reference && found.best_guess.is_none() {
         return String::new();
     }
+    let geometry = model::one_geometry(found);
+    if found.winner != Winner::Reference {
+        return geometry.trim_start().into();
+    }
+    let [size, timed, speed] = ratios(found);
+    format!("With the best guess, the images would be {size}, and {timed} would be {speed}.{geometry}")
+}
+
+/// The featured finalist against the reference: its size, what was timed, and its speed.
+fn ratios(found: &Confirmation) -> [String; 3] {
     let own = found.featured();
     let reference = &found.reference;
     let speed = if own.speed.differs_from(&reference.speed) {
@@ -72,16 +123,7 @@ pub fn savings(found: &Confirmation) -> String {
     } else {
         "inference"
     };
-    let [start, are, is] = if found.winner == Winner::Reference {
-        ["With the best guess", "would be", "would be"]
-    } else {
-        ["Against your files", "are", "is"]
-    };
-    format!(
-        "{start}, the images {are} {}, and {timed} {is} {speed}.{}",
-        compared(own.bytes, reference.bytes, SIZE),
-        model::one_geometry(found)
-    )
+    [compared(own.bytes, reference.bytes, SIZE), timed.into(), speed]
 }
 
 /// A share in percentage points. Small ones get a second decimal, so that a bound never looks like the limit next to it.

@@ -4,7 +4,7 @@
 //! - Starting and changing builds: [`spec_file`], [`dry_run`], [`submit`], [`recorded`], [`first_weights`], [`notes`],
 //!   [`control`], [`refinement`], [`confirm`], [`classes`], [`earlier_class`], [`label_table`].
 //! - Reading them: [`status`], [`progress`], [`missing_worker`], [`logs`], [`candidate`], [`limits`], [`min_accuracy`],
-//!   [`lead`], [`table`], [`units`].
+//!   [`lead`], [`names`], [`table`], [`units`].
 //!
 //! Nothing here writes to stdout.
 
@@ -24,6 +24,7 @@ pub mod logs;
 pub mod min_accuracy;
 pub mod missing_worker;
 pub mod model_answers;
+pub mod names;
 pub mod notes;
 pub mod offline;
 pub mod old_ledger;

@@ -1,7 +1,7 @@
 // The answer of a build: the best format within the budgets, and what images look like in it.
 
 import { post, Problem, useAddress, useDebounced, useLive } from './api.js';
-import { Summary } from './lead.js';
+import { shortName, Summary } from './lead.js';
 import { BlankLimit, Limit, LIMITS } from './limit.js';
 import { Parallel, parseRanges, rangesText, selects, useAxes } from './parallel.js';
 import { Action, bytes, Empty, filesName, interval, percent, Table, time, Trouble } from './parts.js';
@@ -23,7 +23,7 @@ function admitted(formats, limits) {
 
 /** Axes for the primitives, costs and accuracy of formats such as `1x1-b32-k3-q50`. */
 function axes(formats) {
-  const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)(?:-([a-z-]+))?-k([\d.]+)-q([\d.]+)(?:-g(\d+))?(?:-z(\d+))?(?:-t([\w.]+))?$/));
+  const parts = formats.format.map(format => format.match(/^(.+)-b(\d+)(?:-([a-z-]+))?-k([\d.]+)-q([\d.]+)(?:-g(\d+))?(?:-z(\d+))?(?:-t([\w.-]+))?$/));
   const part = at => parts.map(all => Number(all[at] ?? 0));
   const channels = at => parts.map(all => all[at].split('.').map(Number));
   const [block, keeps, factors] = [part(2), channels(4), channels(5)];
@@ -57,12 +57,12 @@ function basis({ measured, scored, guesses, score, accuracy }, at) {
 }
 
 /** The best format in a sentence, compared with the reference. */
-function Sentence({ formats, at, reference }) {
+function Sentence({ formats, at, name, reference }) {
   const [accuracy, own] = [formats.accuracy[at], { time: formats.time_us[at], bytes: formats.bytes[at] }];
   const known = [basis(formats, at), interval(formats.accuracy_low[at], formats.accuracy_high[at])];
   const compared = (own, other, less, more) => (own <= other ? `${(other / own).toFixed(1)}× ${less}` : `${(own / other).toFixed(1)}× ${more}`);
   return html`<p class="answer" aria-live="polite">
-    <b class="format">${formats.format[at]}</b> ${accuracy == null
+    <b class=${name === formats.format[at] ? 'format' : 'learned'} title=${formats.format[at]}>${name[0].toUpperCase() + name.slice(1)}</b> ${accuracy == null
       ? 'has no known accuracy, because no format has been trained.'
       : html`has an estimated accuracy of <b>${percent(accuracy)}</b> <span>(${known.filter(Boolean).join(', ')})</span>.`}
     ${' '}An image takes <b>${time(own.time)}</b> and <b>${bytes(own.bytes)}</b> in a dataset${reference ? html`. That is
@@ -72,7 +72,7 @@ function Sentence({ formats, at, reference }) {
 }
 
 /** One image shown three ways: the original, in a given format, and as JPEG. */
-function Images({ id, format: chosen }) {
+function Images({ id, build, format: chosen }) {
   const [image, setImage] = useState(0);
   // No images are loaded while a slider is moving.
   const format = useDebounced(chosen, 150);
@@ -80,11 +80,11 @@ function Images({ id, format: chosen }) {
   const names = { pixels: 'original', 'jpeg-75': 'JPEG 75' };
   const move = by => value && setImage(image => (image + by + value.images) % value.images);
   return html`<section>
-    <h2>Images in ${format}</h2>
+    <h2>Images in ${shortName(build.names, format)}</h2>
     <${Trouble} problem=${problem} />
     <div class="images">${(value?.shown ?? []).map(shown => html`<figure key=${shown.stored in names ? shown.stored : 'format'}>
-      <img src=${`data:image/png;base64,${shown.png}`} alt=${`Image ${image + 1}, ${value.class}, ${names[shown.stored] ?? shown.stored}`} />
-      <figcaption>${names[shown.stored] ?? shown.stored}<br /><b>${bytes(shown.bytes)}</b></figcaption></figure>`)}</div>
+      <img src=${`data:image/png;base64,${shown.png}`} alt=${`Image ${image + 1}, ${value.class}, ${names[shown.stored] ?? shortName(build.names, shown.stored)}`} />
+      <figcaption>${names[shown.stored] ?? shortName(build.names, shown.stored)}<br /><b>${bytes(shown.bytes)}</b></figcaption></figure>`)}</div>
     ${value && html`<div class="actions">
       <button type="button" onClick=${() => move(-1)}>Previous</button>
       <button type="button" onClick=${() => move(1)}>Next</button>
@@ -157,7 +157,10 @@ export function Explore({ id, build, reload, query }) {
   // The build of a model has a confirmation, but no profiled formats.
   if (!formats && build.lead) {
     return html`<${Trouble} problem=${problem} /><${Summary} id=${id} build=${build} reload=${reload} />
-      <${Chart} heading="Formats and ordinary files" path=${`${place}/charts/design?results=${build.tasks_done}`} />`;
+      ${build.tried
+        ? html`<section><h2>What was tried</h2><${Table} caption="What was tried" ...${build.tried} /></section>`
+        : html`<${Chart} heading="Formats and ordinary files" path=${`${place}/charts/design?results=${build.tasks_done}`} />`}
+      <p class="quiet"><a href=${`api/${place}/report`} target="_blank" rel="noopener">Full report</a></p>`;
   }
   if (!formats) {
     return html`<${Trouble} problem=${problem} />${data && html`<${Empty}>No format has been measured yet. <a href=${`#/build/${encodeURIComponent(id)}/progress`}>View progress.</a></${Empty}>`}`;
@@ -186,7 +189,7 @@ export function Explore({ id, build, reload, query }) {
     <section>
       ${chosen === undefined
         ? html`<p class="answer" aria-live="polite">No format meets these budgets${isRanged ? ' within the selected ranges' : ''}. Relax one of them.</p>`
-        : html`<${Sentence} formats=${formats} at=${chosen} reference=${reference} />`}
+        : html`<${Sentence} formats=${formats} at=${chosen} name=${shortName(build.names, formats.format[chosen])} reference=${reference} />`}
       <div class="heading next">
         <p class="quiet">${isRanged ? 'The same budgets, without the selected ranges,' : 'The same query'} on the command line:
           ${' '}<code>imgcalc explore ${id}${(flags.length > 0 ? flags : ['--all']).map(flag => html` <span>${flag}</span>`)}</code></p>
@@ -207,7 +210,7 @@ export function Explore({ id, build, reload, query }) {
     </section>`}
     ${formats.scored.includes(true) && html`<${Chart} heading="Formats and ordinary files" path=${`${place}/charts/design?results=${build.tasks_done}`} />`}
     ${/-q.*-t/.test(formats.format[chosen]) && html`<${Chart} heading="What the task needs" path=${`charts/table?format=${formats.format[chosen]}`} />`}
-    ${chosen !== undefined && html`<${Images} id=${id} format=${formats.format[chosen]} />`}
+    ${chosen !== undefined && html`<${Images} id=${id} build=${build} format=${formats.format[chosen]} />`}
     <section>
       <h2>What the best formats have in common</h2>
       <${Best} data=${best} pick=${pick} ranges=${ranges} setRanges=${select} />

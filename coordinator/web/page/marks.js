@@ -11,7 +11,7 @@ export class Marks {
   constructor(svg) {
     this.svg = svg;
     /** @type {Mark[]} */
-    this.all = [...svg.querySelectorAll('circle')].map(circle => {
+    this.all = [...svg.querySelectorAll('circle:not(.pick)')].map(circle => {
       const words = circle.textContent ?? '';
       const [x, y] = ['cx', 'cy'].map(name => Number(circle.getAttribute(name)));
       return { format: words.slice(0, words.indexOf(':')), words, x, y, circle };

@@ -1,6 +1,7 @@
 // Searches over hyper-parameters and nets: what was tried, and how well it did.
 
 import { post } from './api.js';
+import { shortName } from './lead.js';
 import { Parallel, selects, useAxes, written } from './parallel.js';
 import { Action, Empty, percent, Table } from './parts.js';
 import { Curves, DRAWN, Key } from './plot.js';
@@ -9,7 +10,7 @@ import { html, useState } from './vendor.js';
 export function Search({ id, build, reload }) {
   const { search, nets, budget, budget_is_for: what } = build;
   return html`${Object.entries(budget ?? {}).map(([limit, now]) => html`<${Extend} key=${limit + now} id=${id} what=${what} limit=${limit} now=${now} reload=${reload} />`)}
-    ${search && html`<${Trials} search=${search} />`}${nets && html`<${Nets} nets=${nets} />`}
+    ${search && html`<${Trials} search=${search} names=${build.names} />`}${nets && html`<${Nets} nets=${nets} names=${build.names} />`}
     ${!search && !nets && html`<${Empty}>The search has not started yet.</${Empty}>`}`;
 }
 
@@ -24,9 +25,9 @@ function Extend({ id, what, limit, now, reload }) {
     <${Action} run=${extend}>Extend</${Action}></section>`;
 }
 
-function Trials({ search }) {
+function Trials({ search, names }) {
   const [picked, setPicked] = useState(null);
-  return html`<section><h2>Hyper-parameters, on ${search.format}</h2>
+  return html`<section><h2>Hyper-parameters, on ${shortName(names, search.format)}</h2>
     <p class="quiet">${search.count.toLocaleString()} trials, ${search.epochs_spent.toLocaleString()} epochs${search.is_over ? ', complete' : ''}.</p>
     ${search.rungs.length > 0 && html`<${Rungs} rungs=${search.rungs} picked=${picked} />`}
     <${Compared} rows=${search.rows} count=${search.count} table=${search.table} picked=${picked} setPicked=${setPicked} /></section>`;
@@ -52,9 +53,9 @@ function Rungs({ rungs, picked }) {
   return html`<div class="rungs">${rungs.map(rung)}</div>`;
 }
 
-function Nets({ nets }) {
+function Nets({ nets, names }) {
   const [picked, setPicked] = useState(null);
-  return html`<section><h2>Nets, on ${nets.format}</h2>
+  return html`<section><h2>Nets, on ${shortName(names, nets.format)}</h2>
     <p class="quiet">${nets.measured.toLocaleString()} of ${nets.count.toLocaleString()} measured, ${nets.fit.toLocaleString()} fast enough${nets.is_over ? ', complete' : ''}.</p>
     <${Compared} rows=${nets.rows} count=${nets.count} table=${nets.table} picked=${picked} setPicked=${setPicked} /></section>`;
 }

@@ -8,7 +8,7 @@
 //!   sensitivity analysis.
 //! - [`design`]: the scores of a design, and its table.
 //! - [`model`]: the whole report of a model.
-//! - [`lead`]: the confirmation, or the best estimate.
+//! - [`lead`]: the confirmation, or the best estimate. [`choice`] marks it in charts.
 //! - [`tables`], [`bytes_read`]: the recommendations, the front, the baselines, the bytes read, and what is missing.
 //! - [`detections`]: a detector's precisions, and its boxes on a few images.
 //! - [`facts`], [`examples`], [`seen`]: what is collected from the build and its base.
@@ -18,6 +18,7 @@ mod bars;
 mod buckets;
 mod bytes_read;
 mod chain;
+mod choice;
 mod curves;
 pub(crate) mod design;
 mod detections;
@@ -93,9 +94,7 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
             .as_ref()
             .map_or_else(|| figure(answer), |_| String::new())
     };
-    let parts = [
-        head(answer, facts),
-        lead::section(answer),
+    let figures = [
         facts.seen.clone(),
         tiles(answer, facts),
         tables::recommendations(answer, recommendations),
@@ -114,6 +113,11 @@ fn html(answer: &Answer, recommendations: &[Recommendation], facts: &ReportFacts
         bytes_read::tables(&facts.bytes),
         bars::figure(answer, &front),
         tables::baselines(answer, facts.has_top5),
+    ];
+    let parts = [
+        head(answer, facts),
+        lead::section(answer),
+        lead::with_short_names(figures.concat(), answer),
         tables::front(answer, &front, facts.has_top5),
         tables::missing(&answer.missing),
     ];

@@ -44,6 +44,7 @@ async fn every_view_works_in_a_browser() -> anyhow::Result<()> {
     mouse::views(&browser, &oracle).await?;
     mouse::failing_build(&browser, &group).await?;
     every_look(&browser, &id).await?;
+    answer_of_a_model(&browser).await?;
     keyboard::shut_down(&browser).await?;
 
     let console = browser.get_log("browser").await?;
@@ -90,6 +91,33 @@ async fn every_look(browser: &Browser, id: &str) -> anyhow::Result<()> {
         looks.reverse();
     }
     Ok(())
+}
+
+/// Shows a made-up answer, because a real one would need a build of its own.
+async fn answer_of_a_model(browser: &Browser) -> anyhow::Result<()> {
+    const SHOW: &str = r"
+        Object.defineProperty(navigator, 'clipboard', { value: undefined });
+        addEventListener('copy', () => { window.copied = String(getSelection()).trim(); });
+        window.python = 'def read():\n    return ' + '1'.repeat(200);
+        const summary = { gain: 'Much smaller', headline: 'Use it', warnings: ['A warning'], rows: [], notes: ['A footnote'], code: python };
+        const build = { summary, names: [], lose: 0.07, goal: 'time' };
+        window.box = document.querySelector('main').appendChild(document.createElement('div'));
+        Promise.all(['vendor.js', 'lead.js'].map(file => import(new URL(file, location.href))))
+            .then(([{ html, render }, { Summary }]) => render(html`<${Summary} build=${build} />`, box));";
+    browser.set_look(390, "light").await?;
+    browser.run(SHOW).await?;
+    browser.shows("A warning").await?;
+    browser.is_usable().await?;
+    browser.choose("Copy").await?;
+    for claim in [
+        "window.copied === python",
+        "box.innerText.startsWith('Much smaller') && !box.innerText.includes('A footnote')",
+        "[...box.querySelectorAll('select')].map(one => one.value).join() === '7,time'",
+    ] {
+        browser.until(claim).await?;
+    }
+    browser.run("box.remove()").await?;
+    browser.set_look(1280, "light").await
 }
 
 /// Starts `imgcalc web` and returns its link.

@@ -5,6 +5,7 @@ use crate::show::{lead, net_search, report, sensitivity};
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::candidate;
 use imgcalc_client::lead::{Summary, reading};
+use imgcalc_client::names::Names;
 use imgcalc_client::table::budgets;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::percent;
@@ -165,18 +166,26 @@ fn value(view: &BuildView, answer: &Answer) -> Value {
 
 fn text(view: &BuildView, answer: &Answer) -> String {
     let recommendations = answer.recommendations(&view.build.times, &view.build.spaces);
-    let table = output::render(&budgets::estimates(answer, &recommendations).without(&[
+    let mut table = budgets::estimates(answer, &recommendations).without(&[
         "95 % interval",
         "as a file",
         "smaller as a file",
-    ]));
+    ]);
+    let names = Names::of(answer);
+    let above = Summary::short(answer).unwrap_or_default().names;
+    let mut others = names.within(&table.rows.concat().join(" "));
+    others.retain(|name| !above.contains(name));
+    for cell in table.rows.iter_mut().flatten() {
+        *cell = names.shorten(cell);
+    }
+    let table = output::sections([output::render(&table).to_string(), lead::full_names(&others)]);
     let caption =
         "Estimates for other budgets. Bytes are per image in a dataset, and ratios are against JPEG.";
     let has_budgets = !(view.build.times.is_empty() && view.build.spaces.is_empty());
     let analysis = answer.sensitivity.as_ref().map(sensitivity::text);
     let nets = answer.nets.as_ref();
     let best_net = nets.and_then(|nets| Some((net_search::best_words(nets)?, nets.format)));
-    let best_net = best_net.map(|(words, format)| format!("best net: {words}, on {format}"));
+    let best_net = best_net.map(|(words, format)| names.shorten(&format!("best net: {words}, on {format}")));
     let best_trial = answer.hyper.as_ref().and_then(|search| search.best.as_ref());
     let best_trial = best_trial.map(|best| {
         format!(

@@ -1,7 +1,8 @@
 //! The first lines of an answer, for a terminal.
 
 use crate::show::output;
-use imgcalc_client::lead::{Summary, savings};
+use imgcalc_client::lead::{Summary, about_savings};
+use imgcalc_client::names::{Name, Names};
 use imgcalc_client::table::Table;
 use imgcalc_planning::explore::Answer;
 
@@ -19,9 +20,9 @@ const DETAILS: [&str; 8] = [
     "decoding",
 ];
 
-/// What to use, what it saves and what it may lose. Empty until a format has an accuracy.
+/// What it saves, what to use and what it may lose. Empty until a format has an accuracy.
 pub(crate) fn brief(answer: &Answer) -> String {
-    let Some(lead) = Summary::of(answer) else {
+    let Some(lead) = Summary::short(answer) else {
         return String::new();
     };
     if answer.faster.is_some() {
@@ -34,6 +35,7 @@ pub(crate) fn brief(answer: &Answer) -> String {
         return wrapped(&text(&lead));
     };
     let top = text(&Summary {
+        gain: lead.gain,
         headline: lead.headline,
         warnings: lead.warnings,
         ..Summary::default()
@@ -44,16 +46,11 @@ pub(crate) fn brief(answer: &Answer) -> String {
     }
     .without(&DETAILS);
     table.rows.retain(|row| row[0] != "guessing");
-    // The digits of a learned table would fill the line.
-    for row in &mut table.rows {
-        if let Some((start, _)) = row[0].split_once("-z").filter(|_| row[0].contains("-t")) {
-            row[0] = format!("{start}…");
-        }
-    }
     output::sections([
         wrapped(&top),
         output::render(&table).trim_fmt(),
-        wrapped(&savings(found)),
+        wrapped(&about_savings(found)),
+        wrapped(&full_names(&lead.names)),
     ])
 }
 
@@ -101,22 +98,32 @@ fn text(lead: &Summary) -> String {
         .warnings
         .iter()
         .map(|warning| format!("\nWarning: {warning}"));
-    let top = lead.headline.clone() + &warnings.collect::<String>();
+    let top = lines(&lead.gain, &lead.headline) + &warnings.collect::<String>();
+    let notes = lines(&lead.notes.join("\n"), &full_names(&lead.names));
     if lead.rows.is_empty() {
-        return format!("{top}\n{}", lead.notes.join("\n"));
+        return format!("{top}\n{notes}");
     }
     let table = output::table(&lead.heads.join(" | "), &lead.rows);
-    output::sections([
-        top,
-        table.trim_fmt(),
-        lead.notes.join("\n"),
-        lead.code.trim_end().into(),
-    ])
+    output::sections([top, table.trim_fmt(), notes, lead.code.trim_end().into()])
+}
+
+/// Either may be empty.
+fn lines(first: &str, second: &str) -> String {
+    format!("{first}\n{second}").trim_matches('\n').into()
+}
+
+pub(super) fn full_names(names: &[Name]) -> String {
+    let line = |name: &Name| format!("Full name of {}: {}", name.short, name.full);
+    names.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The answer with all that qualifies it. Empty until a format has an accuracy.
 pub(crate) fn of(answer: &Answer) -> String {
-    Summary::of(answer).map_or(String::new(), |lead| text(&lead))
+    let Some((full, short)) = Summary::of(answer).zip(Summary::short(answer)) else {
+        return String::new();
+    };
+    let names = Names::of(answer).within(&text(&full));
+    text(&Summary { names, ..short })
 }
 
 #[cfg(test)]

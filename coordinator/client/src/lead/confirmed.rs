@@ -1,7 +1,7 @@
 //! A confirmation in words.
 
 use super::headline::{best_guess, described, headline};
-use super::{SIZE, SPEED, Summary, compared};
+use super::{SIZE, SPEED, Summary, compared, gain};
 use crate::classes::ADVICE;
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::GROUPS_MIN;
@@ -30,12 +30,13 @@ pub(super) fn lead(found: &Confirmation) -> Summary {
     rows.push(guessing);
     Summary {
         confirmed: true,
+        gain: gain(found),
         headline: headline(found),
         warnings: warnings(found),
         heads: heads.map(String::from).into(),
         rows,
         notes: notes(found),
-        code: String::new(),
+        ..Summary::default()
     }
 }
 
@@ -289,7 +290,9 @@ mod tests {
             .findings
             .confirmation
             .unwrap();
+        found.winner = Winner::Format;
         for is_scaled in [true, false] {
+            assert_eq!(gain(&found).is_empty(), is_scaled);
             let Summary { headline, rows, .. } = lead(&found);
             let first = headline.split(". ").next().unwrap();
             assert_eq!(

@@ -52,6 +52,7 @@ pub(super) fn lead(answer: &Answer) -> Option<Summary> {
     });
     let is_source = reference.is_some_and(|(jpeg, _)| !matches!(jpeg.files, Files::Encoded(_)));
     Some(Summary {
+        gain: gain(answer).unwrap_or_default(),
         headline,
         warnings: Vec::from_iter((guessers > 0).then_some(warning)),
         notes: [note]
@@ -61,6 +62,19 @@ pub(super) fn lead(answer: &Answer) -> Option<Summary> {
             .collect(),
         ..Summary::default()
     })
+}
+
+/// What the smallest format in the headline saves, unless its net may only be guessing.
+fn gain(answer: &Answer) -> Option<String> {
+    let jpeg = answer.reference()?;
+    let query = Query {
+        min_accuracy: Some(jpeg.accuracy? - LOSE),
+        ..Query::default()
+    };
+    let smallest = answer.cheapest(query, |one| one.bytes)?;
+    let size = compared(smallest.bytes, jpeg.bytes, SIZE);
+    (smallest.bytes < jpeg.bytes && smallest.beats_guessing != Some(false))
+        .then(|| format!("Your images may be {size} than as {}.", jpeg.files))
 }
 
 /// The answer of an embedding whose formats have not been trained.

@@ -62,7 +62,7 @@ pub(super) fn lead(found: &Speedup) -> Summary {
                 percent(Some(AUDIT_SHARE))
             ),
         ],
-        code: String::new(),
+        ..Summary::default()
     }
 }
 

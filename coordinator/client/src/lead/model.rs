@@ -2,7 +2,7 @@
 
 use super::confirmed::{self, about_avif, decision_word, worst_class};
 use super::headline::{best_guess, described, headline};
-use super::{SIZE, Summary, compared, points, python};
+use super::{SIZE, Summary, compared, gain, points, python};
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
@@ -33,6 +33,7 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     let has_advice = found.winner != Winner::Reference || found.best_guess.is_some();
     Summary {
         confirmed: true,
+        gain: gain(found),
         headline: headline(found),
         warnings: [
             warnings(found, model),
@@ -43,6 +44,7 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
         heads,
         rows: shown.into_iter().map(|one| row(one, model)).collect(),
         notes: notes(found, model),
+        names: Vec::new(),
         code: if has_advice {
             python::lines(&model.model, found.featured().name, &model.package)
         } else {

@@ -15,6 +15,7 @@ pub(super) fn add(mut lead: Summary, answer: &Answer) -> Summary {
     if lead.confirmed || !recipes.used.is_found() {
         lead.headline += &format!(" This is for {used}. {reasons}");
     } else {
+        lead.gain.clear();
         lead.headline = format!("Estimate: use {format} and {used}. {reasons}");
     }
     if recipes.used.is_found() {

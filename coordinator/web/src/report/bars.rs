@@ -14,8 +14,8 @@ const FORMATS_MAX: usize = 12;
 
 const ROW: f64 = 25.0;
 const TOP: f64 = 48.0;
-const NAME: f64 = 166.0;
-const TIMES: (f64, f64) = (174.0, 452.0);
+const NAME: f64 = 216.0;
+const TIMES: (f64, f64) = (224.0, 452.0);
 const SHARES: (f64, f64) = (540.0, 736.0);
 
 /// The figure, or a note if there is no profile yet.

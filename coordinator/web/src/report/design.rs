@@ -1,5 +1,6 @@
 //! What a design found: accuracy against bytes for each kind of storage, and the steps of a learned table.
 
+use super::choice::Choice;
 use super::plot::{Area, Axis, Mark, Plot, chart, section};
 use super::scale::Scale;
 use super::text::{bytes, escape, number, percent, trimmed};
@@ -38,7 +39,7 @@ pub(super) fn figures(answer: &Answer) -> String {
         .into_iter()
         .chain(best)
         .find(|format| format.has_table());
-    let table = shown.map(|format| section("What the task needs", &table(format)));
+    let table = shown.map(|format| section("What the task needs", &table(format, &format.to_string())));
     let curves = Some(curves(answer)).filter(|curves| !curves.is_empty());
     let curves = curves.map(|curves| section("Formats and ordinary files", &curves));
     curves.into_iter().chain(table).collect()
@@ -51,16 +52,16 @@ pub(crate) fn curves(answer: &Answer) -> String {
         .as_ref()
         .and_then(|found| found.model.as_ref())
     {
-        return super::model::curves(model);
+        return super::model::curves(answer, model);
     }
     answer
         .design
         .as_ref()
         .filter(|facts| !facts.scored.is_empty())
-        .map_or(String::new(), curves_of)
+        .map_or(String::new(), |facts| curves_of(answer, facts))
 }
 
-fn curves_of(facts: &DesignFacts) -> String {
+fn curves_of(answer: &Answer, facts: &DesignFacts) -> String {
     let all = || facts.scored.iter().map(|one| one.scores);
     let least = all().map(|scores| scores.accuracy).fold(0.0, f64::max) - SHOWN_BELOW;
     let point = |one: &Estimate| Point {
@@ -77,8 +78,13 @@ fn curves_of(facts: &DesignFacts) -> String {
             .collect()
     });
     let caption = "All were scored on the same images without a training of their own, so these are estimates. Each line has the best picture size for its bytes.";
+    let choice = Choice::of(answer, |name| {
+        let own = facts.scored.iter().find(|one| one.name == name)?;
+        Some((own.scores.bytes, own.scores.accuracy))
+    });
     by_bytes(
         &lines,
+        choice,
         Scale::share,
         [
             "scored accuracy against bytes",
@@ -92,13 +98,20 @@ fn curves_of(facts: &DesignFacts) -> String {
 /// One line for each of [`Series::ALL`]. The titles are those of the plot and of its axes.
 pub(super) fn by_bytes(
     lines: &[Vec<Point>; 5],
+    choice: Option<Choice>,
     scale: fn(Vec<f64>, f64, f64) -> Scale,
     [title, across, up]: [&str; 3],
     caption: &str,
 ) -> String {
-    let x = Scale::log_bytes(lines.iter().flatten().map(|one| one.bytes), AREA.left, AREA.right);
+    let sizes = lines.iter().flatten().map(|one| one.bytes);
+    let shares = lines.iter().flatten().map(|one| one.share);
+    let x = Scale::log_bytes(
+        sizes.chain(choice.as_ref().map(|own| own.bytes)),
+        AREA.left,
+        AREA.right,
+    );
     let y = scale(
-        lines.iter().flatten().map(|one| one.share).collect(),
+        shares.chain(choice.as_ref().and_then(|own| own.share)).collect(),
         AREA.bottom,
         AREA.top,
     );
@@ -130,10 +143,14 @@ pub(super) fn by_bytes(
         for (one, at) in &front {
             let title = format!("{}: {}, {}", one.name, percent(one.share), bytes(one.bytes));
             plot.dot(dot, *at, 3.5, &title);
+            plot.keep_clear(*at, *at, 3.5);
         }
         legend.extend((!front.is_empty()).then_some((line, Mark::Line, series.words())));
     }
-
+    if let Some(choice) = choice {
+        let height = choice.share.and_then(|share| y.at(share));
+        choice.mark(&mut plot, AREA, x.at(choice.bytes), height);
+    }
     chart(&legend, &plot.finish(), caption)
 }
 
@@ -153,8 +170,8 @@ fn positions(format: Format) -> String {
     )
 }
 
-/// The step of each channel by frequency; empty for a format without a table.
-pub(crate) fn table(format: Format) -> String {
+/// The step of each channel by frequency; empty for a format without a table. `called` names it in the caption.
+pub(crate) fn table(format: Format, called: &str) -> String {
     if !format.has_table() {
         return String::new();
     }
@@ -214,9 +231,9 @@ pub(crate) fn table(format: Format) -> String {
         legend.push((LINES[channel], Mark::Line, *name));
     }
     let caption = format!(
-        "The table of <code>{}</code>. The lower a line is, the more precisely the net needs that colour at that level of detail. \
+        "The table of {}. The lower a line is, the more precisely the net needs that colour at that level of detail. \
          It is the same in every direction.{}",
-        escape(&format.to_string()),
+        escape(called),
         positions(format)
     );
     chart(&legend, &plot.finish(), &caption)

@@ -1,5 +1,6 @@
 //! The report of a model: its curves, and the images whose answers change.
 
+use super::choice::Choice;
 use super::design::{self, Point};
 use super::plot::section;
 use super::scale::Scale;
@@ -30,7 +31,7 @@ pub(super) fn body(build: &Build, model: &Model, findings: &Findings, answer: &A
     } else {
         ["Ways to store", " for a model that stays as it is"]
     };
-    let mut html = format!(
+    let html = format!(
         "<header><h1>{}</h1>\n<p>{start} the images of <b>{}</b>{end}.</p></header>\n",
         escape(&answer.build.0),
         escape(&answer.dataset)
@@ -61,18 +62,20 @@ pub(super) fn body(build: &Build, model: &Model, findings: &Findings, answer: &A
             escape(&format!("{why:#}"))
         )
     });
-    html += &lead::section(answer);
-    html += &section("The answers that change", &changed);
+    let mut figures = section("The answers that change", &changed);
     if !own.screened.is_empty() {
-        html += &section("Formats and ordinary files", &curves(own));
+        figures += &section("Formats and ordinary files", &curves(answer, own));
     }
     if let Some(format) = found.format.name.format().filter(|format| format.has_table()) {
-        html += &section("What the model needs", &design::table(format));
+        figures += &section(
+            "What the model needs",
+            &design::table(format, &format.to_string()),
+        );
     }
-    html
+    html + &lead::section(answer) + &lead::with_short_names(figures, answer)
 }
 
-pub(super) fn curves(model: &ModelFindings) -> String {
+pub(super) fn curves(answer: &Answer, model: &ModelFindings) -> String {
     let lines = Series::ALL.map(|series| {
         model
             .front(series)
@@ -88,8 +91,18 @@ pub(super) fn curves(model: &ModelFindings) -> String {
         "How far the model's outputs move on {} images; lower is better. These are estimates. Each line has the best picture size for its bytes.",
         model.choice_images.min(SCREENED_IMAGES)
     );
+    // A search also tries settings between the screened ones.
+    let choice = Choice::of(answer, |name| {
+        let own = model
+            .screened
+            .iter()
+            .chain(&model.searched)
+            .find(|one| one.name == name)?;
+        Some((own.bytes, own.distance))
+    });
     design::by_bytes(
         &lines,
+        choice,
         Scale::log,
         [
             "distance against bytes",

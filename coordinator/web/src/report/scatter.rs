@@ -1,12 +1,15 @@
 //! Accuracy versus the cost of a format: all formats, the front as a line, and JPEG for comparison.
 
+use super::choice::Choice;
 use super::files_name;
 use super::plot::{self, Area, Axis, Mark, Plot, Side, WIDTH, section};
 use super::scale::Scale;
 use super::tables::in_words;
 use super::text::{bytes, count, percent, time, trimmed};
+use imgcalc_client::names::Names;
 use imgcalc_planning::explore::{Answer, Baseline, Candidate, Recommendation};
 use imgcalc_shared::format::Format;
+use imgcalc_shared::task::Storage;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
@@ -154,7 +157,25 @@ pub(crate) fn chart(
             plot.keep_clear(place, place, 5.0);
         }
     }
-    let mut named = BTreeSet::new();
+    let mut named: BTreeSet<Format> = BTreeSet::new();
+    let find = |name: Storage| known.iter().find(|(one, _)| Some(one.format) == name.format());
+    if let Some(choice) = Choice::of(answer, |name| {
+        find(name).map(|(one, accuracy)| (one.bytes, *accuracy))
+    }) {
+        let across = match axis {
+            // The confirmation's own times may be those of another net or machine.
+            CostAxis::Time => find(choice.name).and_then(|(one, _)| x.at(one.time_us)),
+            CostAxis::Bytes => x.at(choice.bytes),
+        };
+        choice.mark(
+            &mut plot,
+            AREA,
+            across,
+            choice.share.and_then(|share| y.at(share)),
+        );
+        named.extend(choice.name.format());
+    }
+    let names = Names::of(answer).quoted();
     let recommended = recommendations
         .iter()
         .filter(|one| axis.has_budget(one))
@@ -167,7 +188,7 @@ pub(crate) fn chart(
                 &[Side::Left, Side::Right],
                 AREA,
                 place,
-                &candidate.format.to_string(),
+                &names.shorten(&candidate.format.to_string()),
             );
         }
     }
@@ -241,11 +262,12 @@ fn scales(
         .flat_map(|(candidate, _)| [candidate.accuracy_low, candidate.accuracy_high]);
     let shares = known.iter().map(|(_, accuracy)| *accuracy).chain(ends.flatten());
     let shares = shares.chain(answer.baselines.iter().filter_map(|baseline| baseline.accuracy));
+    let chosen = answer.confirmation.as_ref().map(|found| found.featured().bytes);
     let (left, right) = (AREA.left + 8.0, AREA.right - 8.0);
     (
         match axis {
             CostAxis::Time => Scale::log(costs, left, right),
-            CostAxis::Bytes => Scale::log_bytes(costs, left, right),
+            CostAxis::Bytes => Scale::log_bytes(costs.chain(chosen), left, right),
         },
         Scale::share(shares, AREA.bottom - 4.0, AREA.top + 4.0),
     )

@@ -75,18 +75,21 @@ document.addEventListener('click', event => {
 const RULES: &str = "
 *{box-sizing:border-box}
 body{margin:0;background:var(--page);color:var(--ink);font:16px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,'Liberation Sans',sans-serif}
-main{max-width:960px;margin:0 auto;padding:16px}
+main{max-width:960px;margin:0 auto;padding:16px;overflow-wrap:break-word}
 h1{font-size:1.7rem;line-height:1.2;margin:.4em 0;overflow-wrap:anywhere}
 h2{font-size:1.15rem;margin:0 0 .5em}
 header p{margin:.3em 0;overflow-wrap:anywhere}
 .quiet{color:var(--quiet);font-size:.88rem;margin:.6em 0 0}
 section{background:var(--card);border:1px solid var(--rule);border-radius:10px;padding:16px;margin:16px 0}
-.tiles{display:grid;grid-template-columns:repeat(3,1fr);gap:16px}
-@media (max-width:600px){.tiles{grid-template-columns:repeat(2,1fr)}}
+.tiles{display:grid;grid-template-columns:repeat(3,minmax(0,1fr));gap:16px}
+@media (max-width:600px){.tiles{grid-template-columns:repeat(2,minmax(0,1fr))}}
 .tiles div{display:flex;flex-direction:column}
 .tiles b{font-size:1.5rem;line-height:1.2}
 .tiles small{color:var(--quiet);overflow-wrap:anywhere}
-.lead{font-size:1.15rem;margin:0 0 .8em}
+.gain{font-size:1.5rem;line-height:1.25}
+.lead{font-size:1.15rem;margin:0 0 .8em;white-space:pre-line}
+.whole{user-select:all;word-break:break-all;color:var(--ink)}
+summary{cursor:pointer;color:var(--quiet);margin-top:.8em}
 .warning{border-left:3px solid var(--jpeg);padding-left:12px}
 .warn{border-color:var(--jpeg)}
 .warn ul{margin:0;padding-left:1.2em;overflow-wrap:anywhere}
@@ -98,6 +101,7 @@ section{background:var(--card);border:1px solid var(--rule);border-radius:10px;p
 table{border-collapse:collapse;font-size:.88rem;width:100%}
 th,td{padding:5px 7px;text-align:right;white-space:nowrap;font-variant-numeric:tabular-nums;border-bottom:1px solid var(--rule)}
 .lead~div :is(th,td:first-child){white-space:normal}
+.lead~div td:first-child{min-width:9em}
 th{color:var(--quiet);font-weight:600;position:sticky;top:0;background:var(--card)}
 .l{text-align:left}
 code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospace}
@@ -106,7 +110,7 @@ code{font:.95em ui-monospace,'SF Mono',Menlo,Consolas,'Liberation Mono',monospac
 .scenes svg{width:220px}
 .scenes figure{margin:0;width:360px;max-width:100%;overflow-wrap:anywhere}
 .scenes img{width:49%;margin-right:1%}
-pre{white-space:pre-wrap;overflow-wrap:anywhere}
+pre{overflow-x:auto;padding:10px;border-radius:6px;background:var(--page)}
 .seen figure{width:224px}
 .seen img{width:100%;image-rendering:pixelated}
 .drawn{position:relative;display:inline-block;width:49%;margin-right:1%}
@@ -148,6 +152,7 @@ svg path{fill:none}
 .fm{fill:var(--front);stroke:var(--card)}
 .root{stroke:var(--ink);stroke-width:2}
 .pick{fill:none;stroke:var(--ink);stroke-width:1.6;pointer-events:none}
+.used{stroke-width:3}
 .best{stroke:var(--front);stroke-width:1.8}
 .whisker{stroke:var(--front);stroke-opacity:.5;stroke-width:1.4}
 .legend .o,.legend .whisker{stroke-opacity:1}

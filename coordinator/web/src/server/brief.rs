@@ -2,9 +2,12 @@
 
 use super::gateway::{Found, Seen};
 use super::reply::{Answer, fields, json};
+use imgcalc_client::lead::{Summary, faster};
+use imgcalc_client::names::Names;
 use imgcalc_client::progress;
 use imgcalc_client::status::Headline;
 use imgcalc_client::table::{self, Table};
+use imgcalc_planning::confirm::Goal;
 use imgcalc_planning::explore::{NetSearchFacts, Scored, SearchFacts, TrialStatus};
 use imgcalc_planning::plan::Stage;
 use imgcalc_planning::search::{Budget, TrialId};
@@ -25,6 +28,14 @@ const UNUSED: [&str; 4] = ["task", "tasks", "weights", "weights_digest"];
 struct Brief<'a> {
     #[serde(flatten)]
     headline: Headline<'a>,
+    /// The lead with short names, and what they stand for.
+    summary: Option<Summary>,
+    names: Names,
+    /// Only in a search for a faster model.
+    tried: Option<Table>,
+    /// The settings from which a new confirmation starts.
+    lose: Option<f64>,
+    goal: Goal,
     dataset: &'a str,
     /// Whether a confirmation is under way, and the format of the latest one that has ended.
     confirming: bool,
@@ -107,8 +118,19 @@ fn brief(seen: &Seen) -> Brief<'_> {
     let Seen {
         view, plan, answer, ..
     } = seen;
+    let request = view.build.confirmation();
+    let implied = view
+        .build
+        .time_budgets()
+        .next()
+        .map_or(Goal::Bytes, |_| Goal::Time);
     Brief {
         headline: Headline::new(view, plan, answer, seen.waits.as_deref()),
+        summary: Summary::short(answer),
+        names: Names::of(answer).quoted(),
+        tried: answer.faster.as_ref().map(faster::tried),
+        lose: request.map(|request| request.lose),
+        goal: request.map_or(implied, |request| request.goal),
         dataset: &view.build.dataset_name,
         confirming: !plan.confirm.is_over,
         confirmed: answer.confirmation.as_ref().map(|found| found.format.name),

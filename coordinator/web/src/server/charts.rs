@@ -49,7 +49,7 @@ struct OfFormat {
 
 async fn table(Query(OfFormat { format }): Query<OfFormat>) -> Answer {
     json(Chart {
-        html: design::table(format),
+        html: design::table(format, "the selected format"),
     })
 }
 

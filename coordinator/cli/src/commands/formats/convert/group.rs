@@ -4,6 +4,7 @@ use crate::show::image_progress::Display;
 use crate::show::output::{Exit, Output};
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::missing_worker::waits_for;
+use imgcalc_client::progress::warnings;
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::ledger::BuildPhase;
 use imgcalc_coordinator::view::{BuildView, TaskAttempts, TaskStatus};
@@ -93,6 +94,9 @@ pub(super) async fn work(
             view.phase != BuildPhase::Cancelled,
             "build {id} was cancelled; run `imgcalc resume {id}`, and then the same command"
         );
+        for warning in warnings(&view) {
+            watch.say_once(format!("warning: {warning}"));
+        }
         let plan = plan_of(&view, &first);
         view.attempts
             .retain(|tried| plan.tasks.iter().any(|planned| planned.id == tried.task));

@@ -32,7 +32,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     let (found, lead) = answer
         .confirmation
         .as_ref()
-        .zip(Summary::of(&answer))
+        .zip(Summary::short(&answer))
         .with_context(|| format!("build {id} has no answer yet; `imgcalc status {id}` shows its progress"))?;
     let format = arguments
         .format

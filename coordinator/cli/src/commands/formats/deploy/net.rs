@@ -57,7 +57,7 @@ impl Args {
         if let (true, Some(found), Some(lead)) = (
             query == Query::default(),
             &answer.confirmation,
-            Summary::of(&answer),
+            Summary::short(&answer),
         ) {
             let format = found
                 .format
