@@ -4,17 +4,18 @@ DEMO := target/demo
 # Whether to install the libraries for a GPU. By default, only if this machine has NVIDIA's driver.
 GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
-.PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all release-fixture faults fuzz \
+.PHONY: help setup setup-test setup-test-all setup-lint build build-tests wheel wasm demo test test-all docs release-fixture faults fuzz \
 	lint python-release bench-accuracy clean-demo simulate simulate-days dataset-sequences
 
 help:
-	@echo "make demo            set up, build, and find formats for Fashion-MNIST in $(DEMO)"
+	@echo "make demo            set up, build, and make a Fashion-MNIST classifier faster and its images smaller, in $(DEMO)"
 	@echo "make build           set up and build the three programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
 	@echo "make test            set up and run the tests that need no root, cluster or browser; ONLY='words' runs those whose names"
 	@echo "                     contain one of them, JOBS=n runs n in parallel"
 	@echo "make test-all        also run the other tests"
+	@echo "make docs            write the page of commands from the help, and the tables of benchmarks from their data"
 	@echo "make release-fixture record what this commit stores and offers, in tests/releases; make test then checks it for good"
 	@echo "make faults          kill, freeze and disconnect real processes; ROUNDS=n (a few minutes each), IMGCALC_TEST_SEED=s replays a run"
 	@echo "make fuzz            search for bytes that break the readers; MINUTES=n for each target, TARGET=name JOBS=n MERGE=1"
@@ -71,6 +72,9 @@ test: build-tests $(if $(ALL),setup-test-all)
 
 test-all: test
 	@python3 -B .ci/slowest.py target/nextest/all/junit.xml
+
+docs: build-tests
+	IMGCALC_WRITE_DOCS=1 $(NEXTEST) help::reference:: figures::the_tables
 
 release-fixture: python-release set-up-pytorch-cpu set-up-pretrained
 	PYTHONPATH="$(CURDIR)/.deps/pretrained:$(CURDIR)/.deps/onnxruntime:$(CURDIR)/.deps/python-release" \

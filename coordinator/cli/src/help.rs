@@ -1,46 +1,79 @@
-//! The help of `imgcalc`, with the commands grouped by what the user wants to do.
+//! The help of `imgcalc`. `-h` shows the usual job, and `--help` shows everything, grouped by what the user wants to do.
+
+#[cfg(test)]
+mod reference;
 
 use crate::Verb;
-use clap::{Command, Subcommand};
+use clap::{Arg, Command, Subcommand};
 
-const GROUPS: [(&str, &str); 8] = [
+/// clap has no groups of commands, so the list takes the place of its text before the help.
+pub(super) const TEMPLATE: &str =
+    "{about}\n\n{usage-heading} {usage}\n\nCommands:\n{before-help}Options:\n{options}{after-help}";
+pub(super) const MORE: &str = "Start with `imgcalc find -h`. `imgcalc --help` lists all commands.";
+pub(super) const FIND_EXAMPLES: &str = "Examples:
+  imgcalc find photos --model model.onnx --faster   make your model faster
+  imgcalc find photos --model model.onnx            make its images smaller
+  imgcalc find photos                               make images smaller for training";
+
+const USUAL: &str = "find convert deploy host status doctor";
+const GROUPS: [(&str, &str); 10] = [
+    ("The usual job", USUAL),
+    ("Read the answer", "explore report web profile"),
+    ("Use a format or a host", "encode decode classify"),
     ("Bring images, nets and weights", "data nets weights"),
-    ("Find a format", "find plan build submit confirm refine extend"),
-    ("Read the answer", "explore report web explain profile"),
-    ("Use a format", "convert deploy host classify encode decode"),
+    ("Search with a spec of your own", "plan build submit confirm"),
+    ("Research", "refine extend explain"),
     (
         "Follow and control builds",
-        "ls status logs pause resume cancel priority retry",
+        "ls logs pause resume cancel priority retry",
     ),
     (
         "Run on several machines",
         "coordinator peers workers scale pools certs",
     ),
-    ("Check and free space", "doctor inspect df rm gc"),
+    ("Check and free space", "inspect df rm gc"),
     (
         "Recover, move and upgrade",
         "repair backup restore relocate migrate",
     ),
 ];
 
-/// A template for clap, which has no groups of its own.
-pub(super) fn template() -> String {
-    let all = Verb::augment_subcommands(Command::new("imgcalc"));
-    let group = |(heading, names): (&str, &str)| {
-        let commands = names.split(' ').filter_map(|name| all.find_subcommand(name));
-        let mut listed = Command::new("imgcalc")
-            .subcommands(
-                commands
-                    .enumerate()
-                    .map(|(at, command)| command.clone().display_order(at)),
-            )
-            .disable_help_subcommand(true)
-            .help_template("{subcommands}");
-        format!(" {heading}\n{}", listed.render_help().ansi())
-    };
+pub(super) fn usual_commands() -> String {
+    listed(&commands(), USUAL)
+}
+
+pub(super) fn all_commands() -> String {
+    let all = commands();
     // Scripts read the list up to its first empty line, so the lines between groups hold a space.
-    let groups = GROUPS.map(group).join(" \n");
-    format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\nCommands:\n{groups}\nOptions:\n{{options}}")
+    GROUPS
+        .map(|(heading, names)| format!(" {heading}\n{}", listed(&all, names)))
+        .join("\n \n")
+}
+
+fn commands() -> Command {
+    Verb::augment_subcommands(Command::new("imgcalc"))
+}
+
+fn listed(all: &Command, names: &str) -> String {
+    let commands = names.split(' ').filter_map(|name| all.find_subcommand(name));
+    let help = Command::new("imgcalc")
+        .subcommands(
+            commands
+                .enumerate()
+                .map(|(at, command)| command.clone().display_order(at)),
+        )
+        .disable_help_subcommand(true)
+        .help_template("{subcommands}")
+        .render_help();
+    help.ansi().to_string().trim_end().into()
+}
+
+/// Leaves all other options to `--help`.
+pub(super) fn only(usual: &[&str]) -> impl FnMut(Arg) -> Arg {
+    |option| {
+        let is_rare = option.get_long().is_some_and(|name| !usual.contains(&name));
+        option.hide_short_help(is_rare)
+    }
 }
 
 #[cfg(test)]
@@ -50,13 +83,31 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
+    fn the_short_help_fits_on_one_screen() {
+        let mut program = Cli::command().term_width(100);
+        program.build();
+        let top = program.render_help().to_string();
+        let find = program
+            .find_subcommand_mut("find")
+            .unwrap()
+            .render_help()
+            .to_string();
+        for (help, usual, rare) in [(top, "  deploy ", "migrate"), (find, "--lose", "--white")] {
+            assert!(
+                help.lines().count() <= 24 && help.contains(usual) && !help.contains(rare),
+                "{help}"
+            );
+        }
+    }
+
+    #[test]
     fn the_help_lists_every_command_once_and_every_option() {
         let mut program = Cli::command();
         let mut commands: Vec<String> = program
             .get_subcommands()
             .map(|one| one.get_name().into())
             .collect();
-        let help = program.render_help().to_string();
+        let help = program.render_long_help().to_string();
         let (_, list) = help.split_once("Commands:\n").unwrap();
         let (list, options) = list.split_once("\n\n").unwrap();
         let names = list

@@ -21,10 +21,12 @@ use show::output::Exit;
 use std::process::ExitCode;
 use tokio::task::block_in_place;
 
-/// Finds the storage format that gives an image-AI task the best accuracy for its inference time and size.
+/// Makes your image model faster and its images smaller, and proves how little accuracy that costs.
 #[derive(Debug, Parser)]
 #[command(name = "imgcalc", version = imgcalc_version::VERSION)]
-#[command(arg_required_else_help = true, help_template = help::template())]
+#[command(arg_required_else_help = true, help_template = help::TEMPLATE, mut_args = help::only(&["to"]))]
+#[command(before_help = help::usual_commands(), before_long_help = help::all_commands())]
+#[command(after_help = help::MORE, after_long_help = "")]
 pub struct Cli {
     #[command(flatten)]
     target: TargetArgs,
@@ -34,14 +36,17 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Find the cheapest way to store a folder of images for a classifier: import, design a format, and confirm it.
+    /// Find how fast a model or how small its images can be, and prove it.
     ///
     /// It says beforehand how long that will take. Run the same command again to continue after an interruption.
+    #[command(after_help = help::FIND_EXAMPLES, mut_args = help::only(&["model", "faster", "lose", "for", "size", "limit"]))]
     Find(Box<find::Args>),
     /// Run a whole build on this machine, or continue one.
     Build(build::Args),
     /// Run one coordinator of a group.
-    #[command(visible_alias = "serve")]
+    ///
+    /// `serve` is another name for this command. To serve a net, use `imgcalc host`.
+    #[command(alias = "serve")]
     Coordinator(coordinator::Args),
     /// Submit a build to a group of coordinators.
     Submit(submit::Args),
@@ -51,14 +56,16 @@ enum Verb {
     Explore(explore::Args),
     /// Train formats in one bucket of a build, to replace predicted accuracies with measured ones.
     Refine(refine::Args),
-    /// Find the cheapest format, and the cheapest JPEG or WebP files, that provably lose little accuracy.
+    /// Find the cheapest format, and the cheapest JPEG, WebP or AVIF files, that provably lose little accuracy.
     ///
     /// All nets get equal training, and are compared in pairs on unseen images. Options that are left out keep their values
     /// from the build's last confirmation.
     Confirm(confirm::Args),
     /// Continue a build's search with a larger budget.
     Extend(extend::Args),
-    /// Write the confirmed net, or one that is fully trained for a format, to a package that `imgcalc host` can serve.
+    /// Write the recommended net to a package: one ONNX file, ready to serve.
+    ///
+    /// For a format that has not been confirmed, it first trains the net fully.
     Deploy(deploy::Args),
     /// Serve packages over HTTP and gRPC.
     Host(host::Args),
@@ -68,7 +75,7 @@ enum Verb {
     Report(report::Args),
     /// List builds.
     Ls(ls::Args),
-    /// Show the progress of a build.
+    /// Show the progress of a build, such as a run of `find`.
     Status(status::Args),
     /// Explain why a trial was started, continued, stopped or copied, why a net was trained or left out, or why a
     /// format was recommended. After a sensitivity analysis, explain what matters in a format.
@@ -93,9 +100,10 @@ enum Verb {
     Restore(maintain::FileArgs),
     /// Tell all builds that their base has moved.
     Relocate(maintain::RelocateArgs),
-    /// Check this machine: driver, libraries, a small training on each device, the base, the coordinators and the host.
+    /// Check that this machine can train and serve.
     ///
-    /// The output is meant for a bug report. Secrets from the environment and from URLs are left out.
+    /// It tries the driver, the libraries, a small training on each device, the base, the coordinators and the host. The output is
+    /// meant for a bug report. Secrets from the environment and from URLs are left out.
     Doctor(doctor::Args),
     /// Show how much space is used in the data directory and in bases.
     Df(df::Args),
@@ -122,7 +130,7 @@ enum Verb {
     /// alternative names must include its role as a URI (imgcalc://role/peer, imgcalc://role/worker or
     /// imgcalc://role/client) and, for a peer, its host names.
     Certs(certs::Args),
-    /// Store all images of a source in the way that a build recommends: as ordinary files, or as columns.
+    /// Store all your images in the recommended way: as ordinary files, or in a format.
     Convert(Box<convert::Args>),
     /// Import, check and inspect datasets.
     Data(data::Args),

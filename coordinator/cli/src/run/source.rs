@@ -12,7 +12,9 @@ const HEADING: &str = "Labels, if the source leaves doubt (a column is a heading
 #[derive(Debug, clap::Args)]
 #[group(id = "source-arguments")]
 pub(crate) struct SourceArgs {
-    /// A folder, a zip, tar or Parquet file, or an s3://, gs:// or az:// URL. It may hold class folders, images with a table or with COCO, YOLO
+    /// Your images: a folder, a zip, tar or Parquet file, or an s3://, gs:// or az:// URL.
+    ///
+    /// It may hold class folders, images with a table or with COCO, YOLO
     /// or VOC annotations, WebDataset shards, Parquet files from the Hugging Face Hub, or IDX files of the MNIST family.
     #[arg(value_parser = OsStringValueParser::new().try_map(place), value_hint = clap::ValueHint::Other)]
     pub(crate) source: PathBuf,

@@ -52,7 +52,9 @@ const PATIENCE: f64 = 3600.0;
 pub(crate) struct Args {
     #[command(flatten)]
     images: SourceArgs,
-    /// Test this model as it is, without training or labels: an ONNX file, a name on the Hugging Face Hub, or a folder of timm or transformers.
+    /// Your trained model: an ONNX file, or a name on the Hugging Face Hub.
+    ///
+    /// A folder of timm or transformers works too. The model stays as it is, and labels are optional.
     #[arg(long, conflicts_with_all = ["net", "weights", "epochs", "fit"])]
     model: Option<PathBuf>,
     /// What ordinary files for a model store: the whole image, which your code reads as before; or only the model's input, which is
@@ -61,11 +63,14 @@ pub(crate) struct Args {
     store: Option<String>,
     #[command(flatten)]
     speed: faster::FasterArgs,
-    /// Size at which you run your net, HEIGHTxWIDTH or one number for both [default: that of the images, up to 224, or more for small objects;
-    /// with --model, the model's].
+    /// Size at which you run your net, HEIGHTxWIDTH or one number for both.
+    ///
+    /// [default: that of the images, up to 224, or more for small objects; with --model, the model's]
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     size: Option<Size>,
-    /// Use at most this many images from each of the source's splits [default: 10,000, or 20 a class if that is more; twice as many
+    /// Use at most this many images from each of the source's splits.
+    ///
+    /// [default: 10,000, or 20 a class if that is more; twice as many
     /// if the source has no test images; with --model, 5,000 in all, unless students learn from them].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
@@ -73,11 +78,15 @@ pub(crate) struct Args {
     /// its folder; or JSON with the fields that a net has in a spec. For images with boxes, it is the backbone of a Faster R-CNN.
     #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = Named::parse)]
     net: Named,
-    /// Maximum loss of accuracy against your images; 1% is one percentage point. For a model without labels, the share of
-    /// its answers that may change.
+    /// Most accuracy to lose; without labels, answers to change.
+    ///
+    /// The loss is against your own files, and 1% is one percentage point. For a model without labels, it is the share of its
+    /// answers that may change.
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE", default_value = "1%")]
     lose: f64,
-    /// The cost to minimise; with --faster, it is time.
+    /// The cost to minimise.
+    ///
+    /// With --faster, it is time.
     #[arg(
         long = "for",
         value_name = "COST",
@@ -105,7 +114,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE", conflicts_with = "workers")]
     pools: Option<PathBuf>,
     /// With --to or --pools, the hardware class to measure times on [default: the group's only one, or that of the first pool].
-    #[arg(long, value_name = "CLASS", hide_short_help = true)]
+    #[arg(long, value_name = "CLASS")]
     hardware: Option<String>,
     #[arg(skip)]
     site: Site,

@@ -21,8 +21,9 @@ const STUDENT_SIZE: Size = Size::square(128);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct FasterArgs {
-    /// Make the model faster: small students answer when they are sure, and leave the other images to it. Without --model, the net is
-    /// trained first.
+    /// Make the model faster, with small nets that answer the easy images.
+    ///
+    /// These students answer when they are sure, and leave the other images to the model. Without --model, the net is trained first.
     #[arg(long, conflicts_with = "store")]
     pub(super) faster: bool,
     /// A pretrained net that competes with the small students, as for `imgcalc nets add`, or `none`; may be repeated [default:
