@@ -19,6 +19,7 @@ import onnxruntime
 import timm
 import torch
 from PIL import Image, ImageFile
+from publish import now
 from torchvision.transforms import Compose
 
 FITTED = 128
@@ -110,5 +111,5 @@ before = outputs(images[:MEASURED])
 format = json.loads(Path(sys.argv[3]).read_text())["format"]["name"]
 own = measure(format, imgcalc.Format(format).quant)
 lines = {"format": format, "flat": "1x1-b16-square-k16-q1-z20", **{name: name for name in FILES}}
-found = {"name": format, "bytes_distance_changed": own.mean(0).round(5).tolist(), **{name: curve(line) for name, line in lines.items()}}
+found = {"made": now(), "name": format, "bytes_distance_changed": own.mean(0).round(5).tolist(), **{name: curve(line) for name, line in lines.items()}}
 print("{\n" + ",\n".join(f'"{name}": {json.dumps(value)}' for name, value in found.items()) + "\n}")

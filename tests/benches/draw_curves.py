@@ -1,9 +1,10 @@
-"""Draws the results of `curves.py` to docs/benchmarks/curves.svg, and the scores of a design to scores.svg."""
+"""Draws the results of `curves.py` to docs/benchmarks/curves.svg, and publishes their table."""
 
 import json
 from pathlib import Path
 
-from matplotlib import pyplot
+from matplotlib import pyplot, ticker
+from publish import publish
 
 FOLDER = Path(__file__).parents[2] / "docs/benchmarks/curves"
 
@@ -15,15 +16,16 @@ for file, plot in zip(files, plots, strict=True):
         if isinstance(curve, dict):
             _, sizes, distances, _ = zip(*curve["setting_bytes_distance_changed"], strict=True)
             plot.plot([size / 1000 for size in sizes], distances, ".-", label=name, linewidth=3 if name == "format" else 1)
-    plot.set(title=file.stem, xlabel="kB per image", xlim=0, ylim=0)
+    plot.set(title=file.stem, xlabel="kB per image", xscale="log", yscale="log")
+    for axis in (plot.xaxis, plot.yaxis):
+        axis.set(major_locator=ticker.LogLocator(subs=(1, 1.5, 2, 3, 5, 7)), major_formatter="{x:g}", minor_locator=ticker.NullLocator())
 plots[0].set_ylabel("mean distance of the outputs")
 figure.legend(handles=list(plots[0].lines), loc="outside right center", frameon=False)
 figure.savefig(FOLDER.with_suffix(".svg"), metadata={"Date": None, "Creator": None})
 
-figure, plot = pyplot.subplots(figsize=(6, 3), layout="constrained")
-for name, scores in json.loads(FOLDER.with_name("scores.json").read_text()).items():
-    _, sizes, accuracies = zip(*scores, strict=True)
-    plot.plot(sizes, [100 * share for share in accuracies], ".-", label=name, linewidth=3 if name == "learned table" else 1)
-plot.set(xlabel="bytes per image", ylabel="accuracy, %", xlim=(0, 8000))
-plot.legend(frameon=False, loc="lower right")
-figure.savefig(FOLDER.with_name("scores.svg"), metadata={"Date": None, "Creator": None})
+found = [json.loads(file.read_text()) for file in files]
+names = {"flat": "a flat factor", "avif444": "AVIF, 4:4:4", "avif": "AVIF, 4:2:0", "webp": "WebP", "jpeg444": "JPEG, 4:4:4", "jpeg": "JPEG, 4:2:0"}
+cell = "{equal[ratio]:.2f} ({ratio_interval[0]:.2f} to {ratio_interval[1]:.2f})".format_map
+rows = [[title, *(cell(one[name]) for one in found)] for name, title in names.items()]
+table = {"title": "The learned format's bytes ÷ those of each row, with 95 % intervals", "head": [file.stem for file in files], "rows": rows}
+publish("bytes", "Results", "tests/benches/curves.py", table, " and ".join(sorted({one["made"] for one in found})))

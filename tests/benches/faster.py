@@ -21,6 +21,7 @@ import imgcalc
 import numpy as np
 from faster_plain import Drafts, Plain
 from PIL import Image, ImageFilter
+from publish import publish
 
 # The rows take turns after this many images, so that a busy machine slows all alike.
 CHUNK = 256
@@ -125,10 +126,10 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
         rows = [Row("the model, host", served(given.model), files), Row("the model, Pillow", model, files)]
         if given.int8:
             rows.append(Row("the model in int8, Pillow", Plain(given.int8, package, files[-WARM_UP:]), files))
-        rows.append(Row("the chain, host", chain, files))
+        rows.append(Row("with students, host", chain, files))
         if given.converted:
             converted = [given.converted / file.relative_to(given.images).with_suffix(".ic") for file in files]
-            rows.append(Row("the chain on converted files, host", served(given.package), converted))
+            rows.append(Row("with students on converted files, host", served(given.package), converted))
         if given.drop_in:
             rows.append(Row("the drop-in file, Pillow", Plain(given.drop_in, package, files[-WARM_UP:]), files))
         if "students" in package:
@@ -137,11 +138,19 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
             for row in rows:
                 row.run(start)
         results = [row.result(rows[:2]) for row in rows]
-    print(f"| {len(files):,} images | CPU, µs | × faster | changed, % | accuracy, % | points (95 %) | bytes read | bytes sent |")
-    print("|---|" + "---:|" * 7)
-    line = "| {name} | {cpu_us:,.0f} | {ratio:.1f} | {changed:.2f} | {accuracy:.2f} | {points:+.2f} "
-    line += "({interval[0]:+.2f} to {interval[1]:+.2f}) | {bytes_read:,.0f} | {bytes_sent:,.0f} |"
-    print("\n".join(map(line.format_map, results)))
+    columns = {
+        "CPU, µs": "{cpu_us:,.0f}",
+        "× as fast": "{ratio:.1f}",
+        "changed, %": "{changed:.2f}",
+        "accuracy, %": "{accuracy:.1f}",
+        "difference, points": "{points:+.2f} ({interval[0]:+.2f} to {interval[1]:+.2f})",
+        "bytes read": "{bytes_read:,.0f}",
+    }
+    cells = [[result["name"], *(cell.format_map(result) for cell in columns.values())] for result in results]
+    print("\n".join(map(" | ".join, [["", *columns], *cells])))
+    if given.publish:
+        table = {"title": f"{len(files):,} unseen images", "head": list(columns), "rows": cells}
+        publish("faster", given.publish, "tests/benches/faster.py", table)
     return results
 
 
@@ -179,6 +188,7 @@ def main() -> None:
     parser.add_argument("--drop-in", type=Path, help="the drop-in file")
     parser.add_argument("--host", default="imgcalc-host", help="the program")
     parser.add_argument("--limit", type=int, help="use only so many images")
+    parser.add_argument("--publish", metavar="CHAPTER", help="keep the table for this chapter of docs/benchmarks/faster.md")
     given = parser.parse_args()
     files = sorted(given.images.glob("*/*.*"))
     random.seed(0)

@@ -104,6 +104,8 @@ fn every_page_is_short_enough_to_be_read() {
         let lines = page.text.lines().count();
         let allowed = match page.name().as_str() {
             "README.md" => README_LINES_MAX,
+            // It is generated, and only for look-up.
+            "docs/guide/commands.md" => continue,
             _ => LINES_MAX,
         };
         assert!(
@@ -138,19 +140,6 @@ fn every_path_that_a_page_names_exists() {
         }
     }
     assert!(found > 30, "only {found} paths; the code map alone has more");
-}
-
-#[test]
-fn the_tables_of_benchmarks_are_those_of_their_results() {
-    let folder = root().join("docs/benchmarks");
-    for file in imgcalc_tests::sandbox::files(&folder.join("results")) {
-        let page =
-            std::fs::read_to_string(folder.join(file.file_name().unwrap()).with_extension("md")).unwrap();
-        assert_eq!(
-            page,
-            imgcalc_bench::Results::read(&file).unwrap().on_page(page.clone())
-        );
-    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod documents;
 mod engine;
 mod examples;
 mod extended;
+mod figures;
 mod group;
 mod hub_nets;
 mod kills;

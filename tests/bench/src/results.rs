@@ -34,7 +34,8 @@ impl Results {
     /// can be deleted from the page and stay in the data.
     pub fn on_page(&self, page: String) -> String {
         self.0.iter().fold(page, |page, (section, run)| {
-            with_chapter(&page, run.command.contains("SECTIONS=").then_some(section), run)
+            let is_only = run.command.starts_with("make ") && !run.command.contains("SECTIONS=");
+            with_chapter(&page, (!is_only).then_some(section), run)
         })
     }
 }
@@ -50,12 +51,16 @@ impl fmt::Display for Run {
     }
 }
 
-/// Replaces the text of the chapter whose command names this section, or appends a chapter. A benchmark with a single
+/// Replaces the text of the chapter whose heading or command names this section, or appends a chapter. A benchmark with a single
 /// section has a single chapter.
 fn with_chapter(file: &str, section: Option<&str>, run: &Run) -> String {
     const HEAD: &str = "\n## ";
     let mut chapters: Vec<String> = file.split(HEAD).map(String::from).collect();
-    let is_it = |old: &&mut String| section.is_none_or(|name| old.contains(&format!("SECTIONS={name}`:")));
+    let is_it = |old: &&mut String| {
+        section.is_none_or(|name| {
+            old.lines().next() == Some(name) || old.contains(&format!("SECTIONS={name}`:"))
+        })
+    };
     match chapters.iter_mut().skip(1).find(is_it) {
         Some(old) => {
             let mut shown = run.clone();

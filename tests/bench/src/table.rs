@@ -33,6 +33,13 @@ impl Table {
         self.rows.push(row);
     }
 
+    /// The cell in the first row whose label starts with `row`.
+    pub fn cell(&self, row: &str, column: &str) -> Option<&str> {
+        let at = self.head.iter().position(|head| head == column)?;
+        let cells = self.rows.iter().find(|cells| cells[0].starts_with(row))?;
+        Some(&cells[at + 1])
+    }
+
     /// Appends a row of figures, formatted by [`short`].
     pub fn figures(&mut self, what: impl Into<String>, figures: &[f64]) {
         self.row(what, figures.iter().copied().map(short));

@@ -1,0 +1,42 @@
+"""Puts a table into docs/benchmarks/results, from which `make docs` writes the pages.
+
+`publish.py PAGE CHAPTER COMMAND < ANSWER.json` does that for a confirmation that COMMAND has printed with --json.
+"""
+
+import datetime
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+RESULTS = Path(__file__).parents[2] / "docs/benchmarks/results"
+
+
+def now() -> str:
+    """Date, commit and machine."""
+    commit = subprocess.check_output(["git", "rev-parse", "--short", "HEAD"], cwd=RESULTS, text=True).strip()
+    processor = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[0]
+    return f"{datetime.datetime.now(datetime.timezone.utc).date()}, commit {commit}; {processor}, {os.cpu_count()} threads"
+
+
+def publish(page: str, chapter: str, command: str, table: dict, made: str | None = None) -> None:
+    """The table has a title, a head and rows. Its first column has no heading."""
+    file = RESULTS / f"{page}.json"
+    runs = json.loads(file.read_text()) if file.exists() else {}
+    runs[chapter] = {"command": command, "made": made or now(), "notes": "", "tables": [table]}
+    file.write_text(json.dumps(runs, indent=2, ensure_ascii=False) + "\n")
+
+
+def confirmation(answer: dict) -> dict:
+    found = answer.get("confirmation", answer)
+    lead = answer["lead"]
+    own = found["format"]
+    rows = [["the format" if name == own["name"] else name, *cells] for name, *cells in lead["rows"]]
+    title = f"{found['images']:,} unseen images. The format is `{own['name']}`; a file without a codebook takes"
+    return {"title": f"{title} {own['file_bytes']:,.0f} bytes", "head": [one.lstrip(">") for one in lead["heads"][1:]], "rows": rows}
+
+
+if __name__ == "__main__":
+    publish(*sys.argv[1:], confirmation(json.load(sys.stdin)))
