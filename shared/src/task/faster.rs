@@ -116,6 +116,9 @@ pub struct Lessons {
     pub classes: u16,
     /// From where a label counts; `None` if the classes exclude each other.
     pub threshold: Option<f64>,
+    /// Empty in every planned task. Stored ledgers can hold trainings that started from the mean of these states.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mean_of: Vec<ObjectRef>,
 }
 
 /// The outcome of [`FasterStep::Lighten`].

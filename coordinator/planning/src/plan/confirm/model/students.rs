@@ -133,6 +133,7 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
             validation,
             classes: setup.width as u16,
             threshold,
+            mean_of: Vec::new(),
         },
         trials,
     };
