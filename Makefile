@@ -45,10 +45,17 @@ wheel:
 wasm:
 	@shared/bindings/wasm/build.sh target/wasm
 
+# The demo trains a classifier, makes it faster, and then shrinks images that it has not seen. The import is for docs/examples.
+CLASSES := --classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
+IMGCALC := target/release/imgcalc --data-dir $(DEMO)
 demo: build set-up-fashion-mnist
-	target/release/imgcalc data import .deps/fashion-mnist --base file://$(CURDIR)/$(DEMO)/base --name fashion-mnist --size 32 \
-		--classes t-shirt,trouser,pullover,dress,coat,sandal,shirt,sneaker,bag,ankle-boot
-	target/release/imgcalc --data-dir $(DEMO) build docs/examples/fashion-mnist.toml --report $(DEMO)/report.html
+	$(IMGCALC) data import .deps/fashion-mnist $(CLASSES) --base $(DEMO)/base --name fashion-mnist --size 32
+	$(IMGCALC) find .deps/fashion-mnist $(CLASSES) --name faster --faster --limit 5000 \
+		--net '{"name": "small_resnet", "width": 16, "blocks": [1, 1, 1]}' --epochs 6 --student none --student-time 12s >$(DEMO)/faster.txt
+	mkdir -p $(DEMO)/unseen
+	for part in images-idx3 labels-idx1; do cp .deps/fashion-mnist/t10k-$$part-ubyte.gz $(DEMO)/unseen/train-$$part-ubyte.gz; done
+	$(IMGCALC) find $(DEMO)/unseen $(CLASSES) --name fashion-mnist --model "$$(ls -t $(DEMO)/models/*.onnx | head -n 1)" >$(DEMO)/smaller.txt
+	@for answer in faster smaller; do printf '\n== %s ==\n' $$answer; cat $(DEMO)/$$answer.txt; done
 
 # Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
 build-tests: setup-test
