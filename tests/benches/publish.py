@@ -33,9 +33,10 @@ def confirmation(answer: dict) -> dict:
     found = answer.get("confirmation", answer)
     lead = answer["lead"]
     own = found["format"]
-    rows = [["the format" if name == own["name"] else name, *cells] for name, *cells in lead["rows"]]
-    title = f"{found['images']:,} unseen images. The format is `{own['name']}`; a file without a codebook takes"
-    return {"title": f"{title} {own['file_bytes']:,.0f} bytes", "head": [one.lstrip(">") for one in lead["heads"][1:]], "rows": rows}
+    alone = f"{own['file_bytes']:,.0f}"
+    rows = [["the format", *cells, alone] if name == own["name"] else [name, *cells, ""] for name, *cells in lead["rows"]]
+    head = [*(one.lstrip(">") for one in lead["heads"][1:]), "without a codebook"]
+    return {"title": f"{found['images']:,} unseen images. The format is `{own['name']}`", "head": head, "rows": rows}
 
 
 if __name__ == "__main__":
