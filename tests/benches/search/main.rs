@@ -2,7 +2,7 @@
 //!
 //! - `formats`: the design, the chain and the embedding, compared with brute force over a small space; see [`formats`].
 //!   It runs on Fashion-MNIST, and on `PHOTOS=folder` at 96 pixels.
-//! - `workers`: what more workers gain, with `PHOTOS` and their classifier `MODEL=folder`; see [`workers`].
+//! - `workers`: what more workers gain, with `PHOTOS` and their classifiers `MODEL='folder …'`; see [`workers`].
 //! - `hyper`: hyper-parameter searches, compared with Optuna's; see [`hyper`].
 //!
 //! `imgcalc build` runs all trainings in one data directory, so nothing is trained twice and an interrupted

@@ -1,14 +1,15 @@
 //! What more workers gain. The real planner runs in virtual time, with durations that are recorded here.
 //!
 //! - A small chain really runs on one worker and on two, and is then simulated with its own tasks.
-//! - `find --faster` really runs twice, on two workers: planned for one, and planned for the whole pool.
+//! - `find --faster` really runs twice for each model, on two workers: planned for one, and planned for the whole pool.
 //! - A chain of the paper's size cannot run here. Its trainings take what steps of a ResNet-50 take at their size.
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use imgcalc_bench::{Bench, Table, fresh, root, short};
+use anyhow::Context;
+use imgcalc_bench::{Bench, Table, fresh, root, setting, short};
 use imgcalc_client::spec_file;
 use imgcalc_client::target::Target;
 use imgcalc_planning::plan::{Timeline, testing};
@@ -53,11 +54,16 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     );
     row("the paper's chain, simulated", POOL, large_chain(&small)?);
     let folder = bench.folder.join("faster");
-    row(
-        "`find --faster`, simulated",
-        POOL,
-        [faster(&folder, 1)?, faster(&folder, POOL)?],
-    );
+    let models = setting("MODEL").context("this section needs MODEL='folder …'")?;
+    for model in models.split_whitespace().map(|model| root().join(model)) {
+        let name = model.file_name().unwrap_or_default().to_string_lossy();
+        let on = |workers| faster(&folder, &model, &format!("{name}-on-{workers}"), workers);
+        row(
+            &format!("`find --faster` for {name}, simulated"),
+            POOL,
+            [on(1)?, on(POOL)?],
+        );
+    }
     Ok(vec![times])
 }
 
@@ -86,10 +92,9 @@ fn replay(folder: &Path, name: &str, workers: usize) -> anyhow::Result<f64> {
     Ok(Timeline::of(&view.build, workers, &recorded, &|| false)?.length())
 }
 
-fn faster(folder: &Path, workers: usize) -> anyhow::Result<f64> {
+fn faster(folder: &Path, model: &Path, name: &str, workers: usize) -> anyhow::Result<f64> {
     let builds = Builds::without_import(folder, "");
     let images = crate::folder("PHOTOS")?;
-    let model = crate::folder("MODEL")?;
     let path = builds.imgcalc(&[
         "find",
         &images.to_string_lossy(),
@@ -99,13 +104,12 @@ fn faster(folder: &Path, workers: usize) -> anyhow::Result<f64> {
         "--workers=2",
         "--spec-only",
     ])?;
-    let name = format!("on-{workers}");
     let mut spec: toml::Table = std::fs::read_to_string(path.trim_end())?.parse()?;
-    spec["name"] = name.clone().into();
+    spec["name"] = name.into();
     spec["workers"]["count"] = (workers as i64).into();
-    std::fs::write(builds.spec(&name), spec.to_string())?;
-    builds.imgcalc(&["build", &builds.spec(&name).to_string_lossy(), "--workers=2"])?;
-    replay(folder, &name, workers)
+    std::fs::write(builds.spec(name), spec.to_string())?;
+    builds.imgcalc(&["build", &builds.spec(name).to_string_lossy(), "--workers=2"])?;
+    replay(folder, name, workers)
 }
 
 /// The seconds on one worker and on the pool. Profiles and columns count as nothing.

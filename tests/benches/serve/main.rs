@@ -32,7 +32,7 @@ const SECTIONS: [Section<Shared>; 3] = [
     ("files", files),
 ];
 
-/// Side length of the images in pixels: Fashion-MNIST is scaled as in the demo.
+/// Side length of the images in pixels: Fashion-MNIST is scaled as in docs/examples.
 const SIDE: u32 = 32;
 const PICTURES: usize = 256;
 /// A very small format and a larger one. Their nets read 8×8 and 14×14 values.
@@ -93,7 +93,7 @@ fn main() -> anyhow::Result<()> {
     })
 }
 
-/// The first test images of Fashion-MNIST, at the size used in the demo.
+/// The first test images of Fashion-MNIST, at the size used in docs/examples.
 fn pictures() -> anyhow::Result<Vec<Picture>> {
     const HEAD: usize = 16;
     let file = root().join(".deps/fashion-mnist/t10k-images-idx3-ubyte.gz");

@@ -12,7 +12,7 @@ use imgcalc_tests::dice::Dice;
 
 const CLASSES: u16 = 10;
 
-/// The contents of a package with the demo's net, for pictures like this one in this format.
+/// The contents of a package with the net of docs/examples/fashion-mnist.toml, for pictures like this one in this format.
 pub fn package(picture: &Picture, format: Format) -> anyhow::Result<Vec<u8>> {
     let package = Package {
         name: "net".into(),
