@@ -162,6 +162,19 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
             .stderr
             .contains(&format!("stands for {format}"))
     );
+    assert_eq!(
+        by_name(&["deploy", "my-photos", "--out=named.onnx", "--json"]).json()["package"]["format"],
+        format
+    );
+    let convert = [
+        "convert",
+        "my photos",
+        "--like=my-photos",
+        "--as=my-photos",
+        "--out=named",
+        "--json",
+    ];
+    assert_eq!(sandbox.ask("data", &convert).json()["storage"], format);
     let export = ["data", "export", "my-photos", "--base=copy", "--out=exported"];
     assert!(
         by_name(&["data", "columns", "my-photos", "--copy-to=copy"])
@@ -213,6 +226,10 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         "{notes}"
     );
     sandbox.ask("data", &["report", "--out=/dev/stdout"]).ok();
+    assert_eq!(
+        by_name(&["confirm", "my-photos", "--trainings=0", "--json"]).json()["format"]["name"],
+        format
+    );
 }
 
 /// Two in five are dark, two are light, and one is light with stripes of one pixel. Each patient has five images.

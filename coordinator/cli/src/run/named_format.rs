@@ -2,8 +2,8 @@
 
 use anyhow::{Context, ensure};
 use imgcalc_client::target::Target;
+use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::dataset::NamedFormat;
-
 use imgcalc_planning::confirm::result::{Confirmation, Decision, Winner};
 use imgcalc_program::note;
 use imgcalc_shared::format::Format;
@@ -41,6 +41,11 @@ async fn of(build: &str, target: &Target) -> anyhow::Result<Format> {
     let view = target.view(Some(build)).await.with_context(|| {
         format!("{build:?} is not a format such as 1x1-b32-k3-q50, so it was taken for a build")
     })?;
+    confirmed(build, &view)
+}
+
+/// `build` is the user's word for it.
+pub(crate) fn confirmed(build: &str, view: &BuildView) -> anyhow::Result<Format> {
     if view.build.faster().is_some() {
         let best = view
             .plan()

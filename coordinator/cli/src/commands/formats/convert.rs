@@ -4,6 +4,7 @@ mod account;
 mod answers;
 mod group;
 
+use crate::run::named_format;
 use crate::run::pools::{self, Fleet};
 use crate::run::source::SourceArgs;
 use crate::show::image_progress::Display;
@@ -32,8 +33,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PLACE")]
     out: String,
     /// Use this instead of the recommendation: a format, or files such as webp-75.
-    #[arg(long = "as", value_name = "STORAGE", value_parser = storage)]
-    storage: Option<Storage>,
+    #[arg(long = "as", value_name = "STORAGE")]
+    storage: Option<String>,
     /// The name of the dataset, for a format [default: that of the build].
     #[arg(long)]
     name: Option<String>,
@@ -256,7 +257,10 @@ impl Args {
             .files
             .iter_mut()
             .for_each(|file| *file = file.canonicalize().unwrap_or(file.clone()));
-        let storage = self.storage.map_or_else(|| recommended(view), Ok)?;
+        let storage = match &self.storage {
+            Some(text) => storage(text, view).with_context(|| format!("--as {text:?}"))?,
+            None => recommended(view)?,
+        };
         Ok(Request {
             source: source.into(),
             name: self.name.clone().unwrap_or(build.name.clone()),
@@ -274,12 +278,16 @@ impl Args {
     }
 }
 
-fn storage(text: &str) -> anyhow::Result<Storage> {
-    Ok(if text.starts_with(|first: char| first.is_ascii_digit()) {
-        Storage::Format(text.parse()?)
+fn storage(text: &str, view: &BuildView) -> anyhow::Result<Storage> {
+    let spelled = if text.starts_with(|first: char| first.is_ascii_digit()) {
+        text.parse().map(Storage::Format).map_err(anyhow::Error::from)
     } else {
-        Storage::Files(text.parse().map_err(anyhow::Error::msg)?)
-    })
+        text.parse().map(Storage::Files).map_err(anyhow::Error::msg)
+    };
+    if spelled.is_err() && text == view.build.name {
+        return named_format::confirmed(text, view).map(Storage::Format);
+    }
+    spelled
 }
 
 fn recommended(view: &BuildView) -> anyhow::Result<Storage> {

@@ -6,13 +6,14 @@ mod net;
 mod publish;
 mod shown;
 
-use crate::run::worker_program;
+use crate::run::{named_format, worker_program};
 use crate::show::output::Output;
 use anyhow::{Context, bail, ensure};
 use imgcalc_client::limits::LimitArgs;
 use imgcalc_client::target::Target;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::BuildView;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_data::{Base, dataset, local_files};
 use imgcalc_planning::confirm::levers::Check;
 use imgcalc_planning::deploy::levers::{self, Levers, LossLimit, Verdict};
@@ -43,7 +44,10 @@ pub(crate) struct Args {
     /// Deploy this format [default: the confirmed one; with limits or without a confirmation, the most accurate
     /// one within the limits; with --min-accuracy, the fastest one].
     #[arg(long, conflicts_with_all = ["time", "space", "energy", "min_accuracy"])]
-    format: Option<Format>,
+    format: Option<NamedFormat>,
+    /// What `format` stands for.
+    #[arg(skip)]
+    resolved: Option<Format>,
     /// Deploy a net for ordinary files instead, such as jpeg-source or jpeg444-90/2. The build must have a confirmation.
     #[arg(long, conflicts_with_all = ["format", "time", "space", "energy", "min_accuracy", "all_images", "first_keep", "steps", "input_type"])]
     files: Option<Files>,
@@ -93,7 +97,10 @@ enum InputTypeArg {
     Float32,
 }
 
-pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
+pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<()> {
+    arguments.resolved = named_format::formats_in(arguments.format.as_slice(), target)
+        .await?
+        .pop();
     let mut source = target.source().await?;
     let id = source.find(Some(&arguments.build)).await?;
     let before = source.view(&id).await?;

@@ -13,7 +13,7 @@ use tokio::task::block_in_place;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// An image file (JPEG, PNG, WebP, BMP, GIF or TIFF), or a folder of them.
+    /// An image file (JPEG, PNG, WebP, AVIF, BMP, GIF or TIFF), or a folder of them.
     input: PathBuf,
     /// Storage format, SAMPLING-bBLOCK-kKEEP-qQUANT, for example 1x1-b32-k3-q50; or a build, for the format that it has confirmed.
     #[arg(long, required_unless_present = "codebook")]

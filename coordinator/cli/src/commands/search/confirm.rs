@@ -2,6 +2,7 @@
 
 use crate::run::amendment::{HowArgs, amend};
 use crate::run::build::Cost;
+use crate::run::named_format;
 use crate::run::pools::{self, Fleet};
 use crate::show::answer::print_confirmation;
 use crate::show::output::Output;
@@ -10,6 +11,7 @@ use clap::ValueEnum;
 use imgcalc_client::confirm::{Forecast, request};
 use imgcalc_client::target::Target;
 use imgcalc_client::units;
+use imgcalc_data::dataset::NamedFormat;
 use imgcalc_planning::build::Amendment;
 use imgcalc_planning::spec::{ConfirmSpec, Share};
 use imgcalc_program::note;
@@ -40,7 +42,7 @@ pub(crate) struct Args {
     trainings: Option<u16>,
     /// Confirm these formats, separated by commas, instead of searching.
     #[arg(long, value_delimiter = ',', visible_alias = "format")]
-    formats: Vec<Format>,
+    formats: Vec<NamedFormat>,
     /// Use at most this many unseen images [default: all, up to 100,000].
     #[arg(long, value_name = "N")]
     images: Option<u32>,
@@ -89,10 +91,11 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
 }
 
 async fn confirm(arguments: Args, target: &Target) -> anyhow::Result<()> {
+    let formats = named_format::formats_in(&arguments.formats, target).await?;
     let mut source = target.source().await?;
     let id = &source.find(Some(&arguments.build)).await?;
     let before = source.view(id).await?;
-    let request = request(&before, &arguments.asked(), &mut source).await?;
+    let request = request(&before, &arguments.asked(formats), &mut source).await?;
     if before.build.confirmation() != Some(&request) {
         let mut lines = Forecast::of(&before.build, &request).lines().into_iter();
         note!("confirming {}", lines.next().unwrap_or_default());
@@ -115,7 +118,7 @@ async fn confirm(arguments: Args, target: &Target) -> anyhow::Result<()> {
 }
 
 impl Args {
-    fn asked(&self) -> ConfirmSpec {
+    fn asked(&self, formats: Vec<Format>) -> ConfirmSpec {
         ConfirmSpec {
             lose: self.lose.map(Share::Number),
             goal: self.goal.map(Cost::goal),
@@ -125,7 +128,7 @@ impl Args {
             }),
             seeds: self.seeds,
             trainings: self.trainings,
-            formats: self.formats.clone(),
+            formats,
             images: self.images,
             cores: self.cores,
             link_gbit: self.link_gbit,

@@ -249,7 +249,7 @@ fn early_nets_have_as_many_training_steps_as_the_reference() {
 }
 
 #[test]
-fn the_choices_of_the_demo_do_not_depend_on_measured_times() {
+fn the_choices_of_the_example_do_not_depend_on_measured_times() {
     let spec = Spec::parse(include_str!("../../../../../docs/examples/fashion-mnist.toml")).unwrap();
     let mut around = surroundings(32);
     around.dataset.splits.train = 50_000;

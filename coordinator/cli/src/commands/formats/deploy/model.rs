@@ -35,7 +35,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         .zip(Summary::short(&answer))
         .with_context(|| format!("build {id} has no answer yet; `imgcalc status {id}` shows its progress"))?;
     let format = arguments
-        .format
+        .resolved
         .or(found.format.name.format())
         .context("the confirmation names no format")?;
     let storage = arguments.files.map_or(Storage::Format(format), Storage::Files);

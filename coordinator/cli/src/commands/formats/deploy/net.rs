@@ -46,7 +46,7 @@ impl Args {
             );
             return Ok((Storage::Files(files), answer.confirmation));
         }
-        if let Some(format) = self.format {
+        if let Some(format) = self.resolved {
             ensure!(
                 spans(&plan.feasible, format),
                 "{format} is not a feasible format of build {id}; `imgcalc explore {id} --all` lists them"
