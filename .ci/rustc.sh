@@ -37,7 +37,10 @@ if [[ " $* " == *" --cap-lints "* && " $* " == *" --emit=dep-info,metadata"* ]];
 fi
 
 # 2. Crates at optimisation level 1 get only the LLVM passes that make their tests fast: values in registers, and small functions
-#    inlined. That takes about half the time to compile.
+#    inlined. That takes about half the time to compile. Test programs never need more; the libraries that they link keep their level.
+if [[ " $* " == *" --test "* ]]; then
+    set -- "${@/#opt-level=2/opt-level=1}"
+fi
 if [[ " $* " == *" opt-level=1 "* ]]; then
     exec "$@" -C no-prepopulate-passes \
         -C 'passes=function(sroa,simplifycfg),cgscc(inline,function(sroa,early-cse,simplifycfg)),globaldce' \

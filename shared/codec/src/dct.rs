@@ -47,7 +47,7 @@ struct Table {
 impl Dct {
     /// The length must be a power of two and at least 8 samples.
     pub(super) fn new(side: usize) -> Dct {
-        debug_assert!(side.is_power_of_two() && (LEAF..=LEAF * NODES_MAX.div_ceil(2)).contains(&side));
+        assert!(side.is_power_of_two() && (LEAF..=LEAF * NODES_MAX.div_ceil(2)).contains(&side));
         let mut tables: Vec<Table> = Vec::new();
         let mut nodes = Vec::new();
         let mut length = side;

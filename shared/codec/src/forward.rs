@@ -42,7 +42,7 @@ impl Forward {
         keep: u16,
         finish: impl Fn(f64) -> T + Copy,
     ) -> Vec<T> {
-        debug_assert_eq!(planes.sampling(), self.layout().family().sampling);
+        assert_eq!(planes.sampling(), self.layout().family().sampling);
         let mut values = vec![T::default(); self.layout().values(keep)];
         match self {
             Forward::Folded(folded) => transform(folded, planes, keep, &mut values, finish),

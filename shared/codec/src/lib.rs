@@ -134,7 +134,6 @@ impl CodecError {
 
 /// `round(value / quant)` with ties away from zero, in integer arithmetic. `quant` must be at least 1.
 pub fn quantise(value: i16, quant: u16) -> i16 {
-    debug_assert!(quant > 0);
     let (magnitude, quant) = (u32::from(value.unsigned_abs()), u32::from(quant));
     // i16::MIN / 1 is the only quotient of magnitude 2^15, and it is negative, so it fits.
     let quotient = ((2 * magnitude + quant) / (2 * quant)) as i32;

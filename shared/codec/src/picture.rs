@@ -1,7 +1,7 @@
 //! Uncompressed images, and how they are scaled before they are stored.
 
 use crate::CodecError;
-use fast_image_resize::images::{TypedImage, TypedImageRef};
+use fast_image_resize::images::TypedImage;
 use fast_image_resize::pixels::{U8, U8x3};
 use fast_image_resize::{FilterType, PixelTrait, ResizeAlg, ResizeOptions, Resizer};
 use imgcalc_shared::dataset::SIDE_MAX;
@@ -33,7 +33,7 @@ impl Picture {
 
     /// Scales the whole picture to this size with a bilinear filter that covers all source pixels when shrinking. Images are
     /// scaled this way everywhere: on import, on a camera, and in a host. The source picture may be any size.
-    pub fn scaled(self, size: Size) -> Result<Picture, CodecError> {
+    pub fn scaled(mut self, size: Size) -> Result<Picture, CodecError> {
         check_size(size)?;
         self.check_samples()?;
         if self.size == size {
@@ -100,9 +100,10 @@ impl Picture {
     }
 
     /// `P` is the pixel type. If it were known only at run time, Rust would compile the library's code for
-    /// all 13 pixel types, which takes a minute.
-    fn resampled<P: PixelTrait>(&self, size: Size) -> Vec<u8> {
-        let from = TypedImageRef::<P>::from_buffer(self.size.width, self.size.height, &self.samples);
+    /// all 13 pixel types, which takes a minute. The source is mutable, like the library's own temporary image, so that both share one
+    /// copy of that code.
+    fn resampled<P: PixelTrait>(&mut self, size: Size) -> Vec<u8> {
+        let from = TypedImage::<P>::from_buffer(self.size.width, self.size.height, &mut self.samples);
         let from = from.expect("a picture has all its samples");
         let mut samples = vec![0; size.height as usize * size.width as usize * P::size()];
         let to = TypedImage::<P>::from_buffer(size.width, size.height, &mut samples);
