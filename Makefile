@@ -31,7 +31,7 @@ help:
 export PATH := $(PATH):$(CURDIR)/.deps/nasm/usr/bin
 setup: set-up-libtorch set-up-onnxruntime set-up-avif
 	@cluster/setup/nasm.sh || echo "continuing without NASM; JPEG files for a model will be read more slowly"
-setup-test: setup set-up-python set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
+setup-test: setup set-up-python set-up-python-package set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
 setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
 	set-up-azurite set-up-seaweedfs set-up-qemu
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
@@ -60,7 +60,7 @@ demo: build set-up-fashion-mnist
 # Whichever tests are run, the whole workspace is selected, so that nothing is compiled again with other features.
 build-tests: setup-test
 	cargo build --workspace --lib --bins --tests
-	@cluster/setup/python-package.sh
+	@cluster/setup/python-package.sh debug python-package
 
 # The seed is fixed, so that a test that passed once also passes the next time. CI, `make faults` and `make simulate` try others.
 test test-all: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
@@ -133,7 +133,7 @@ bench-storage: KEEP_MEMORY := MALLOC_MMAP_MAX_=0 MALLOC_TRIM_THRESHOLD_=68719476
 
 python-release: setup
 	cargo build --release -p imgcalc -p imgcalc-worker -p imgcalc-host -p imgcalc-python
-	@cluster/setup/python-release.sh
+	@cluster/setup/python-package.sh release python-release
 
 bench-accuracy:
 	@$(MAKE) bench-search SECTIONS=formats
@@ -141,7 +141,7 @@ bench-accuracy:
 $(addprefix set-up-,avif axe chromium cuda etcd fashion-mnist gpu-stand-in libtorch onnxruntime photos qemu slurm wasm): set-up-%:
 	@cluster/setup/$*.sh
 
-$(addprefix set-up-,coco dashboards lint loaders optuna peers pretrained python pytorch servers trackers turbo zstandard): set-up-%:
+$(addprefix set-up-,coco dashboards lint loaders optuna peers pretrained python python-package pytorch servers trackers turbo zstandard): set-up-%:
 	@cluster/setup/python.sh $*
 
 $(addprefix set-up-,kubernetes lint-programs nextest pytorch-cpu seaweedfs): set-up-%:

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Puts Fashion-MNIST (Xiao, Rasul, Vollgraf 2017; MIT licence) into .deps/fashion-mnist, as four gzipped IDX files. It comes from
-# the Debian package dataset-fashion-mnist, which is unpacked but not installed.
+# the Debian package dataset-fashion-mnist, which is unpacked but not installed. Tests read a copy in .deps/fashion-mnist-plain.
 set -eu
 
 files="train-images-idx3-ubyte.gz train-labels-idx1-ubyte.gz t10k-images-idx3-ubyte.gz t10k-labels-idx1-ubyte.gz"
@@ -15,7 +15,20 @@ complete() {
     done
 }
 
-complete && exit 0
+decompress() {
+    mkdir -p "$dest-plain"
+    for file in $files; do
+        plain=$dest-plain/${file%.gz}
+        [ ! -s "$plain" ] || continue
+        gzip -dc "$dest/$file" >"$plain.part"
+        mv "$plain.part" "$plain"
+    done
+}
+
+if complete; then
+    decompress
+    exit 0
+fi
 
 debian_begin "put $files into $dest by hand"
 debian_unpack dataset-fashion-mnist
@@ -27,3 +40,4 @@ for file in $files; do
     cp "$found" "$dest/$file.part"
     mv "$dest/$file.part" "$dest/$file"
 done
+decompress

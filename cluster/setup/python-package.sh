@@ -1,20 +1,14 @@
 #!/bin/sh
-# Installs the Python package with pip, as users do, into .deps/python-package, beside the packages for its tests. Use them with
-# PYTHONPATH=.deps/python-package:.deps/python. It takes its compiled parts from target/debug.
+# Puts the Python package, with its compiled module from target/PROFILE, into .deps/NAME, for tests and benchmarks.
+# tests/system/wheel.rs installs it as users do.
+#
+#   python-package.sh PROFILE NAME
 set -eu
 
-here=$(cd "$(dirname "$0")" && pwd)
-root=$(cd "$here/../.." && pwd)
-. "$here/pip.sh"
-"$here/python.sh" python-package
-dest=$root/.deps/python-package
+root=$(cd "$(dirname "$0")/../.." && pwd)
+dest=$root/.deps/$2
 
-# Tests do not use the programs in it, so only the module and the Python files count.
-want=$(cd "$root" && cat target/debug/lib_imgcalc.so shared/bindings/python/python/imgcalc/*.py* | sha256sum)
-pip_done "$dest/imgcalc" "$want" && exit 0
-export IMGCALC_BUILT=target/debug
-rm -rf "$dest.part" "$dest"/imgcalc "$dest"/imgcalc-*
-pip_install "$dest" "$root" || fail "pip could not build the package; see above"
-mv "$dest.part"/imgcalc "$dest.part"/imgcalc-* "$dest"
-rm -r "$dest.part"
-printf '%s\n' "$want" >"$dest/imgcalc/stamp"
+rm -rf "$dest/imgcalc"
+mkdir -p "$dest"
+cp -Rp "$root/shared/bindings/python/python/imgcalc" "$dest"
+cp "$root/target/$1/lib_imgcalc.so" "$dest/imgcalc/_imgcalc.abi3.so"

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 /// Real images, installed by `make setup-test`.
-const FASHION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/fashion-mnist");
+const FASHION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.deps/fashion-mnist-plain");
 
 /// Time limit for the children of a killed program to exit, even on a busy machine.
 pub const ORPHAN_LIMIT: Duration = Duration::from_secs(30);
@@ -211,7 +211,7 @@ impl Drop for Sandbox {
 /// # Panics
 /// If the images are not installed.
 pub fn fashion_import<'a>(url: &'a str, limit: &'a str) -> [&'a str; 12] {
-    let file = Path::new(FASHION).join("train-images-idx3-ubyte.gz");
+    let file = Path::new(FASHION).join("train-images-idx3-ubyte");
     assert!(
         file.is_file(),
         "Fashion-MNIST is not set up: run `make setup-test`"
