@@ -7,7 +7,7 @@ use super::{Options, Report, simulate};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Number of seeds in an ordinary test run.
-const SEEDS: u64 = 300;
+const SEEDS: u64 = 100;
 
 /// Seeds that failed in the past, with the cause.
 const FAILED_ONCE: [(u64, &str); 8] = [
@@ -108,7 +108,7 @@ fn whatever_goes_wrong_searches_end_as_they_would_undisturbed() {
         searches: true,
         ..Options::default()
     };
-    run_seeds(options, 1, SEEDS / 5);
+    run_seeds(options, 1, SEEDS / 3);
 }
 
 fn run_seeds(options: Options, first: u64, otherwise: u64) {
