@@ -21,6 +21,7 @@ pub const ORPHAN_LIMIT: Duration = Duration::from_secs(30);
 pub struct Sandbox {
     mark: String,
     folder: TempDir,
+    has_avif: bool,
 }
 
 impl Sandbox {
@@ -36,7 +37,15 @@ impl Sandbox {
         Sandbox {
             mark: folder.path().display().to_string(),
             folder,
+            has_avif: true,
         }
+    }
+
+    /// Its programs find no AVIF library. Encoding takes half of a small confirmation, so only some tests compare AVIF.
+    pub fn without_avif() -> Sandbox {
+        let mut sandbox = Sandbox::new();
+        sandbox.has_avif = false;
+        sandbox
     }
 
     /// A path below the folder.
@@ -74,6 +83,9 @@ impl Sandbox {
             .env("IMGCALC_CHECKPOINT_SECONDS", "0")
             // Exact times are not needed.
             .env("IMGCALC_MEASURE_SECONDS", "0");
+        if !self.has_avif {
+            command.env("IMGCALC_LIBAVIF", "absent.so");
+        }
         // The caller's settings may point to a real group.
         for (name, _) in std::env::vars_os() {
             let is_setting = name == "RUST_LOG" || name.as_encoded_bytes().starts_with(b"IMGCALC_");

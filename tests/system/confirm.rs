@@ -36,7 +36,7 @@ fn write_parts(sandbox: &Sandbox) {
 
 #[test]
 fn with_few_scratched_parts_the_recommended_format_finds_the_scratches() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::without_avif();
     write_parts(&sandbox);
     let base = format!("--base={}", sandbox.url("base"));
     let imported = sandbox.imgcalc(&[
@@ -209,7 +209,7 @@ fn untimed(found: &Value) -> Value {
 
 #[test]
 fn a_confirmation_that_is_killed_at_random_moments_gives_the_same_result() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::without_avif();
     sandbox.import_fashion("base", 400);
     let spec = Spec::smallest()
         .keeping(&[6, 4, 2])

@@ -253,7 +253,7 @@ fn write_striped(sandbox: &Sandbox) {
 
 #[test]
 fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::without_avif();
     write_striped(&sandbox);
     let find = |more: &[&str]| {
         let usual = [
@@ -266,8 +266,7 @@ fn find_keeps_stripes_that_shrinking_would_erase_and_counts_patients_and_looks()
             "--label-column=label",
             "--workers=2",
         ];
-        let mut command = sandbox.command(&[&usual, more].concat());
-        programs::run(command.env("IMGCALC_LIBAVIF", "absent.so")).ok()
+        sandbox.imgcalc(&[&usual, more].concat()).ok()
     };
     let found = find(&["--lose=8%", "--json"]).json();
     let used = &found[text(&found, "use")];

@@ -23,7 +23,7 @@ print(json.dumps(boxes))
 
 #[test]
 fn find_trains_a_detector_whose_served_boxes_fit_the_image_that_was_sent() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::without_avif();
     let mut dice = Dice::new(0);
     std::fs::create_dir(sandbox.path("wide")).unwrap();
     // Each image has a bright square in its upper or lower half.

@@ -133,7 +133,7 @@ fn the_export_scripts_pass_their_tests() {
 
 #[test]
 fn the_python_package_reads_what_the_programs_wrote() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::without_avif();
     write_pictures(&sandbox.path("images"), &sandbox.path("few"));
     images::class_folders(&sandbox.path("others"), 20, ImageFormat::Png);
     build_columns(&sandbox);

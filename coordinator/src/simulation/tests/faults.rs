@@ -104,5 +104,5 @@ fn a_wiped_peer_that_votes_as_its_former_self_is_found() {
         wipes_ignored: true,
         ..Options::default()
     };
-    find(STOPPED, options);
+    find_from(14, STOPPED, options);
 }

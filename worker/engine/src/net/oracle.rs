@@ -56,12 +56,12 @@ pub(crate) fn filled(variable: &Variable) -> Vec<f32> {
     let Variable { name, shape, .. } = variable;
     let values = made_up(name, len(variable));
     let around_one = name.ends_with("running_var") || name.ends_with("weight");
-    let value = |x: f64| match shape.as_slice() {
-        [_, inner @ ..] if !inner.is_empty() => x * (3.0 / inner.iter().product::<i64>() as f64).sqrt(),
-        _ if around_one => 1.0 + x / 2.0,
-        _ => x / 2.0,
+    let (middle, spread) = match shape.as_slice() {
+        [_, inner @ ..] if !inner.is_empty() => (0.0, (3.0 / inner.iter().product::<i64>() as f64).sqrt()),
+        _ if around_one => (1.0, 0.5),
+        _ => (0.0, 0.5),
     };
-    values.map(|x| value(x) as f32).collect()
+    values.map(|x| (middle + x * spread) as f32).collect()
 }
 
 pub(crate) fn images(shape: [i64; 4]) -> Tensor {

@@ -1,5 +1,6 @@
 """Tests PyTorch's loaders with forked and spawned workers: they must return the same values."""
 
+import multiprocessing
 import os
 import pickle
 import subprocess
@@ -17,6 +18,8 @@ import imgcalc
 FORMAT = "1x1-b8-k5-q20"
 # Newer versions of Python warn about forking a process in which torch threads are running.
 pytestmark = pytest.mark.filterwarnings("ignore")
+# Its workers get their dataset by pickling, as spawned ones do, but need not import PyTorch again.
+multiprocessing.set_forkserver_preload(["torch"])
 
 
 @pytest.fixture(scope="module")
@@ -46,7 +49,7 @@ def test_a_map_style_dataset_loads_in_order(ds, expected, workers, start):
     assert loaded(loader) == expected
 
 
-@pytest.mark.parametrize("workers, start", [(0, None), (2, "fork"), (2, "spawn"), (5, "fork")])
+@pytest.mark.parametrize("workers, start", [(0, None), (2, "fork"), (2, "forkserver"), (5, "fork")])
 @pytest.mark.parametrize("shuffle", [False, True])
 def test_a_stream_yields_each_image_once_with_any_number_of_workers(ds, expected, workers, start, shuffle):
     stream = ds.torch(iterable=True, shuffle=shuffle, batch_size=64)
@@ -58,7 +61,7 @@ def test_a_stream_yields_each_image_once_with_any_number_of_workers(ds, expected
         assert (loaded(loader) == expected) == (not shuffle)
 
 
-@pytest.mark.parametrize("start", ["fork", "spawn"])
+@pytest.mark.parametrize("start", ["fork", "forkserver"])
 def test_workers_can_read_from_an_object_store(url, expected, start):
     stored = imgcalc.Dataset(url, "small", format=FORMAT)
     stored[0]
@@ -131,7 +134,7 @@ def test_shards_have_the_same_number_of_batches(base):
             assert min(map(min, sizes)) >= 2 and max(map(max, sizes)) <= 32
 
 
-@pytest.mark.parametrize("start", ["fork", "spawn"])
+@pytest.mark.parametrize("start", ["fork", "forkserver"])
 def test_persistent_workers_shuffle_again_in_each_epoch_without_a_seed(ds, expected, start):
     stream = ds.torch(iterable=True, shuffle=True, batch_size=64)
     loader = DataLoader(stream, batch_size=None, num_workers=2, persistent_workers=True, multiprocessing_context=start)
@@ -158,7 +161,7 @@ def test_one_worker_warns_if_shuffled_images_do_not_fit_into_the_cache(base, cap
 
 
 def test_persistent_workers_use_the_new_epoch(ds):
-    for start in ("fork", "spawn"):
+    for start in ("fork", "forkserver"):
         stream = ds.torch(iterable=True, shuffle=True, seed=5, batch_size=64)
         loader = DataLoader(
             stream, batch_size=None, num_workers=2, persistent_workers=True, multiprocessing_context=start
