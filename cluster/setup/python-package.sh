@@ -12,3 +12,5 @@ rm -rf "$dest/imgcalc"
 mkdir -p "$dest"
 cp -Rp "$root/shared/bindings/python/python/imgcalc" "$dest"
 cp "$root/target/$1/lib_imgcalc.so" "$dest/imgcalc/_imgcalc.abi3.so"
+# Benchmarks take a folder without this file for incomplete.
+touch "$dest/stamp"
