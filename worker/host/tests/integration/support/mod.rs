@@ -134,6 +134,8 @@ impl Host {
         };
         let paths: Vec<PathBuf> = files.into_iter().map(write).collect();
         command
+            // Huge pages would distort its memory usage.
+            .env_remove("GLIBC_TUNABLES")
             .args(["--listen", "127.0.0.1:0"])
             .args(arguments)
             .args(paths);
