@@ -48,7 +48,7 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
         compare(
             bench,
             &larger,
-            "`PHOTOS` at 96 pixels",
+            "The images in `PHOTOS`, at 96 pixels",
             CHEAP_NET,
             CHEAP_EMBEDDING,
         )?,
