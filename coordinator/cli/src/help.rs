@@ -15,6 +15,9 @@ pub(super) const FIND_EXAMPLES: &str = "Examples:
   imgcalc find photos --model model.onnx            make its images smaller
   imgcalc find photos                               make images smaller for training";
 
+/// More than any command has options, and less than the place that clap gives `--help`.
+const RARE_ORDER: usize = 500;
+
 const USUAL: &str = "find convert deploy host status doctor";
 const GROUPS: [(&str, &str); 10] = [
     ("The usual job", USUAL),
@@ -68,11 +71,12 @@ fn listed(all: &Command, names: &str) -> String {
     help.ansi().to_string().trim_end().into()
 }
 
-/// Leaves all other options to `--help`.
+/// Leaves all other options to `--help`, which lists them after these.
 pub(super) fn only(usual: &[&str]) -> impl FnMut(Arg) -> Arg {
     |option| {
         let is_rare = option.get_long().is_some_and(|name| !usual.contains(&name));
-        option.hide_short_help(is_rare)
+        let order = option.get_display_order() + RARE_ORDER * usize::from(is_rare);
+        option.hide_short_help(is_rare).display_order(order)
     }
 }
 
@@ -98,6 +102,16 @@ mod tests {
                 "{help}"
             );
         }
+    }
+
+    #[test]
+    fn the_long_help_of_find_starts_with_the_usual_options() {
+        let mut program = Cli::command();
+        program.build();
+        let find = program.find_subcommand_mut("find").unwrap();
+        let help = find.render_long_help().to_string();
+        let (_, options) = help.split_once("Options:\n").unwrap();
+        assert!(options.trim_start().starts_with("--model "), "{help}");
     }
 
     #[test]
