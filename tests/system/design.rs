@@ -9,6 +9,8 @@ use imgcalc_tests::sandbox::Sandbox;
 use imgcalc_tests::serving::host;
 use serde_json::{Value, json};
 
+/// The data directory of the run without kills. It is the default one if the sandbox is the home folder.
+const CALM: &str = ".local/share/imgcalc";
 const NET: &str = r#"--net={"name": "small_resnet", "width": 4, "blocks": [1]}"#;
 
 /// Grey noise takes nearly all the bytes. The class is a faint tint, which a flat factor keeps only if it keeps the noise too.
@@ -48,7 +50,7 @@ fn find<'a>(data_dir: &'a str, more: &[&'a str]) -> Vec<&'a str> {
 fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
     let sandbox = Sandbox::new();
     write_tinted(&sandbox);
-    let calm = sandbox.imgcalc(&find("calm", &["--json"])).ok();
+    let calm = sandbox.imgcalc(&find(CALM, &["--json"])).ok();
     assert!(calm.stderr.contains("a first run takes about"), "{}", calm.stderr);
     assert!(calm.stderr.contains("formats and files: loss"), "{}", calm.stderr);
     let expected = calm.json();
@@ -115,9 +117,18 @@ fn find_designs_a_table_that_survives_kills_and_is_served_as_small_files() {
         .iter()
         .for_each(|before| assert_never_repeated(before, &last));
     let [calm, killed] =
-        ["calm", "data"].map(|data_dir| sandbox.ask(data_dir, &["status", "my-photos", "--json"]).json());
+        [CALM, "data"].map(|data_dir| sandbox.ask(data_dir, &["status", "my-photos", "--json"]).json());
     assert_eq!(calm["design"], killed["design"], "{replay}");
     assert_eq!(list(&killed["design"]["tables"]).len(), 18);
+
+    let mut at_home = sandbox.command(&find(CALM, &[]));
+    at_home
+        .env("HOME", sandbox.path("").canonicalize().unwrap())
+        .env_remove("IMGCALC_DATA_DIR")
+        .env_remove("XDG_DATA_HOME");
+    let deploy = format!("  imgcalc deploy {}\n", text(&calm, "build"));
+    let shorter = programs::run(&mut at_home).ok().stdout;
+    assert!(shorter.ends_with(&deploy), "{shorter}");
 
     // The next two commands work as they are printed, and the spec gives the same build.
     for line in printed.replace("\\\n", "").lines().rev().take(2) {

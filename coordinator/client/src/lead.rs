@@ -12,7 +12,7 @@ pub mod recipe;
 
 use crate::names::{Name, Names};
 use imgcalc_planning::confirm::Goal;
-use imgcalc_planning::confirm::result::{Confirmation, Winner};
+use imgcalc_planning::confirm::result::{Confirmation, Decision, Winner};
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;
 
@@ -109,6 +109,25 @@ pub fn about_savings(found: &Confirmation) -> String {
     format!("With the best guess, the images would be {size}, and {timed} would be {speed}.{geometry}")
 }
 
+/// What the rows of a table without notes would hide: why one within the limit does not hold, and what its bytes assume.
+pub fn about_rows(found: &Confirmation) -> Vec<String> {
+    let is_held_back = confirmed::shown(found)
+        .filter_map(|one| one.comparison.as_ref())
+        .any(|own| own.decision == Decision::Undecided && own.difference_low > -found.lose);
+    let mut lines = Vec::new();
+    // Without a winner, the headline explains it.
+    if is_held_back && found.winner != Winner::Reference {
+        lines.push(
+            "A row within the limit stays undecided if a candidate that was tested before it did not hold."
+                .into(),
+        );
+    }
+    if found.model.is_some() && found.winner == Winner::Format {
+        lines.push(model::about_codebook(found));
+    }
+    lines
+}
+
 /// The featured finalist against the reference: its size, what was timed, and its speed.
 fn ratios(found: &Confirmation) -> [String; 3] {
     let own = found.featured();
@@ -145,3 +164,27 @@ fn compared(own: f64, other: f64, [less, more]: [&str; 2]) -> String {
 
 const SPEED: [&str; 2] = ["faster", "slower"];
 const SIZE: [&str; 2] = ["smaller", "larger"];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_planning::plan::testing;
+
+    #[test]
+    fn an_undecided_row_within_the_limit_is_explained() {
+        let mut build = testing::build();
+        build.confirm = Some(testing::confirmation(&build));
+        let plan = testing::run(&build, |_| 0, |_| false).0;
+        let mut found = plan.findings.confirmation.unwrap();
+        found.winner = Winner::Rival;
+        found.rival = Some(found.reference.clone());
+        found.finalists.clear();
+        for (share_of_limit, lines) in [(0.8, 1), (1.2, 0)] {
+            let mut own = found.comparison.clone();
+            own.decision = Decision::Undecided;
+            own.difference_low = -share_of_limit * found.lose;
+            found.format.comparison = Some(own);
+            assert_eq!(about_rows(&found).len(), lines);
+        }
+    }
+}

@@ -87,6 +87,23 @@ impl Names {
     }
 }
 
+/// For progress, which is shown before there is an answer to number the formats.
+pub fn unnamed(text: &str) -> String {
+    let is_learned = |word: &str| word.parse::<Format>().is_ok_and(|format| format.has_table());
+    words(text)
+        .flat_map(|(word, rest)| {
+            [
+                if is_learned(word) {
+                    "a learned format"
+                } else {
+                    word
+                },
+                rest,
+            ]
+        })
+        .collect()
+}
+
 /// Each word with the punctuation after it. Whole words are compared, because one name can be the start of another.
 fn words(text: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_mark = |letter: char| !letter.is_ascii_alphanumeric();
@@ -110,6 +127,10 @@ mod tests {
                 "Use {table}. Not {flat} ({placed}), or `--format {table}`…"
             )),
             format!("Use the learned format `photos`. Not {flat} (learned format 2), or `--format {table}`…")
+        );
+        assert_eq!(
+            unnamed(&format!("try {placed}, {flat} and 2 more")),
+            format!("try a learned format, {flat} and 2 more")
         );
         assert_eq!(names.within(&placed).len(), 1);
         assert_eq!(names.quoted().shorten(table), "learned format “photos”");

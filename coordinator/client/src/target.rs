@@ -100,19 +100,29 @@ impl Target {
         self.credentials.as_ref()
     }
 
-    /// The options that make another command use the same coordinators.
+    /// The options that make another command use the same coordinators, each after a space. The default needs none.
     pub fn flag(&self) -> String {
         match self.to.as_slice() {
-            [] => format!("--data-dir {}", quoted(&self.data_dir.0.display().to_string())),
+            [] if self.has_default_data_dir() => String::new(),
+            [] => format!(" --data-dir {}", quoted(&self.data_dir.0.display().to_string())),
             to => {
                 let folder = self
                     .credentials()
                     .filter(|_| is_typed("--credentials"))
                     .map(|own| own.folder().to_string_lossy());
                 let credentials = folder.map(|folder| format!(" --credentials {}", quoted(&folder)));
-                format!("--to {}{}", to.join(","), credentials.unwrap_or_default())
+                format!(" --to {}{}", to.join(","), credentials.unwrap_or_default())
             }
         }
+    }
+
+    /// Whether a command without options would use this data directory, in this terminal and in a new one.
+    fn has_default_data_dir(&self) -> bool {
+        let is_unset = |name: &str| std::env::var_os(name).is_none();
+        ["IMGCALC_DATA_DIR", "IMGCALC_TO", "XDG_DATA_HOME"]
+            .into_iter()
+            .all(is_unset)
+            && DataDir::of(None).is_ok_and(|default| default.0 == self.data_dir.0)
     }
 
     /// Where the ledger is, in a form that is clear on any machine.

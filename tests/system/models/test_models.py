@@ -124,6 +124,7 @@ def test_a_classifier_is_scored_by_name_converted_once_and_served():
     with host(answer) as post:
         assert all([post(image["name"], as_it_is=True)["class"]] == image["before"] for image in listing(answer)["images"])
     again = run("find photos --model classifier --lose 20%")
+    assert "a codebook; without it they take" in again.stdout
     assert "converting" not in again.stderr and "shorter side to 36 (bicubic), centre crop of 32×32" in run("explore").stdout
     assert ask("plan data/specs/photos-model.toml")["hours"] > 0
     assert len(ask("explore")) == len(model["searched"])

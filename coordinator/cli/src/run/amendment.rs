@@ -78,7 +78,7 @@ pub(crate) async fn amend(
             note!("{amendment} for build {id}: {words}");
             if !how.wait {
                 how.answer.print_id(id)?;
-                note!("watch it: imgcalc status {id} {}", target.flag());
+                note!("watch it: imgcalc status {id}{}", target.flag());
                 return Ok(None);
             }
             let after = watch::watched(&mut Source::Running(group), id).await?;

@@ -79,7 +79,7 @@ impl AnswerArgs {
         if view.build.model.is_some() {
             self.output
                 .print(&value, |_| output::sections([lead::brief(&answer), next]))?;
-            note!("the whole answer: imgcalc explore {} {}", view.id, target.flag());
+            note!("the whole answer: imgcalc explore {}{}", view.id, target.flag());
             note!("report: {}", report.display());
             ensure!(
                 answer.missing.is_empty(),
@@ -99,12 +99,12 @@ impl AnswerArgs {
             let flag = target.flag();
             let store = command_to_store(&view.build);
             note!(
-                "to train on a format in your own code: {store} {} {flag}",
+                "to train on a format in your own code: {store} {}{flag}",
                 best.format
             );
             // Images without labels have a single class.
             if best.accuracy.is_some() || view.build.classes > 1 {
-                note!("next, confirm the answer: imgcalc confirm {} {flag}", view.id);
+                note!("next, confirm the answer: imgcalc confirm {}{flag}", view.id);
             }
         }
         note!("report: {}", report.display());
@@ -215,7 +215,7 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
     }
     if let Some(best) = answer.nets.as_ref().and_then(|nets| nets.best) {
         note!(
-            "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best} {}",
+            "the best net as a [net] section for a spec, and its weights: imgcalc explain {build} --net {best}{}",
             target.flag()
         );
     }
@@ -229,7 +229,7 @@ fn hint(view: &BuildView, plan: &Plan, answer: &Answer, target: &Target) {
         note!("tasks were abandoned; `imgcalc logs {build}` shows why");
     }
     note!(
-        "the whole answer, and other budgets: imgcalc explore {build} {}",
+        "the whole answer, and other budgets: imgcalc explore {build}{}",
         target.flag()
     );
 }
@@ -285,7 +285,7 @@ pub(crate) fn print_confirmation(
         let flag = target.flag();
         let cause = cause(after).unwrap_or_default();
         format!(
-            "build {id} lacks {}{cause}; `imgcalc status {id} --tasks {flag}` shows more, and `imgcalc retry {id} {flag}` tries again",
+            "build {id} lacks {}{cause}; `imgcalc status {id} --tasks{flag}` shows more, and `imgcalc retry {id}{flag}` tries again",
             answer.missing.last().map_or("its confirmation", String::as_str)
         )
     })?;
@@ -296,7 +296,7 @@ pub(crate) fn print_confirmation(
         lead,
     };
     output.print(&shown, |_| output::sections([lead::brief(&answer), next]))?;
-    note!("the whole answer: imgcalc explore {id} {}", target.flag());
+    note!("the whole answer: imgcalc explore {id}{}", target.flag());
     let report = report::save(after, &plan, &answer, report, target)?;
     note!("report: {}", report.display());
     Ok(())

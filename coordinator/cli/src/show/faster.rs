@@ -45,14 +45,14 @@ pub(super) fn print(
     output.print(&value, |_| {
         output::sections([Some(lead::brief(answer)), advice, next].into_iter().flatten())
     })?;
-    note!("all that was tried: imgcalc explore {id} {flag}");
+    note!("all that was tried: imgcalc explore {id}{flag}");
     Ok(())
 }
 
 fn commands(view: &BuildView, found: &Speedup, best: &Proved, source: &str, target: &Target) -> String {
     let id = &view.id;
     let flag = target.flag();
-    let mut text = format!("To serve it:\n  imgcalc deploy {id} {flag}");
+    let mut text = format!("To serve it:\n  imgcalc deploy {id}{flag}");
     if let Some(own) = view
         .build
         .model
@@ -65,12 +65,12 @@ fn commands(view: &BuildView, found: &Speedup, best: &Proved, source: &str, targ
             format!(" that is only {:.1}× as fast", own.on_source.speedup)
         };
         text += &format!(
-            "\nFor your own code, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx {flag}"
+            "\nFor your own code, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx{flag}"
         );
     }
     if best.converted.is_some() {
         text += &format!(
-            "\nTo convert a folder of images:\n  imgcalc encode {source} --format {id} --out {}-converted {flag}",
+            "\nTo convert a folder of images:\n  imgcalc encode {source} --format {id} --out {}-converted{flag}",
             view.build.name
         );
     }

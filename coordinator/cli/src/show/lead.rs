@@ -1,7 +1,7 @@
 //! The first lines of an answer, for a terminal.
 
 use crate::show::output;
-use imgcalc_client::lead::{Summary, about_savings};
+use imgcalc_client::lead::{Summary, about_rows, about_savings};
 use imgcalc_client::names::{Name, Names};
 use imgcalc_client::table::Table;
 use imgcalc_planning::explore::Answer;
@@ -48,7 +48,7 @@ pub(crate) fn brief(answer: &Answer) -> String {
     table.rows.retain(|row| row[0] != "guessing");
     output::sections([
         wrapped(&top),
-        output::render(&table).trim_fmt(),
+        lines(&output::render(&table).trim_fmt(), &about_rows(found).join("\n")),
         wrapped(&about_savings(found)),
         wrapped(&full_names(&lead.names)),
     ])

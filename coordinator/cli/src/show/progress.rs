@@ -1,6 +1,7 @@
 //! The progress of a build in words.
 
 use crate::show::net_search;
+use imgcalc_client::names::unnamed;
 use imgcalc_client::units::{self, percent};
 use imgcalc_coordinator::view::RunningAttempt;
 use imgcalc_planning::explore::BytesRead;
@@ -69,7 +70,7 @@ fn own_stage_words(plan: &Plan, tasks: usize) -> String {
 }
 
 pub(crate) fn running_words(running: &RunningAttempt) -> String {
-    let mut words = format!("{}: {}", printable(&running.worker), running.what);
+    let mut words = format!("{}: {}", printable(&running.worker), unnamed(&running.what));
     if let Some(progress) = &running.progress {
         words += &format!(", epoch {}/{}", progress.epoch, progress.epochs);
         words += &format!(", loss {:.3}", progress.loss);

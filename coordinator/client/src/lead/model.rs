@@ -263,9 +263,12 @@ fn against_files(found: &Confirmation, model: &ModelFindings) -> String {
         .map_or(" No ordinary files were compared.", |rival| {
             about_avif(found, rival)
         });
+    format!("{}{}{equal}{avif}", about_codebook(found), one_geometry(found))
+}
+
+pub(super) fn about_codebook(found: &Confirmation) -> String {
     format!(
-        "The format's files share a codebook; without it they take {} bytes.{}{equal}{avif}",
-        bytes(found.format.file_bytes),
-        one_geometry(found)
+        "The format's files share one header, a codebook; without it they take {} bytes.",
+        bytes(found.format.file_bytes)
     )
 }

@@ -146,7 +146,7 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], tar
     let id = &view.id;
     let flag = target.flag();
     if found.winner == Winner::Reference {
-        let package = |_| format!("Next, package the net:\n  imgcalc deploy {id} --files {storage} {flag}");
+        let package = |_| format!("Next, package the net:\n  imgcalc deploy {id} --files {storage}{flag}");
         return found.recipes.as_ref().map_or(String::new(), package);
     }
     let is_unlabelled = found
@@ -158,14 +158,14 @@ pub fn next_steps(view: &BuildView, found: &Confirmation, source: &[String], tar
     let source = source.join(" ");
     let labels = if is_unlabelled { " --no-labels" } else { "" };
     let out = suggested_out(&view.build, target);
-    let store = format!("imgcalc convert {source}{labels} --like {id} --out {out} {flag}");
+    let store = format!("imgcalc convert {source}{labels} --like {id} --out {out}{flag}");
     match storage.format() {
         Some(_) => format!(
-            "Next, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id} {flag}"
+            "Next, store all images in it, and write the package and the codebook:\n  {store}\n  imgcalc deploy {id}{flag}"
         ),
         None if view.build.net.detector().is_some() || found.model.is_some() || found.recipes.is_some() => {
             format!(
-                "Next, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage} {flag}"
+                "Next, convert all images, and package the net:\n  {store}\n  imgcalc deploy {id} --files {storage}{flag}"
             )
         }
         None => format!("Next, convert all images:\n  {store}"),

@@ -364,10 +364,7 @@ fn save(data_dir: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(data_dir.join("specs"))
         .with_context(|| format!("cannot create {}", printable_path(&spec)))?;
     local_files::write_keeping(&spec, text.as_bytes())?;
-    note!(
-        "spec: {}; `imgcalc submit` gives it to a group that can reach its base",
-        printable_path(&spec)
-    );
+    note!("spec: {}; it has all settings of this run", printable_path(&spec));
     Ok(spec)
 }
 

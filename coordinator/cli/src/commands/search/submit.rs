@@ -54,7 +54,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     }
     if !arguments.wait {
         arguments.answer.print_id(&id)?;
-        note!("watch it: imgcalc status {id} {}", target.flag());
+        note!("watch it: imgcalc status {id}{}", target.flag());
         return Ok(());
     }
     let view = watched(&mut Source::Running(group), &id).await?;
