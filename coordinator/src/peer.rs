@@ -382,6 +382,12 @@ impl Peer {
         .await
     }
 
+    /// Gives the unfinished builds no workers until they are submitted, resumed or amended again. It is for a peer that serves one
+    /// command, whose user has interrupted the others. Nothing is written to the ledger.
+    pub async fn set_builds_aside(&self, except: Option<BuildId>) -> Result<(), LeaderError> {
+        self.ask(|reply| Request::SetAside { except, reply }).await
+    }
+
     async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, LeaderError> {
         self.put(|reply| Input::Request(request(reply))).await
     }

@@ -205,9 +205,21 @@ fn after_ctrl_c_the_same_command_continues_the_build() {
     );
     let status = sandbox.ask("data", &["status"]).ok().stdout;
     assert!(
-        status.contains("no coordinator is running; `imgcalc build SPEC` continues"),
+        status.contains("no coordinator is running; to continue the build, repeat"),
         "{status}"
     );
+
+    // Another build has the workers to itself, even at a lower priority.
+    let tasks = || {
+        sandbox.ask("data", &["status", "tiny", "--json"]).json()["tasks_done"]
+            .as_u64()
+            .unwrap()
+    };
+    let done = tasks();
+    let other = Spec::smallest().with("name", "other").with("training.seed", 7);
+    sandbox.built("data", &sandbox.spec("other.toml", &other), &["--priority=-1"]);
+    assert_eq!(tasks(), done);
+    sandbox.ask("data", &["rm", "build", "other", "--yes"]).ok();
 
     let printed = sandbox.built("data", &spec, &[]);
     assert!(printed.stderr.contains("continuing build"), "{}", printed.stderr);

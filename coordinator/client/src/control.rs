@@ -10,7 +10,8 @@ use imgcalc_proto::v1::builds_client::BuildsClient;
 use imgcalc_proto::v1::{self, DirectRequest, RetryRequest};
 
 /// Explains why a runnable build is not making progress, and what to do about it.
-pub const NOT_RUNNING: &str = "no coordinator is running; `imgcalc build SPEC` continues the build";
+pub const NOT_RUNNING: &str =
+    "no coordinator is running; to continue the build, repeat the command that started it";
 
 /// Retries one task, or the tasks that the build has given up on. Returns the build's id and the number of tasks.
 pub async fn retry_tasks(

@@ -14,7 +14,7 @@ use imgcalc_cluster::scale::Pools;
 use imgcalc_planning::build::BuildId;
 use imgcalc_planning::plan::Results;
 use imgcalc_shared::task::{TaskId, Versions};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Interval between checks for changes that happen without a request, in ms; a quarter of a heartbeat if that is shorter.
 const LOOK_MS: u64 = 50;
@@ -52,6 +52,8 @@ pub(crate) struct Core {
     pub(super) pools: Pools,
     /// The agendas of builds that have not ended. If one is missing, the build is planned again.
     pub(super) agendas: BTreeMap<BuildId, Agenda>,
+    /// Builds that get no workers until they are submitted, resumed or amended again.
+    pub(super) set_aside: BTreeSet<BuildId>,
     pub(super) not_before_ms: BTreeMap<TaskId, u64>,
     pub(super) exclusions: Exclusions,
     /// For each build, the first report that its model did not run on a worker's GPU.
@@ -93,6 +95,7 @@ impl Core {
             workers,
             pools: Pools::default(),
             agendas: BTreeMap::new(),
+            set_aside: BTreeSet::new(),
             not_before_ms: BTreeMap::new(),
             exclusions,
             cpu_fallbacks: BTreeMap::new(),
@@ -180,6 +183,15 @@ impl Core {
             Request::Maintain { job, random, reply } => {
                 let outcome = self.maintain(job, random, now_ms);
                 self.reply(reply, outcome);
+            }
+            Request::SetAside { except, reply } => {
+                let others = self
+                    .state
+                    .builds()
+                    .keys()
+                    .filter(|id| Some(*id) != except.as_ref());
+                self.set_aside = others.filter(|id| self.is_running(id)).cloned().collect();
+                self.reply(reply, Ok(()));
             }
             Request::Backup { reply } => self.reply(reply, Ok(self.state.clone())),
             Request::Needs { reply } => {
@@ -381,6 +393,7 @@ impl Core {
             | Effect::Amended { build, .. }
             | Effect::Finished { build } => {
                 self.agendas.remove(build);
+                self.set_aside.remove(build);
             }
             Effect::Removed { builds, .. } => {
                 self.agendas.retain(|id, _| !builds.contains(id));

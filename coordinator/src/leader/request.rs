@@ -235,6 +235,10 @@ pub(crate) enum Request {
         cancel: bool,
         reply: Reply<bool>,
     },
+    SetAside {
+        except: Option<BuildId>,
+        reply: Reply<()>,
+    },
     /// A worker signs off.
     Leave {
         worker: WorkerId,
@@ -260,6 +264,7 @@ impl Request {
             Request::Direct { reply, .. } | Request::Fail { reply, .. } => say(reply, error),
             Request::Gone { reply, .. } | Request::Leave { reply, .. } => say(reply, error),
             Request::Register { reply, .. } | Request::Maintain { reply, .. } => say(reply, error),
+            Request::SetAside { reply, .. } => say(reply, error),
             Request::Backup { reply } => say(reply, error),
             Request::Retry { reply, .. } | Request::Adopt { reply, .. } => say(reply, error),
             Request::Remove { reply, .. } => say(reply, error),

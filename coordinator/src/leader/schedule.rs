@@ -40,7 +40,9 @@ impl Core {
     }
 
     pub(super) fn running_agendas(&self) -> impl Iterator<Item = (&BuildId, &Agenda)> {
-        self.agendas.iter().filter(|(id, _)| self.is_running(id))
+        self.agendas
+            .iter()
+            .filter(|(id, _)| self.is_running(id) && !self.set_aside.contains(*id))
     }
 
     /// Builds that have not ended and whose plan must be derived again.

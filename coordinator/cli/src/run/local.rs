@@ -56,6 +56,7 @@ impl LocalCoordinator {
         threads: u16,
     ) -> anyhow::Result<Box<BuildView>> {
         refuse_newer_tasks(&self.peer.view(id.clone()).await?)?;
+        self.peer.set_builds_aside(Some(id.clone())).await?;
         let mut pool = self.pool(workers, threads)?;
         let end = watch(&self.peer, id, &mut pool).await;
         stop(pool);

@@ -112,6 +112,7 @@ impl Fleet {
         };
         let peer = open_with(data_dir, terms, own).await?;
         release_tasks(&peer).await?;
+        peer.set_builds_aside(None).await?;
         let port = server::serve(peer.clone(), listener).await?.port();
         lock.announce_with(
             (address.loopback, port).into(),
