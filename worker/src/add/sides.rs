@@ -76,7 +76,7 @@ pub(super) fn find(
             reported = Instant::now();
             let _ = writeln!(
                 std::io::stderr(),
-                "tried images with sides of up to {side} pixels; the limit is {side_max}"
+                "checking which image sizes the net takes: {side} of {side_max}"
             );
         }
     }

@@ -39,6 +39,8 @@ pub(crate) fn ask_with<T: DeserializeOwned>(
             .arg("--")
             .arg(file)
             .envs(imgcalc_program::KEEP_MEMORY)
+            // As in a worker's tasks. On a busy machine, threads that spin make small steps many times slower.
+            .env("OMP_WAIT_POLICY", "PASSIVE")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(stderr)
@@ -48,7 +50,7 @@ pub(crate) fn ask_with<T: DeserializeOwned>(
         let report = async {
             loop {
                 tokio::time::sleep(crate::show::watch::LINE_EVERY).await;
-                imgcalc_program::note!("still working: {verb}");
+                imgcalc_program::note!("still {}", activity(verb));
             }
         };
         let output = tokio::select! {
@@ -76,4 +78,16 @@ pub(crate) fn ask_with<T: DeserializeOwned>(
             (None, _) => bail!("{} was terminated: {}", program.display(), output.status),
         }
     })
+}
+
+fn activity(verb: &str) -> &'static str {
+    match verb {
+        "add-model" => "loading and checking the model",
+        "add-net" => "loading the net, and checking which image sizes it takes",
+        "add-weights" => "getting the weights",
+        "pace" => "timing the net",
+        "quantise" => "converting the net to int8",
+        "drop-in" | "export" | "export-model" | "package" => "writing the ONNX file",
+        _ => "working",
+    }
 }
