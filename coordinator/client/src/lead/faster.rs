@@ -33,6 +33,7 @@ pub(super) fn lead(found: &Speedup) -> Summary {
             .map_or_else(|| nothing_pays(found), |best| gain(found, best)),
         warnings: [
             model::doubts(&found.assumed, found.commonest, found.are_frames),
+            model::about_accuracy(found.accuracy.filter(|_| !found.students.is_empty())),
             confirmed::about_images(found.groups.filter(|groups| *groups < GROUPS_MIN), found.looks),
             unread.into_iter().chain(left_out).collect(),
         ]
@@ -134,8 +135,9 @@ fn nothing_pays(found: &Speedup) -> String {
         "All that was tried loses more, or saves less than a tenth of the time.".into()
     };
     format!(
-        "Keep your model as it is: nothing was shown to be faster while {}. {why}",
-        at_most(found, found.lose)
+        "Keep your model as it is: nothing was shown to be faster while {}. {why} The model takes {} an image.",
+        at_most(found, found.lose),
+        units::time(found.model_us)
     )
 }
 

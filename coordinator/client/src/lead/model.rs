@@ -11,6 +11,8 @@ use imgcalc_shared::task::Input;
 
 /// If one answer has this share, few answers could change, and the test says little.
 const COMMONEST_MAX: f64 = 0.9;
+/// A classifier below this accuracy was probably given the wrong classes or preprocessing.
+const ACCURACY_MIN: f64 = 0.5;
 
 pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     let mut heads = vec![
@@ -37,6 +39,10 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
         headline: headline(found),
         warnings: [
             warnings(found, model),
+            about_accuracy(
+                Some(found.reference.accuracy)
+                    .filter(|_| model.labelled && model.model.answer() == Answer::Class),
+            ),
             causes(found, model),
             confirmed::warnings(found),
         ]
@@ -119,6 +125,22 @@ pub(super) fn doubts(assumed: &[String], commonest: f64, are_frames: bool) -> Ve
     let same = (commonest >= COMMONEST_MAX).then(|| format!("The model gives {} of the originals the same answer, so few could change. Check its preprocessing, and that the images suit it.", percent(Some(commonest))));
     let frames = are_frames.then(|| "The images look like frames of a few videos. The bound takes them as independent, so it may not hold for other videos; name each frame's video with `--group-column`.".into());
     assumed.into_iter().chain(same).chain(frames).collect()
+}
+
+/// Warns if a classifier has little accuracy to lose, because almost anything then holds.
+pub(super) fn about_accuracy(accuracy: Option<f64>) -> Vec<String> {
+    let warning = |low: f64| {
+        format!(
+            "Your model scores only {} on your own files, so a limit on accuracy protects little. Check its preprocessing, and \
+             that `--model-classes` has the order of its outputs.",
+            percent(Some(low))
+        )
+    };
+    accuracy
+        .filter(|own| *own <= ACCURACY_MIN)
+        .map(warning)
+        .into_iter()
+        .collect()
 }
 
 /// Why nothing cheaper holds, if the changes show that.
