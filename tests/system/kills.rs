@@ -210,15 +210,9 @@ fn after_ctrl_c_the_same_command_continues_the_build() {
     );
 
     // Another build has the workers to itself, even at a lower priority.
-    let tasks = || {
-        sandbox.ask("data", &["status", "tiny", "--json"]).json()["tasks_done"]
-            .as_u64()
-            .unwrap()
-    };
-    let done = tasks();
     let other = Spec::smallest().with("name", "other").with("training.seed", 7);
     sandbox.built("data", &sandbox.spec("other.toml", &other), &["--priority=-1"]);
-    assert_eq!(tasks(), done);
+    assert!(!sandbox.logs("data").contains("continuing from a checkpoint"));
     sandbox.ask("data", &["rm", "build", "other", "--yes"]).ok();
 
     let printed = sandbox.built("data", &spec, &[]);
@@ -244,6 +238,8 @@ fn a_cancelled_build_ends_and_the_same_command_continues_it() {
         "no training started\n{}",
         build.stderr()
     );
+    let busy = sandbox.ask("data", &["find", "not-read-yet"]).refused();
+    assert!(busy.contains("is held by process"), "{busy}");
     let before = attempts(&sandbox, "data");
     let cancelled = sandbox.ask("data", &["cancel", "tiny"]).ok();
     assert!(

@@ -156,14 +156,15 @@ impl Forecast {
             });
         let plan =
             format!("{least} at a loss of at most {lose} points, decided on {images} {kind} images; {cost}");
-        // A model disagrees with itself less than two trainings do, so fewer images are often enough.
-        let will = if self.model_runs.is_some() {
+        // A model disagrees with itself less than two trainings do, so fewer images are often enough. By the rule of
+        // three, though, even no change at all proves only a loss below 3 ÷ images.
+        let will = if self.model_runs.is_some() && f64::from(self.images) * self.lose >= 3.0 {
             "may"
         } else {
             "will probably"
         };
         let warning = format!(
-            "warning: the confirmation {will} be undecided; to prove a loss below {lose} points takes about {} images. Allow a \
+            "warning: the confirmation {will} be undecided; to prove a loss below {lose} points usually takes about {} images. Allow a \
              larger loss, or import more test images",
             grouped(self.images_wanted)
         );

@@ -38,7 +38,7 @@ impl Source {
                 }
                 None if !data_dir.ledger().exists() => {
                     bail!(
-                        "there is no build in {}; start one with `imgcalc build SPEC`, or name running coordinators with --to",
+                        "there is no build in {}; start one with `imgcalc find`, or name running coordinators with --to",
                         data_dir.0.display()
                     )
                 }
@@ -128,7 +128,7 @@ pub fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId
         return ids
             .last()
             .cloned()
-            .context("there is no build yet; start one with `imgcalc build SPEC`");
+            .context("there is no build yet; start one with `imgcalc find`");
     };
     let named = |id: &&BuildId| id.0.rsplit_once('-').is_some_and(|(name, _)| name == text);
     if let Some(found) = ids
@@ -145,7 +145,7 @@ pub fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId
     match matching.as_slice() {
         [one] => Ok((*one).clone()),
         [] if ids.is_empty() => {
-            bail!("there is no build {text:?}: there are no builds yet; start one with `imgcalc build SPEC`")
+            bail!("there is no build {text:?}: there are no builds yet; start one with `imgcalc find`")
         }
         [] => {
             let known: Vec<&BuildId> = ids.iter().collect();

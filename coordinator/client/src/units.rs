@@ -45,7 +45,7 @@ pub fn parse_share(text: &str) -> Result<f64, String> {
         Some((share, "")) if share <= 1.0 => Ok(share),
         Some((percent, "%")) if percent <= 100.0 => Ok(percent / 100.0),
         _ => Err(format!(
-            "{text:?} is not a share from 0 to 1; use a value such as 0.85 or 85%"
+            "{text:?} is not a share from 0 to 1; use a value such as 0.005 or 0.5%"
         )),
     }
 }

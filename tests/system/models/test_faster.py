@@ -40,9 +40,9 @@ def _with_photos(tmp_path, monkeypatch):
     torch.onnx.export(Wasteful(), (torch.zeros(2, 3, 32, 32),), "model.onnx", input_names=["x"], dynamic_axes={"x": {0: "n"}}, dynamo=False)
 
 
-def spec_with_one_student(options):
-    spec = Path(run(f"{FIND} {MODEL} {options} --spec-only").stdout.strip())
-    spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = [[8, 8]]\nepochs = 24\nint8 = false"))
+def spec_with_one_student(options, model=MODEL, epochs=24):
+    spec = Path(run(f"{FIND} {model} {options} --spec-only").stdout.strip())
+    spec.write_text(spec.read_text().replace("[faster]", f"[faster]\nplain = [[8, 8]]\nepochs = {epochs}\nint8 = false"))
     return spec
 
 
@@ -86,6 +86,13 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
     assert best["on_source"]["changed"] == pytest.approx(np.mean(before != after))
     assert best["on_source"]["loss"] == pytest.approx(np.mean(before == truth) - np.mean(after == truth))
     assert (after != [one.name for one in served(lambda host: host.classify(unseen()))]).sum() == 0
+
+    assert "is a search with --faster" in run(f"find photos {MODEL} --spec-only").stderr
+
+
+def test_a_wrong_order_of_classes_gets_a_warning():
+    spec = spec_with_one_student("", MODEL.replace("blue,green,red", "green,red,blue"), epochs=1)
+    assert any("order of its outputs" in warning for warning in ask(f"build {spec}")["lead"]["warnings"])
 
 
 def test_students_give_several_labels():

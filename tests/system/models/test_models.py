@@ -221,6 +221,7 @@ def test_what_cannot_be_used_is_refused_with_its_cause():
     assert ask("nets add split.onnx")["model"]["kind"] == "classifier"
     for options, cause in [
         ("--model masks.onnx", "[1, 5, 8, 8]; say what they mean with --kind"),
+        ("--model photos", "has no files"),
         ("--model table.onnx", "its inputs are"),
         ("--model classifier/model.safetensors", "not an ONNX file"),
         ("--model plain.onnx --size 64", "takes 32×32"),

@@ -18,6 +18,7 @@ use imgcalc_client::target::Target;
 use imgcalc_cluster::scale::{Coordinators, Pool, PoolsFile};
 use imgcalc_coordinator::leader::LeaseTerms;
 use imgcalc_coordinator::server;
+use imgcalc_planning::build::BuildId;
 use imgcalc_program::{note, now_ms, printable_path};
 use imgcalc_proto::security::{Credentials, Role};
 use imgcalc_shared::digest::Digest;
@@ -91,8 +92,10 @@ impl Fleet {
     }
 
     /// Supplies workers while `work` runs, which finds the coordinator through the data directory. However that ends, so do they.
+    /// They serve `build`, and what `work` submits.
     pub(crate) async fn serve<T>(
         mut self,
+        build: Option<&BuildId>,
         work: impl Future<Output = anyhow::Result<T>>,
     ) -> anyhow::Result<T> {
         let data_dir = &self.target.data_dir;
@@ -112,7 +115,7 @@ impl Fleet {
         };
         let peer = open_with(data_dir, terms, own).await?;
         release_tasks(&peer).await?;
-        peer.set_builds_aside(None).await?;
+        peer.set_builds_aside(build.cloned()).await?;
         let port = server::serve(peer.clone(), listener).await?.port();
         lock.announce_with(
             (address.loopback, port).into(),

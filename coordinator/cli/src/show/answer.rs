@@ -248,7 +248,7 @@ pub(crate) fn doubt(answer: &Answer) -> Option<String> {
     let (doubtful, all) = answer.doubtful();
     (doubtful > 0).then(|| {
         format!(
-            "a `?` marks {doubtful} of {all} inference times as doubtful: other work was running when they were measured, so they may \
+            "in tables, a `?` marks {doubtful} of {all} inference times as doubtful: other work was running when they were measured, so they may \
              be too long; to measure again on a quiet machine, use another --data-dir"
         )
     })

@@ -82,6 +82,11 @@ pub(super) fn load(base: &Base, source: &Source) -> anyhow::Result<(Bytes, Diges
         let found = file.path().metadata().ok().filter(|found| found.is_file())?;
         Some((file.file_name(), found.len(), found.modified().ok()))
     }));
+    anyhow::ensure!(
+        !place.is_dir() || !stamps.is_empty(),
+        "the folder {} has no files; give an ONNX file, or the folder that holds the model's config.json",
+        printable_path(place)
+    );
     stamps.sort();
     let origin = Digest::of(format!("{place:?} {stamps:?}").as_bytes());
     if let Ok(facts) = nets::model_by_name(base, &source.name)

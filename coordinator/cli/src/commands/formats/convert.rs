@@ -79,7 +79,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     warn(&conversion.warnings());
     let rounds = arguments.rounds(&mut conversion, &out, &view, target);
     let is_complete = match fleet {
-        Some(fleet) => fleet.serve(rounds).await?,
+        Some(fleet) => fleet.serve(Some(&view.id), rounds).await?,
         None => rounds.await?,
     };
     if !is_complete {
@@ -294,9 +294,15 @@ fn recommended(view: &BuildView) -> anyhow::Result<Storage> {
     let id = &view.id;
     ensure!(
         view.build.faster().is_none(),
-        "{id} makes a model faster, and its host reads single files; `imgcalc encode --format {id}` writes those"
+        "{id} makes a model faster, and its host reads single files; `imgcalc encode --format {id}` writes those. If you meant \
+         an earlier build of this name, `imgcalc ls` shows its id"
     );
-    let answer = view.plan().answer(&view.build);
+    let plan = view.plan();
+    let answer = plan.answer(&view.build);
+    ensure!(
+        plan.complete || view.build.confirm.is_none() || answer.confirmation.is_some(),
+        "build {id} has no answer yet; `imgcalc status {id}` shows its progress"
+    );
     if let Some(best) = answer
         .best(Default::default())
         .filter(|best| best.accuracy.is_none() && answer.confirmation.is_none())

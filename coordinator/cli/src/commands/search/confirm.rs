@@ -82,7 +82,7 @@ pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> 
     let what = format!("imgcalc confirm {}", view.id);
     let fleet = block_in_place(|| Fleet::prepare(&file, &view.build.base, &[], &what, target))?;
     fleet
-        .serve(async {
+        .serve(Some(&view.id), async {
             // Finalists are timed on that class.
             pools::class(&file, None, target).await?;
             confirm(arguments, target).await

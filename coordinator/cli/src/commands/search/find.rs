@@ -74,7 +74,7 @@ pub(crate) struct Args {
     /// if the source has no test images; with --model, 5,000 in all, unless students learn from them].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
-    /// The net: a name from `imgcalc nets`; a model on the Hugging Face Hub such as timm/mobilenetv4_conv_small.e2400_r224_in1k, or
+    /// The net: a name such as resnet50; a model on the Hugging Face Hub such as timm/mobilenetv4_conv_small.e2400_r224_in1k, or
     /// its folder; or JSON with the fields that a net has in a spec. For images with boxes, it is the backbone of a Faster R-CNN.
     #[arg(long, value_name = "NET", default_value = "resnet18", value_parser = Named::parse)]
     net: Named,
@@ -133,6 +133,11 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let data_dir = &target.data_dir.0;
     arguments.speed.check(arguments.goal)?;
     arguments.choose_site(target).await?;
+    // A data directory that is in use is refused before anything in it is changed.
+    if arguments.site.is_here() && !arguments.spec_only && target.data_dir.holder()?.is_some() {
+        target.data_dir.lock(&arguments.what())?;
+    }
+    arguments.warn_of_taken_name(target).await?;
     let fleet = block_in_place(|| arguments.fleet(target))?;
     let spec = block_in_place(|| match &arguments.model {
         Some(place) => arguments.prepare_for_model(place, data_dir),
@@ -158,7 +163,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         arguments.build(spec, target).await
     };
     let view = match fleet {
-        Some(fleet) => fleet.serve(builds).await?,
+        Some(fleet) => fleet.serve(None, builds).await?,
         None => builds.await?,
     };
     let name = &view.build.name;

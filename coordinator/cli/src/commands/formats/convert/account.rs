@@ -65,7 +65,7 @@ pub(super) fn of_verification(
     }
     lost.extend(account.losses.iter().map(|note| printable(note.to_string())));
     format!(
-        "{}\n\nDeleting the source would lose:\n  {}",
+        "{}\n\nBefore you delete the source, consider:\n  {}",
         output::facts(facts).trim_end(),
         lost.join("\n  ")
     )

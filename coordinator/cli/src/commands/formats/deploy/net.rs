@@ -89,7 +89,12 @@ impl Args {
             "the search of build {id} has not chosen a net yet; let it end, or name a format with --format"
         );
         let answer = as_deployed(&view.build, &plan);
-        let chosen = best_within(&answer, query).with_context(|| why_none_fits(&answer, query))?;
+        let chosen = best_within(&answer, query).with_context(|| {
+            if !plan.complete && query == Query::default() {
+                return format!("build {id} has no answer yet; `imgcalc status {id}` shows its progress");
+            }
+            why_none_fits(&answer, query)
+        })?;
         let format = chosen.format;
         let is_for_spec = answer
             .recipes

@@ -2,6 +2,7 @@
 
 use super::{Args, PATIENCE, import, net, save};
 use imgcalc_client::confirm::model_seconds;
+use imgcalc_client::target::Target;
 use imgcalc_client::{spec_file, units};
 use imgcalc_data::Base;
 use imgcalc_data::files::avif;
@@ -41,6 +42,24 @@ impl Args {
     /// The default must not be taken for the build that trains on this folder.
     pub(super) fn name_with_model(&self) -> anyhow::Result<String> {
         Ok(self.name()? + if self.name.is_some() { "" } else { "-model" })
+    }
+
+    /// The searches with and without `--faster` have the same default name, and a name stands for its latest build.
+    pub(super) async fn warn_of_taken_name(&self, target: &Target) -> anyhow::Result<()> {
+        let name = self.name_with_model()?;
+        if (self.model.is_some() || self.speed.faster)
+            && let Ok(other) = target.view(Some(&name)).await
+            && other.build.name == name
+            && other.build.faster().is_some() != self.speed.faster
+        {
+            note!(
+                "warning: {} is a search {} --faster, and is also called {name}. The name stands for the newer build, so use ids in \
+                 other commands, or give this one a --name",
+                other.id,
+                if self.speed.faster { "without" } else { "with" }
+            );
+        }
+        Ok(())
     }
 
     /// Returns the spec. `more` follows the fields of its `[confirm]`.
@@ -90,6 +109,9 @@ impl Args {
             "a first run takes about {} on this machine's cores. After Ctrl-C, the same command continues",
             units::time_left(seconds)
         );
+        if self.speed.faster && facts.model.takes_students() {
+            note!("students with few images finish sooner; --student-time shortens their training");
+        }
         if seconds > PATIENCE {
             note!(
                 "if time is short, use a GPU with onnxruntime-gpu, or a lower --limit; proving {} % takes at least {:.0} images",
