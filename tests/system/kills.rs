@@ -209,12 +209,6 @@ fn after_ctrl_c_the_same_command_continues_the_build() {
         "{status}"
     );
 
-    // Another build has the workers to itself, even at a lower priority.
-    let other = Spec::smallest().with("name", "other").with("training.seed", 7);
-    sandbox.built("data", &sandbox.spec("other.toml", &other), &["--priority=-1"]);
-    assert!(!sandbox.logs("data").contains("continuing from a checkpoint"));
-    sandbox.ask("data", &["rm", "build", "other", "--yes"]).ok();
-
     let printed = sandbox.built("data", &spec, &[]);
     assert!(printed.stderr.contains("continuing build"), "{}", printed.stderr);
     let after = attempts(&sandbox, "data");
@@ -224,6 +218,17 @@ fn after_ctrl_c_the_same_command_continues_the_build() {
         sandbox.logs("data").contains("continuing from a checkpoint"),
         "the interrupted training did not continue from a checkpoint"
     );
+}
+
+#[test]
+fn an_interrupted_build_takes_no_workers_from_the_next_one() {
+    let sandbox = Sandbox::new();
+    sandbox.import_fashion("base", IMAGES);
+    let spec = sandbox.spec("spec.toml", &Spec::few());
+    trainings::stopped(&sandbox, "data", &spec, "base", &[]);
+    let other = Spec::smallest().with("name", "other").with("training.seed", 7);
+    sandbox.built("data", &sandbox.spec("other.toml", &other), &["--priority=-1"]);
+    assert!(!sandbox.logs("data").contains("continuing from a checkpoint"));
 }
 
 #[test]

@@ -91,7 +91,7 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
 
 
 def test_a_wrong_order_of_classes_gets_a_warning():
-    spec = spec_with_one_student("", MODEL.replace("blue,green,red", "green,red,blue"), epochs=1)
+    spec = spec_with_one_student("", MODEL.replace("blue,green,red", "green,red,blue"), epochs=2)
     assert any("order of its outputs" in warning for warning in ask(f"build {spec}")["lead"]["warnings"])
 
 
