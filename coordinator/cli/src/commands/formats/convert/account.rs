@@ -65,7 +65,7 @@ pub(super) fn of_verification(
     }
     lost.extend(account.losses.iter().map(|note| printable(note.to_string())));
     format!(
-        "{}\n\nBefore you delete the source, consider:\n  {}",
+        "{}\n\nDeleting the source would lose:\n  {}",
         output::facts(facts).trim_end(),
         lost.join("\n  ")
     )
