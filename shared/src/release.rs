@@ -9,17 +9,20 @@ pub enum Release {
     E82cca72,
     /// Commit a55b8344.
     A55b8344,
-    /// Version 0.3.0.
+    /// Version 0.3.0, commit 2a150bc2.
     V0_3,
+    /// Version 0.4.0.
+    V0_4,
 }
 
 impl Release {
     /// Every release, oldest first.
-    pub const ALL: [Release; 4] = [
+    pub const ALL: [Release; 5] = [
         Release::Af1066c7,
         Release::E82cca72,
         Release::A55b8344,
         Release::V0_3,
+        Release::V0_4,
     ];
 
     /// The highest format of the ledger that it reads.
@@ -38,6 +41,7 @@ impl Release {
             Release::E82cca72 => (2, Some("later_inputs")),
             Release::A55b8344 => (3, Some("revised_inputs")),
             Release::V0_3 => (4, Some("inputs_4")),
+            Release::V0_4 => (5, Some("inputs_5")),
         }
     }
 

@@ -78,6 +78,10 @@ pub struct SourceFacts {
     pub has_originals: bool,
     /// See [`crate::confirm::Reference::are_frames`].
     pub are_frames: bool,
+    /// The number of images beyond the first of their group of near-duplicates.
+    pub near_duplicates: u32,
+    /// Whether the user has named groups, such as patients.
+    pub has_named_groups: bool,
     pub white: Option<std::num::NonZeroU16>,
 }
 
@@ -116,6 +120,8 @@ impl From<&Manifest> for DatasetFacts {
                 groups: manifest.groups.clone(),
                 class_names: manifest.classes.clone(),
                 white: manifest.fit.white(),
+                near_duplicates: 0,
+                has_named_groups: manifest.groups.is_some(),
                 are_frames: false,
                 has_originals: !manifest.originals.is_empty(),
             },
