@@ -10,6 +10,7 @@ pub(crate) mod model;
 pub(crate) mod named;
 pub(crate) mod named_format;
 pub(crate) mod pools;
+pub(crate) mod protect;
 pub(crate) mod scaling;
 pub(crate) mod shrink;
 pub(crate) mod source;

@@ -1,5 +1,7 @@
 //! Advice for datasets whose classes differ widely in size.
 
+use imgcalc_planning::build::Build;
+use imgcalc_planning::confirm::recall::images_needed;
 use imgcalc_shared::dataset::{Truth, are_unequal, class_sizes};
 use imgcalc_shared::training::Measure;
 
@@ -12,4 +14,31 @@ pub fn advice(labels: &[u16], truth: Truth, measure: Measure) -> Option<String> 
     let guessing = crate::units::percent(Some(measure.guessing(&sizes)));
     let is_due = truth == Truth::Classes && measure.is_plain() && are_unequal(&sizes);
     is_due.then(|| format!("{ADVICE}. Always answering with the largest class scores {guessing}."))
+}
+
+/// Warns of each named class for whose recall the test images will be too few. `labels` are those of the build's dataset.
+pub fn shortages(build: &Build, labels: &[u16]) -> Vec<String> {
+    let Some((setup, request)) = build.model.as_ref().zip(build.confirm.as_ref()) else {
+        return Vec::new();
+    };
+    let images = request.images.total() as usize;
+    let warning = |class: &u16| {
+        let needed = images_needed(request.named_recall());
+        let tested = labels.iter().skip(setup.first_tested as usize).take(images);
+        let most = if setup.outputs.is_empty() || setup.model.needs_boxes() {
+            images
+        } else {
+            tested
+                .filter(|&&label| setup.outputs.get(usize::from(label)) == Some(class))
+                .count()
+        };
+        (most < needed as usize).then(|| {
+            format!(
+                "warning: probably nothing will hold. A recall of {} needs {needed} test images of {:?}, but there are at most {most}",
+                crate::units::limit(request.named_recall()),
+                setup.counted_class(*class)
+            )
+        })
+    };
+    request.protect.iter().filter_map(warning).collect()
 }

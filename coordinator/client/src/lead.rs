@@ -1,6 +1,7 @@
 //! What a user reads first about a build: its confirmation or, without one, its best estimate. The command line, the report
 //! and the page show the same words.
 
+pub mod classes;
 mod confirmed;
 mod estimate;
 pub mod faster;
@@ -12,6 +13,7 @@ pub mod recipe;
 
 use crate::names::{Name, Names};
 use imgcalc_planning::confirm::Goal;
+use imgcalc_planning::confirm::recall::ClassCheck;
 use imgcalc_planning::confirm::result::{Confirmation, Decision, Winner};
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;
@@ -113,7 +115,11 @@ pub fn about_savings(found: &Confirmation) -> String {
 pub fn about_rows(found: &Confirmation) -> Vec<String> {
     let is_held_back = confirmed::shown(found)
         .filter_map(|one| one.comparison.as_ref())
-        .any(|own| own.decision == Decision::Undecided && own.difference_low > -found.lose);
+        .any(|own| {
+            own.decision == Decision::Undecided
+                && own.difference_low > -found.lose
+                && own.classes.as_ref().is_none_or(ClassCheck::is_proved)
+        });
     let mut lines = Vec::new();
     // Without a winner, the headline explains it.
     if is_held_back && found.winner != Winner::Reference {
@@ -149,6 +155,21 @@ fn ratios(found: &Confirmation) -> [String; 3] {
 pub(crate) fn points(share: f64) -> String {
     let text = format!("{:.2}", 100.0 * share.abs());
     text.strip_suffix('0').unwrap_or(&text).to_string()
+}
+
+/// The same for a limit, which is never rounded.
+fn allowed_points(share: f64) -> String {
+    format!("{:?}", (1e9 * share).round() / 1e7)
+}
+
+/// The limit on the loss, to follow "it". `measure` is an accuracy if there are labels, and otherwise what changes.
+pub fn at_most(lose: f64, is_labelled: bool, measure: &str) -> String {
+    let lose = allowed_points(lose);
+    if is_labelled {
+        format!("loses at most {lose} points of {measure}")
+    } else {
+        format!("changes at most {lose} % of {measure}")
+    }
 }
 
 /// How many times lower a cost is than `other`, or higher.

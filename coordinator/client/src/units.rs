@@ -157,6 +157,11 @@ pub fn percent(share: Option<f64>) -> String {
         .map_or("-".into(), |share| format!("{:.1} %", 100.0 * share))
 }
 
+/// Formats a share that the user has set as a percentage, with all its digits.
+pub fn limit(share: f64) -> String {
+    format!("{} %", (1e9 * share).round() / 1e7)
+}
+
 /// Formats an interval of shares as percentages.
 pub fn interval(low: Option<f64>, high: Option<f64>) -> String {
     match (low, high) {

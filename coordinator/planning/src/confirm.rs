@@ -13,6 +13,7 @@
 //! - [`ladder`]: the candidates without gaps, which of them are trained, and which become finalists.
 //! - [`search`]: a coarser search, for files without estimates and for confirmations without [`Reference`].
 //! - [`paired`]: the difference between two nets, with its bounds.
+//! - [`recall`]: what a model's classes may lose.
 //! - [`result`]: the decisions, and what to use.
 //! - [`model`]: what differs for a model, which is never trained.
 //! - [`faster`]: students and variants that make a model faster.
@@ -29,6 +30,7 @@ pub mod levers;
 pub mod mean;
 pub mod model;
 pub mod paired;
+pub mod recall;
 pub mod recipe;
 pub mod result;
 pub mod search;
@@ -98,6 +100,12 @@ pub struct Confirm {
     /// The groups of the dataset's images, such as patients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<ObjectRef>,
+    /// The classes of a model whose recall is proved one by one, sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub protect: Vec<u16>,
+    /// Their recall, or without any that of all classes, if the user has given one. With 0, no class is protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recall: Option<f64>,
     /// `None` in a confirmation of release e82cca72, which keeps that release's tasks and figures. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Reference>,
@@ -128,6 +136,12 @@ pub struct Reference {
     /// Whether the images look like frames of videos, and have no groups.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub are_frames: bool,
+    /// Whether the rule of [`recall`] applies. It does not in a confirmation from before version 0.4.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub protects_classes: bool,
+    /// Whether the groups are of near-duplicates, so that each proves no more than one image.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub groups_count_once: bool,
 }
 
 impl Goal {
@@ -143,8 +157,31 @@ impl Confirm {
     /// The first release that can read it. A confirmation keeps the rules of that release.
     pub fn release(&self) -> Release {
         self.terms.map_or(Release::E82cca72, |terms| {
-            Release::A55b8344.max(Release::V0_3.when(terms.has_details))
+            Release::of_all([
+                Release::A55b8344,
+                Release::V0_3.when(terms.has_details),
+                Release::V0_4
+                    .when(terms.protects_classes || terms.groups_count_once || self.recall.is_some()),
+            ])
         })
+    }
+
+    /// This stored confirmation, when its spec is submitted again and gives `fresh`. It keeps its candidates, but gets the safeguards
+    /// that its release lacked.
+    pub fn renewed(&self, fresh: &Confirm) -> Confirm {
+        Confirm {
+            terms: self.terms.map(|terms| Reference {
+                protects_classes: terms.protects_classes || fresh.protects_classes(),
+                groups_count_once: terms.groups_count_once || fresh.groups_count_once(),
+                ..terms
+            }),
+            ..self.clone()
+        }
+    }
+
+    /// See [`Reference::groups_count_once`].
+    pub fn groups_count_once(&self) -> bool {
+        self.terms.is_some_and(|terms| terms.groups_count_once)
     }
 
     /// Returns an error for a setting that is out of range.
@@ -152,6 +189,13 @@ impl Confirm {
         let allowed = "must be above 0 and at most 50 %; one percentage point is written 1% or 0.01";
         let lose = format!("{} %", 100.0 * self.lose);
         ensure(self.lose > 0.0 && self.lose <= 0.5, "lose", lose, allowed)?;
+        if let Some(recall) = self.recall {
+            let shown = format!("{} %", 100.0 * recall);
+            let allowed = "must be below 100 %, which no sample can prove; write it as 95% or 0.95";
+            ensure((0.0..1.0).contains(&recall), "recall", &shown, allowed)?;
+            let allowed = "would not protect the classes that `protect` names";
+            ensure(recall > 0.0 || self.protect.is_empty(), "recall", &shown, allowed)?;
+        }
         within("seeds", self.seeds, 1..=paired::SEEDS_MAX)?;
         within(
             "trainings",

@@ -57,6 +57,24 @@ pub enum Answer {
     Text,
 }
 
+impl Answer {
+    /// Whether it consists of classes.
+    pub fn has_classes(self) -> bool {
+        match self {
+            Answer::Class | Answer::Labels | Answer::Objects | Answer::Regions | Answer::Text => true,
+            Answer::Neighbour | Answer::Numbers => false,
+        }
+    }
+
+    /// Whether its classes have places in the image, so that a list of them does not show all that is lost.
+    pub fn has_places(self) -> bool {
+        match self {
+            Answer::Objects | Answer::Regions => true,
+            Answer::Class | Answer::Labels | Answer::Text | Answer::Neighbour | Answer::Numbers => false,
+        }
+    }
+}
+
 /// A row of [`Kind::facts`].
 #[derive(Debug)]
 pub struct KindFacts {

@@ -34,6 +34,21 @@ impl Model {
         Vec::from_iter(counted.max_by(|a, b| a.1.total_cmp(b.1)).map(|(class, _)| class))
     }
 
+    /// The classes for which an answer counts, among `width` outputs. Either side of a single label may be the rare one, so its
+    /// absence is class 1.
+    pub fn classes_in<'a>(&self, answer: &'a [u16], width: usize) -> &'a [u16] {
+        if answer.is_empty() && self.is_yes_or_no(width) {
+            &[1]
+        } else {
+            answer
+        }
+    }
+
+    /// Whether it has a single label, given its number of outputs.
+    pub fn is_yes_or_no(&self, width: usize) -> bool {
+        self.answer() == Answer::Labels && width == 1
+    }
+
     /// How far these probabilities are from another decision, from 0 to 1. That is the gap between the two most probable classes,
     /// or the distance from the threshold.
     pub fn confidence(&self, probabilities: &[f32]) -> f32 {

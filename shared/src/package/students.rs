@@ -21,6 +21,12 @@ pub struct Students {
     pub changes_max: f64,
     /// Whether the proof also holds if the model gets the format's picture instead of the original.
     pub takes_converted: bool,
+    /// The answers that students may not give, sorted. If the first student that is sure has one, the model gets the image.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deferred: Vec<Vec<u16>>,
+    /// The [classes](crate::model::Model::classes_in) that can raise the audit's alarm, each with the least recall.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub protected: Vec<(u16, f64)>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -57,6 +63,14 @@ impl Students {
                 "its students need a threshold of at least 0, and a limit on changes above 0 and below 1"
                     .into(),
             );
+        }
+        let is_class = |class: &u16| usize::from(*class) < package.classes.len().max(2);
+        if !self.deferred.is_sorted() || !self.deferred.iter().flatten().all(is_class) {
+            return Err("its deferred answers must be sorted, and consist of its classes".into());
+        }
+        let is_valid = |(class, recall): &(u16, f64)| is_class(class) && *recall > 0.0 && *recall < 1.0;
+        if !self.protected.iter().all(is_valid) {
+            return Err("it can protect only its own classes, with recalls above 0 and below 1".into());
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Changes, Compared, Guess, Outcome, TaskId};
+use super::{Changes, Compared, Guess, ModelAnswer, Outcome, TaskId};
 use crate::dataset::ObjectRef;
 use crate::format::Format;
 use crate::training::Net;
@@ -41,6 +41,9 @@ pub enum FasterStep {
         groups: Option<ObjectRef>,
         /// For mAP, the model's class for each of the dataset's.
         annotated: Vec<u16>,
+        /// Whether the outcome has [`Compared::classes`] and [`Changes::class_losses`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        by_class: bool,
     },
     /// Times steps in alternation, on one thread.
     Time {
@@ -85,6 +88,9 @@ pub struct Chain {
     pub keeps: Vec<u16>,
     /// The least [`crate::model::Model::confidence`] with which they answer.
     pub threshold: f32,
+    /// See [`crate::package::Students::deferred`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deferred: Vec<ModelAnswer>,
     /// What answers the rest.
     pub last: LastStep,
 }

@@ -49,6 +49,9 @@ pub enum ModelStep {
         /// For mAP, the model's class for each of the dataset's.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         annotated: Vec<u16>,
+        /// Whether the outcome has [`Compared::classes`] and [`Changes::class_losses`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        by_class: bool,
     },
     /// Draws the answers to a few images, before and after.
     Sketch {
@@ -104,6 +107,9 @@ pub struct Compared {
     /// The images of which a classifier is less than half sure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unsure: Vec<u32>,
+    /// All classes among the objects or regions of each original, sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub classes: Vec<Vec<u16>>,
     /// For mAP, the classes of each image's annotated objects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub instances: Vec<Vec<u16>>,
@@ -131,6 +137,10 @@ pub struct Changes {
     /// For a segmenter or a detector, the share of the regions or objects that changes in each image of `changed`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<f32>,
+    /// For each image of `changed` and each of its [`Compared::classes`], the percentage of the objects or pixels that is lost,
+    /// rounded up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub class_losses: Vec<Vec<u8>>,
     /// A student's confidence in each image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confidences: Vec<f32>,
@@ -164,9 +174,19 @@ impl Compared {
 }
 
 impl ModelTask {
+    /// Whether it is a comparison that records the loss of each class.
+    pub fn is_by_class(&self) -> bool {
+        matches!(
+            self.step,
+            ModelStep::Compare { by_class: true, .. }
+                | ModelStep::Faster(FasterStep::Compare { by_class: true, .. })
+        )
+    }
+
     pub(super) fn release(&self) -> Release {
+        let least = self.model.release().max(Release::V0_4.when(self.is_by_class()));
         let storages = match &self.step {
-            ModelStep::Faster(_) => return Release::V0_3,
+            ModelStep::Faster(_) => return least.max(Release::V0_3),
             ModelStep::Probe(_) => &[][..],
             ModelStep::Sketch { storage, .. } => std::slice::from_ref(storage),
             ModelStep::Compare { storages, .. } | ModelStep::Time { storages, .. } => storages,
@@ -176,10 +196,7 @@ impl ModelTask {
             self.step,
             ModelStep::Compare { details: true, .. } | ModelStep::Sketch { .. }
         );
-        inputs.fold(
-            self.model.release().max(Release::V0_3.when(has_details)),
-            Release::max,
-        )
+        inputs.fold(least.max(Release::V0_3.when(has_details)), Release::max)
     }
 
     /// How often the model runs on an image, for all images together.
@@ -232,11 +249,21 @@ impl Kind for ModelTask {
                     && row.losses.iter().all(|loss| (0.0..=1.0).contains(loss))
                     && row.changed.iter().all(|(image, _)| self.images.contains(image))
             };
+            let has_class_losses = |row: &Changes| {
+                let fits = |((image, _), losses): (&(u32, ModelAnswer), &Vec<u8>)| {
+                    losses.len() == found.classes[(image - self.images.start) as usize].len()
+                        && losses.iter().all(|percent| *percent <= 100)
+                };
+                row.class_losses.len() == row.changed.len()
+                    && row.changed.iter().zip(&row.class_losses).all(fits)
+            };
             [found.answers.len(), found.labels.len()] == [images; 2]
                 && found.groups.len() == groups.as_ref().map_or(0, |_| images)
                 && [found.instances.len(), found.hits.len()] == [judged; 2]
                 && found.rows.len() == rows
                 && found.rows.iter().all(is_possible)
+                && found.classes.len() == images * usize::from(self.is_by_class())
+                && (!self.is_by_class() || found.rows.iter().all(has_class_losses))
         };
         match (&self.step, outcome) {
             (
@@ -264,6 +291,7 @@ impl Kind for ModelTask {
                         steps,
                         groups,
                         annotated,
+                        ..
                     },
                 ),
                 Outcome::Compared(found),
@@ -288,7 +316,13 @@ impl Kind for ModelTask {
         let compared = |groups: &Option<ObjectRef>, rows: Vec<Changes>| Compared {
             instances: vec![Vec::new(); judged],
             hits: vec![Vec::new(); judged],
-            answers: vec![vec![0]; images],
+            // With a single class, nothing could be proved about the others.
+            answers: self
+                .images
+                .clone()
+                .map(|image| vec![(image % 2) as u16])
+                .collect(),
+            classes: vec![vec![0, 1]; images * usize::from(self.is_by_class())],
             labels: vec![0; images],
             groups: groups.iter().flat_map(|_| self.images.clone()).collect(),
             rows: rows

@@ -9,6 +9,7 @@ pub use evidence::Evidence;
 
 use imgcalc_proto::security::Token;
 use imgcalc_shared::random::Random;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -24,12 +25,29 @@ pub struct Audit {
     share: f64,
     coin: Mutex<Random>,
     tally: Mutex<Tally>,
+    /// By number. Whoever also needs `tally` locks that first.
+    classes: Mutex<Vec<ClassTally>>,
+}
+
+/// The audited images to which the model has given one class.
+#[derive(Clone, Debug)]
+pub struct ClassTally {
+    pub name: String,
+    pub images: u64,
+    /// Those for which a student's answer lacked it.
+    pub changes: u64,
+    /// `None` unless it is protected.
+    pub evidence: Option<Evidence>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Tally {
     /// It stays as it is from the alarm on.
     pub evidence: Evidence,
+    /// Whether the overall limit, or that of a protected class, was clearly passed.
+    pub is_alarmed: bool,
+    /// The highest [`Evidence::effort`] for any of those limits.
+    effort: f64,
     /// Drawn images that never reached the model.
     pub abandoned: u64,
     /// Those of them for which no other image has been drawn yet.
@@ -40,7 +58,7 @@ pub struct Tally {
 #[derive(Debug)]
 pub struct Sample {
     audit: Arc<Audit>,
-    is_changed: Option<bool>,
+    answers: Option<[Vec<u16>; 2]>,
 }
 
 /// Reads the value of `--audit`.
@@ -65,8 +83,37 @@ impl Audit {
                 evidence: Evidence::new(limit),
                 abandoned: 0,
                 owed: 0,
+                is_alarmed: false,
+                effort: 1.0,
             }),
+            classes: Mutex::default(),
         }
+    }
+
+    /// Also counts the classes with these names, and watches the recall of the protected ones.
+    pub fn by_class(self, names: &[String], protected: &[(u16, f64)]) -> Audit {
+        let recalls: BTreeMap<u16, f64> = protected.iter().copied().collect();
+        let absent = (names.len() == 1).then(|| format!("not {}", names[0]));
+        let class = |(name, number): (&String, u16)| ClassTally {
+            name: name.clone(),
+            images: 0,
+            changes: 0,
+            evidence: recalls.get(&number).map(|recall| Evidence::new(1.0 - recall)),
+        };
+        Audit {
+            classes: Mutex::new(names.iter().chain(&absent).zip(0..=u16::MAX).map(class).collect()),
+            ..self
+        }
+    }
+
+    /// The classes that are protected, or have had an audited image.
+    pub fn classes(&self) -> Vec<ClassTally> {
+        let classes = self.classes.lock().unwrap_or_else(PoisonError::into_inner);
+        classes
+            .iter()
+            .filter(|own| own.images > 0 || own.evidence.is_some())
+            .cloned()
+            .collect()
     }
 
     pub fn tally(&self) -> Tally {
@@ -77,10 +124,10 @@ impl Audit {
     pub fn draw(self: &Arc<Audit>, images: usize) -> Vec<Option<Sample>> {
         let mut coin = self.coin.lock().unwrap_or_else(PoisonError::into_inner);
         let mut tally = self.locked();
-        let share = if tally.evidence.is_alarming() {
+        let share = if tally.is_alarmed {
             0.0
         } else {
-            self.share * tally.evidence.effort()
+            self.share * tally.effort
         };
         let toss = |_| {
             let number = coin.symmetric(0.5) + 0.5;
@@ -88,7 +135,7 @@ impl Audit {
             tally.owed -= u64::from(makes_up);
             (number < share || makes_up).then(|| Sample {
                 audit: Arc::clone(self),
-                is_changed: None,
+                answers: None,
             })
         };
         (0..images).map(toss).collect()
@@ -98,19 +145,42 @@ impl Audit {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn count(&self, is_changed: bool) {
-        let evidence = &mut self.locked().evidence;
-        if evidence.is_alarming() {
+    fn count(&self, [of_model, unaudited]: [Vec<u16>; 2]) {
+        let tally = &mut *self.locked();
+        if tally.is_alarmed {
             return;
         }
-        evidence.add(is_changed);
-        if evidence.is_alarming() {
+        let evidence = &mut tally.evidence;
+        evidence.add(of_model != unaudited);
+        let mut alarm = evidence.is_alarming().then(|| summary(evidence));
+        let mut classes = self.classes.lock().unwrap_or_else(PoisonError::into_inner);
+        for number in of_model {
+            let Some(class) = classes.get_mut(usize::from(number)) else {
+                continue;
+            };
+            let is_lost = !unaudited.contains(&number);
+            class.images += 1;
+            class.changes += u64::from(is_lost);
+            if let Some(own) = &mut class.evidence {
+                own.add(is_lost);
+                if own.is_alarming() {
+                    alarm = Some(format!(
+                        "in the protected class {:?}, {}",
+                        class.name,
+                        summary(own)
+                    ));
+                }
+            }
+        }
+        let watched = classes.iter().filter_map(|class| class.evidence.as_ref());
+        tally.effort = watched.map(Evidence::effort).fold(evidence.effort(), f64::max);
+        if let Some(why) = alarm {
+            tally.is_alarmed = true;
             tracing::error!(
                 package = self.package,
                 "audit alarm: the students have lately changed clearly too many answers, so the model now answers every image, which \
                  is slower. Run `imgcalc find --faster` on recent images and deploy again; reloading the package ends the alarm. \
-                 Since it was loaded, {}",
-                summary(evidence)
+                 Since it was loaded, {why}"
             );
         } else if evidence.images == LOGGED[0] || evidence.images.is_multiple_of(LOGGED[1]) {
             tracing::info!(package = self.package, "audit: {}", summary(evidence));
@@ -150,16 +220,16 @@ impl fmt::Debug for Audit {
 }
 
 impl Sample {
-    /// Says whether a student was sure of another answer than the model's.
-    pub fn settle(mut self, is_changed: bool) {
-        self.is_changed = Some(is_changed);
+    /// Takes the classes of the model's answer, and of the answer that the image would have got without the audit.
+    pub fn settle(mut self, answers: [Vec<u16>; 2]) {
+        self.answers = Some(answers);
     }
 }
 
 impl Drop for Sample {
     fn drop(&mut self) {
-        match self.is_changed {
-            Some(is_changed) => self.audit.count(is_changed),
+        match self.answers.take() {
+            Some(answers) => self.audit.count(answers),
             None => self.audit.abandon(),
         }
     }
@@ -168,6 +238,22 @@ impl Drop for Sample {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_lost_class_within_the_overall_limit_raises_the_alarm_only_if_it_is_protected() {
+        for (protected, is_alarmed, lost) in [(vec![], false, 30), (vec![(1, 0.95)], true, 9)] {
+            let names = ["good".into(), "defect".into()];
+            let audit = Arc::new(Audit::new("net".into(), 1.0, 0.01).by_class(&names, &protected));
+            for (image, sample) in audit.draw(6000).into_iter().enumerate() {
+                sample
+                    .unwrap()
+                    .settle([vec![u16::from(image % 200 == 0)], vec![0]]);
+            }
+            let changes: Vec<u64> = audit.classes().iter().map(|class| class.changes).collect();
+            assert_eq!((audit.tally().is_alarmed, changes), (is_alarmed, vec![0, lost]));
+            assert!(!audit.tally().evidence.is_alarming());
+        }
+    }
 
     #[test]
     fn abandoned_images_are_no_evidence_and_others_are_drawn_for_them() {
@@ -179,7 +265,7 @@ mod tests {
             [drawn, 0]
         );
         for sample in audit.draw(50) {
-            sample.unwrap().settle(false);
+            sample.unwrap().settle([vec![0], vec![0]]);
         }
         assert_eq!(
             [audit.tally().abandoned, audit.tally().evidence.images],

@@ -39,7 +39,7 @@ pub struct Progress {
     pub steps: usize,
     /// The latest answer.
     pub probabilities: Vec<f32>,
-    /// Whether a student was sure. It then goes on only for the audit.
+    /// Whether a student was sure. It then goes on only for the audit, or because that answer is deferred.
     pub is_sure: bool,
     pub sample: Option<Sample>,
 }

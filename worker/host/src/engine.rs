@@ -49,6 +49,8 @@ pub struct Served {
 pub struct Chain {
     pub students: Vec<Served>,
     pub threshold: f32,
+    /// See [`Students::deferred`].
+    pub deferred: Vec<Vec<u16>>,
     pub audit: Arc<Audit>,
     pub model: Model,
     pub layout: Layout,
@@ -117,11 +119,11 @@ impl Served {
                 .map(start)
                 .collect::<anyhow::Result<_>>()?,
             threshold: students.threshold,
-            audit: Arc::new(Audit::new(
-                package.name.clone(),
-                audit_share,
-                students.changes_max,
-            )),
+            deferred: students.deferred.clone(),
+            audit: Arc::new(
+                Audit::new(package.name.clone(), audit_share, students.changes_max)
+                    .by_class(&package.classes, &students.protected),
+            ),
             model: model.clone(),
             layout,
             pixels: PixelDecoder::new(layout, package.format)?,

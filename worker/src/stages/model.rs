@@ -2,6 +2,7 @@
 
 mod answers;
 mod chain;
+mod classes;
 pub mod drop_in;
 mod loaded;
 pub mod pairs;
@@ -86,6 +87,7 @@ pub(super) fn run(
                 steps,
                 groups,
                 annotated,
+                ..
             }) => {
                 let rows = steps.iter().map(Row::Step).collect();
                 compare(loaded, task, rows, groups.as_ref(), false, annotated, observer)
@@ -107,6 +109,7 @@ pub(super) fn run(
                 groups,
                 details,
                 annotated,
+                ..
             } => compare(
                 loaded,
                 task,
@@ -163,6 +166,10 @@ fn compare(
             let change = reader.change([&references[at], &own], [&before[at], &answer]);
             if change.share > 0.0 {
                 row.changed.push((image, answer));
+                if task.is_by_class() {
+                    let lost = classes::lost([&references[at], &own], model.threshold);
+                    row.class_losses.push(lost.into_values().collect());
+                }
                 row.losses.extend(has_losses.then_some(change.share as f32));
             }
             row.hits.extend(hits(at, &own));
@@ -195,6 +202,11 @@ fn compare(
             .filter_map(|(at, own)| hits(at, own))
             .collect(),
         answers: before,
+        classes: references
+            .iter()
+            .filter(|_| task.is_by_class())
+            .map(|own| classes::lost([own, own], model.threshold).into_keys().collect())
+            .collect(),
         labels: loaded.labels[places.clone()].into(),
         groups: groups
             .as_chunks()

@@ -120,14 +120,17 @@ pub(super) fn warnings(found: &Confirmation) -> Vec<String> {
             one.name
         )
     });
-    let unequal = found
-        .unequal_classes
-        .then(|| format!("{ADVICE}, or confirm with `--measure balanced`."));
+    let unequal = match &found.model {
+        None => Some(format!("{ADVICE}, or confirm with `--measure balanced`.")),
+        Some(model) => model.protection.is_none().then(|| {
+            "The classes are very unequal, and the small ones are unprotected; confirm with `--recall 80%`.".into()
+        }),
+    };
     (!found.unseen)
         .then(|| seen.into())
         .into_iter()
         .chain(guessers)
-        .chain(unequal)
+        .chain(unequal.filter(|_| found.unequal_classes))
         .chain(about_images(
             found.groups.filter(|_| found.comparison.difference_low <= -1.0),
             found.looks,

@@ -3,10 +3,11 @@
 use imgcalc_planning::confirm::GROUPS_MIN;
 use imgcalc_planning::confirm::cascade::WORTHWHILE;
 use imgcalc_planning::confirm::faster::{PathFacts, Proved, Speedup};
+use imgcalc_planning::confirm::recall::images_needed;
 use imgcalc_program::printable;
 use imgcalc_shared::model::AUDIT_SHARE;
 
-use super::{SIZE, Summary, compared, confirmed, model, points};
+use super::{SIZE, Summary, classes, compared, confirmed, model, points};
 use crate::table::Table;
 use crate::units::{self, NONE, grouped, percent};
 
@@ -32,6 +33,9 @@ pub(super) fn lead(found: &Speedup) -> Summary {
             .as_ref()
             .map_or_else(|| nothing_pays(found), |best| gain(found, best)),
         warnings: [
+            classes::unprotected(found.best.as_ref().and(found.protection.as_ref()))
+                .into_iter()
+                .collect(),
             model::doubts(&found.assumed, found.commonest, found.are_frames),
             model::about_accuracy(found.accuracy.filter(|_| !found.students.is_empty())),
             confirmed::about_images(found.groups.filter(|groups| *groups < GROUPS_MIN), found.looks),
@@ -69,6 +73,10 @@ pub(super) fn lead(found: &Speedup) -> Summary {
 
 fn gain(found: &Speedup, best: &Proved) -> String {
     let own = &best.on_source;
+    let recall = best
+        .classes
+        .as_ref()
+        .map_or(String::new(), |check| format!(", and {}", classes::proved(check)));
     let mut lines = vec![
         format!(
             "Your model can be {:.1}× as fast on your files as they are: {} an image instead of {}.",
@@ -77,39 +85,58 @@ fn gain(found: &Speedup, best: &Proved) -> String {
             units::time(found.model_us)
         ),
         format!(
-            "With 95 % certainty, {}. On {} new images, {}.",
-            at_most(found, own.loss_max),
-            grouped(found.images.into()),
+            "With 95 % certainty, it {}{recall}. On {}, {}.",
+            at_most(found),
+            tested(found, "new"),
             measured(found, own)
         ),
     ];
-    lines.extend(best.worst_class.iter().map(|class| {
-        format!(
-            "The class that loses most is {}, with {} of {} images.",
-            printable(&class.name),
-            class.lost,
-            class.images
-        )
-    }));
+    lines.extend(best.classes.iter().map(classes::measured));
+    lines.extend(classes::deferred(&best.deferred));
+    lines.extend(obstacle(found));
+    lines.extend(
+        best.worst_class
+            .iter()
+            .filter(|_| best.classes.is_none())
+            .map(|class| {
+                format!(
+                    "The class that loses most is {}, with {} of {} images.",
+                    printable(&class.name),
+                    class.lost,
+                    class.images
+                )
+            }),
+    );
     lines.push(match &best.converted {
         Some(own) => format!(
-            "Converted files are {}, and make it {:.1}× as fast; {}.",
+            "Converted files are {}, and make it {:.1}× as fast within the same limits.",
             compared(own.bytes, found.source_bytes, SIZE),
             own.speedup,
-            at_most(found, own.loss_max)
         ),
         None => "Keep your files: converting them was not shown to save more time within that loss.".into(),
     });
+    if found.protection.is_some() || !found.students.is_empty() {
+        lines.push(classes::PROBABILITIES.into());
+    }
     lines.join("\n")
 }
 
-fn at_most(found: &Speedup, loss: f64) -> String {
-    let loss = points(loss);
-    if found.labelled {
-        format!("it loses at most {loss} points of {}", found.measure)
-    } else {
-        format!("it changes at most {loss} % of {}", found.measure)
-    }
+/// The sequence of tests proves the limit, and not the lower bound of the chain that was picked.
+fn at_most(found: &Speedup) -> String {
+    super::at_most(found.lose, found.labelled, &found.measure)
+}
+
+fn tested(found: &Speedup, kind: &str) -> String {
+    let groups = found.groups.filter(|&groups| groups < found.images as usize);
+    let groups = groups.map_or(String::new(), |groups| {
+        format!(" in {} groups", grouped(groups as u64))
+    });
+    format!("{} {kind} images{groups}", grouped(found.images.into()))
+}
+
+fn obstacle(found: &Speedup) -> Option<String> {
+    let why = classes::objection(found.obstacle.as_ref()?);
+    Some(format!("A faster choice {why}; `--protect none` would allow it."))
 }
 
 fn measured(found: &Speedup, own: &PathFacts) -> String {
@@ -125,24 +152,38 @@ fn measured(found: &Speedup, own: &PathFacts) -> String {
 }
 
 fn nothing_pays(found: &Speedup) -> String {
+    let of_classes = classes::lacking(found.protection.as_ref(), found.images).or_else(|| obstacle(found));
+    if let Some(why) = of_classes {
+        return format!(
+            "Keep your model as it is: nothing faster was shown to keep its classes. {why} The model takes {} an image.",
+            units::time(found.model_us)
+        );
+    }
     let why = if found.expected * WORTHWHILE >= 1.0 {
         format!(
-            "{:.1}× looked possible, but {} test images did not prove it; add more, or raise `--lose`.",
+            "{:.1}× looked possible, but {} did not prove it; that takes at least {} independent ones, and usually more. Add some, or raise `--lose`.",
             found.expected,
-            grouped(found.images.into())
+            tested(found, "test"),
+            grouped(images_needed(1.0 - found.lose).into())
         )
     } else {
         "All that was tried loses more, or saves less than a tenth of the time.".into()
     };
     format!(
-        "Keep your model as it is: nothing was shown to be faster while {}. {why} The model takes {} an image.",
-        at_most(found, found.lose),
+        "Keep your model as it is: nothing was shown to be faster while it {}. {why} The model takes {} an image.",
+        at_most(found),
         units::time(found.model_us)
     )
 }
 
 /// What a table of labels might gain, or what it still lacks. `None` if no image needs a label.
 pub fn about_labels(found: &Speedup) -> Option<String> {
+    // Labels do not change what a class loses.
+    if found.best.is_none()
+        && (found.obstacle.is_some() || found.protection.iter().any(|own| !own.lacking.is_empty()))
+    {
+        return None;
+    }
     let images = (!found.disputed.is_empty()).then(|| grouped(found.disputed.len() as u64))?;
     let Some(hoped) = found.with_labels else {
         return Some(format!(

@@ -1,6 +1,6 @@
 //! The first sentences about a confirmation.
 
-use super::points;
+use super::{allowed_points, classes, points};
 use crate::units::grouped;
 use imgcalc_planning::confirm::result::{Comparison, Confirmation, Contender, Decision, Winner};
 use imgcalc_program::printable;
@@ -20,6 +20,10 @@ pub(super) fn headline(found: &Confirmation) -> String {
 
 /// What to do, without a full stop, and the sentences that say why.
 fn advice(found: &Confirmation) -> (String, String) {
+    let protection = found.model.as_ref().and_then(|model| model.protection.as_ref());
+    if let Some(why) = classes::lacking(protection, found.images) {
+        return ("Keep your files".into(), why);
+    }
     let format = found.format.name;
     let own = &found.comparison;
     let verdict = match own.decision {
@@ -102,7 +106,7 @@ pub(super) fn best_guess(found: &Confirmation) -> Option<(String, String)> {
         described(one),
         format!(
             "{proved}, where {}{unit} is allowed {}. As measured, it {}. {more} would more likely {outlook} it{needed}.{picked}",
-            points(found.lose),
+            allowed_points(found.lose),
             basis(found),
             difference(own, found)
         ),
@@ -173,7 +177,18 @@ fn difference(comparison: &Comparison, found: &Confirmation) -> String {
 /// The difference and its bound, to follow a subject.
 fn loss(comparison: &Comparison, found: &Confirmation) -> String {
     let unit = if counts_changes(found) { " %" } else { "" };
-    let allowed = points(found.lose) + unit;
+    let check = comparison.classes.as_ref();
+    if let Some(own) = check
+        .and_then(|check| check.obstacle())
+        .filter(|_| comparison.difference_high >= -found.lose)
+    {
+        return format!(
+            "{}, and {}",
+            difference(comparison, found),
+            classes::objection(own)
+        );
+    }
+    let allowed = allowed_points(found.lose) + unit;
     let bound = match comparison.decision {
         // The sequence of tests proves the allowed loss, not the bound of the finalist at which it stopped.
         Decision::Holds if comparison.difference > 0.0 => format!("and loses at most {allowed}"),

@@ -2,7 +2,7 @@
 
 use super::confirmed::{self, about_avif, decision_word, worst_class};
 use super::headline::{best_guess, described, headline};
-use super::{SIZE, Summary, compared, gain, points, python};
+use super::{SIZE, Summary, classes, compared, gain, points, python};
 use crate::units::{self, grouped, percent};
 use imgcalc_planning::confirm::model::{GALLERY_MAX, Margin, ModelFindings};
 use imgcalc_planning::confirm::result::{Confirmation, Contender, Winner};
@@ -36,9 +36,12 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
     Summary {
         confirmed: true,
         gain: gain(found),
-        headline: headline(found),
+        headline: headline(found) + &about_classes(found, model),
         warnings: [
             warnings(found, model),
+            classes::unprotected(model.protection.as_ref())
+                .into_iter()
+                .collect(),
             about_accuracy(
                 Some(found.reference.accuracy)
                     .filter(|_| model.labelled && model.model.answer() == Answer::Class),
@@ -57,6 +60,44 @@ pub(super) fn lead(found: &Confirmation, model: &ModelFindings) -> Summary {
             String::new()
         },
     }
+}
+
+/// What the recommendation does to the classes, and what they have ruled out; each line follows a line break.
+fn about_classes(found: &Confirmation, model: &ModelFindings) -> String {
+    let used = found.used();
+    let Some(comparison) = &used.comparison else {
+        return String::new();
+    };
+    let proved = comparison.classes.as_ref().map(|check| {
+        format!(
+            "With the same certainty, the recommendation {}. {}",
+            classes::proved(check),
+            classes::measured(check)
+        )
+    });
+    let cheaper = found
+        .finalists
+        .iter()
+        .filter(|one| one.is_cheaper_than(used, found.goal, true));
+    let rejected = cheaper
+        .filter_map(|one| {
+            let own = one
+                .comparison
+                .as_ref()
+                .filter(|own| own.difference_low > -found.lose)?;
+            Some((one, own.classes.as_ref()?.obstacle()?))
+        })
+        .min_by(|a, b| a.0.bytes.total_cmp(&b.0.bytes))
+        .map(|(one, own)| format!("A cheaper choice, {}, {}.", one.name, classes::objection(own)));
+    let probabilities = model
+        .model
+        .takes_students()
+        .then(|| classes::PROBABILITIES.into());
+    [proved, rejected, probabilities]
+        .into_iter()
+        .flatten()
+        .map(|line| format!("\n{line}"))
+        .collect()
 }
 
 fn only_shrunk<'a>(found: &'a Confirmation, model: &ModelFindings) -> Option<&'a Contender> {
@@ -122,7 +163,7 @@ fn warnings(found: &Confirmation, model: &ModelFindings) -> Vec<String> {
 /// The arguments are those of [`ModelFindings`].
 pub(super) fn doubts(assumed: &[String], commonest: f64, are_frames: bool) -> Vec<String> {
     let assumed = (!assumed.is_empty()).then(|| format!("The model's files do not say how it is run, so `{}` was assumed. If your code differs, this answer is not about it; give the right options.", assumed.join(" ")));
-    let same = (commonest >= COMMONEST_MAX).then(|| format!("The model gives {} of the originals the same answer, so few could change. Check its preprocessing, and that the images suit it.", percent(Some(commonest))));
+    let same = (commonest >= COMMONEST_MAX).then(|| format!("The model gives {} of the originals the same answer, so few could change. If that surprises you, check its preprocessing, and that the images suit it.", percent(Some(commonest))));
     let frames = are_frames.then(|| "The images look like frames of a few videos. The bound takes them as independent, so it may not hold for other videos; name each frame's video with `--group-column`.".into());
     assumed.into_iter().chain(same).chain(frames).collect()
 }

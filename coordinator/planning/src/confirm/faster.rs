@@ -9,6 +9,7 @@
 pub(crate) mod proof;
 pub(crate) mod sample;
 
+use super::recall::{ClassCheck, Protection, Recall};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Chain, LastStep, ModelAnswer};
@@ -90,6 +91,12 @@ pub struct Speedup {
     /// As in [`crate::confirm::result::Confirmation`].
     pub groups: Option<usize>,
     pub looks: usize,
+    /// `None` unless its classes are protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection: Option<Protection>,
+    /// What a clearly faster chain would lose of a class, although it is within `lose`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<Recall>,
 }
 
 /// A chain that holds.
@@ -102,6 +109,12 @@ pub struct Proved {
     /// `None` unless converting holds and pays.
     pub converted: Option<PathFacts>,
     pub worst_class: Option<WorstClass>,
+    /// On source files; `None` unless classes are protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub classes: Option<ClassCheck>,
+    /// The names of the classes in each of [`Chain::deferred`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deferred: Vec<Vec<String>>,
     /// The limit of the audit: a share of all images that students answer otherwise than the last step would.
     pub changes_max: f64,
 }
@@ -124,7 +137,7 @@ pub struct PathFacts {
     /// The share of the answers that change.
     pub changed: f64,
     pub loss: f64,
-    /// Its bound, with at least 95 % certainty.
+    /// Its bound in the test. The chain was picked afterwards, so only [`Speedup::lose`] is proved.
     pub loss_max: f64,
 }
 

@@ -1,6 +1,7 @@
 //! Images of one group, such as a patient, tend to be lost together. They then prove less than as many independent ones.
 
-use std::collections::BTreeMap;
+use imgcalc_shared::task::{Answers, Bits};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// With fewer groups, their spread cannot be estimated.
 pub const GROUPS_MIN: usize = 10;
@@ -63,4 +64,28 @@ impl Clustering {
                 .rfold(0.0, |rest, term| term + rest / (self.effective - 1.0))
         })
     }
+}
+
+/// The place of the first image of each group, in order.
+pub(super) fn firsts(groups: &[u32]) -> Vec<usize> {
+    let mut seen = BTreeSet::new();
+    (0..groups.len()).filter(|&at| seen.insert(groups[at])).collect()
+}
+
+/// The answers to the images at these places; `None` unless each is right or wrong.
+pub(super) fn only(answers: &Answers, places: &[usize]) -> Option<Answers> {
+    let Answers::Classes { sizes, right } = answers else {
+        return None;
+    };
+    let all: Vec<bool> = right.iter().collect();
+    let kept: Vec<bool> = places.iter().map(|&at| all[at]).collect();
+    let before = |end: u32| places.partition_point(|&at| at < end as usize) as u32;
+    let sizes = sizes.iter().scan(0, |end, size| {
+        *end += size;
+        Some(before(*end) - before(*end - size))
+    });
+    Some(Answers::Classes {
+        sizes: sizes.collect(),
+        right: Bits::of(&kept),
+    })
 }

@@ -6,6 +6,7 @@
 //! files by size ──┘  64 images                   a fifth                   the rest
 //! ```
 
+use super::recall::Protection;
 use crate::design::Series;
 use imgcalc_shared::format::{BlockShape, Family, Format, Positions, Quantisation, Sampling, Size, Table};
 use imgcalc_shared::model::Model;
@@ -101,6 +102,9 @@ pub struct ModelFindings {
     /// Whether the images look like frames of videos.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub are_frames: bool,
+    /// `None` unless its classes are protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection: Option<Protection>,
 }
 
 /// What one way to store images does to the model.
@@ -183,6 +187,30 @@ impl ModelSetup {
         let Size { height, width } = self.model.size;
         let images = 600 * 224 * 224 / (u64::from(height) * u64::from(width) * passes as u64).max(1);
         1 << images.clamp(2, 128).ilog2()
+    }
+
+    /// See [`Model::is_yes_or_no`].
+    pub fn is_yes_or_no(&self) -> bool {
+        self.model.is_yes_or_no(self.width as usize)
+    }
+
+    /// The highest of the classes of [`Model::classes_in`], as far as they are known.
+    pub fn last_class(&self) -> u16 {
+        let classes = if self.names.is_empty() {
+            self.width as usize
+        } else {
+            self.names.len()
+        };
+        classes.saturating_sub(1) as u16 + u16::from(self.is_yes_or_no())
+    }
+
+    /// The name of one of those.
+    pub fn counted_class(&self, class: u16) -> String {
+        if self.is_yes_or_no() && class == 1 {
+            format!("not {}", self.class(0))
+        } else {
+            self.class(class)
+        }
     }
 
     /// The name of a class, or else its number.

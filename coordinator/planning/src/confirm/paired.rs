@@ -8,12 +8,14 @@
 //! | a model's partial losses, and its mAP | [`super::mean`] |
 //! | mAP | percentiles of a paired bootstrap over the images; the margin of two classifiers that always agree is added in quadrature |
 //! | groups of images | the counts divided by the design effect, and Student's t over the groups |
+//! | near-duplicates | the same, but never narrower than the bounds from one image of each group |
 //! | several seeds | the counts of all seeds, divided by their design effect; the margin of Student's t over the seeds is added in quadrature |
 
-use super::binomial;
-use super::groups::Clustering;
+use super::groups::{Clustering, firsts, only};
 use super::mean::Losses;
+use super::{Confirm, binomial};
 use imgcalc_shared::detection::GUESSED_MAP;
+use imgcalc_shared::release::Release;
 use imgcalc_shared::task::Answers;
 use imgcalc_shared::training::Measure;
 
@@ -57,6 +59,8 @@ pub struct Paired {
     /// Whether it allows for counts being whole numbers, which matters if the nets seldom disagree.
     is_corrected: bool,
     clustering: Option<Clustering>,
+    /// The same comparison on one image of each group. Without any changes, a design effect cannot show that images are copies.
+    of_groups: Option<Box<Paired>>,
 }
 
 /// How the difference varies with the images.
@@ -127,6 +131,39 @@ impl Score {
     }
 }
 
+impl Confirm {
+    pub fn paired(&self, own: &[&Answers], reference: &[&Answers], groups: &[u32]) -> Paired {
+        if self.release() < Release::A55b8344 {
+            return Paired::uncorrected(own, reference, self.measure, self.images.total());
+        }
+        let of = |own: &[&Answers], reference: &[&Answers], images: u32, groups: &[u32]| {
+            let paired = Paired::of(own, reference, self.measure, images, groups);
+            if self.counts_changes() && matches!(own[0], Answers::Classes { .. }) {
+                paired.of_changes()
+            } else {
+                paired
+            }
+        };
+        let mut paired = of(own, reference, self.images.total(), groups);
+        if self.groups_count_once() && !groups.is_empty() {
+            let places = firsts(groups);
+            let thinned = |seeds: &[&Answers]| -> Option<Vec<Answers>> {
+                seeds.iter().map(|one| only(one, &places)).collect()
+            };
+            if let [Some(own), Some(reference)] = &[own, reference].map(thinned) {
+                let [own, reference] = [own, reference].map(|seeds| seeds.iter().collect::<Vec<_>>());
+                paired.of_groups = Some(of(&own, &reference, places.len() as u32, &[]).into());
+            }
+        }
+        paired
+    }
+}
+
+/// The standard deviations at which this many tests share 5 %.
+pub(super) fn shared_z(tests: usize) -> f64 {
+    BONFERRONI[tests.clamp(1, BONFERRONI.len()) - 1]
+}
+
 impl Paired {
     /// Compares two lists of 1 to [`SEEDS_MAX`] nets, of the same seeds, on the same `images` images. `groups` has the group
     /// of each answer, or is empty.
@@ -190,6 +227,7 @@ impl Paired {
             seeds_margin,
             is_corrected: false,
             clustering: None,
+            of_groups: None,
         }
     }
 
@@ -208,8 +246,7 @@ impl Paired {
 
     /// The most that it loses, with 95 % certainty, if it was picked from this many finalists after their test.
     pub fn loss_proved(&self, finalists: usize) -> f64 {
-        let z = BONFERRONI[finalists.clamp(1, BONFERRONI.len()) - 1];
-        (-self.bounds_at(z, 1.0)[0]).max(0.0)
+        (-self.bounds_at(shared_z(finalists), 1.0)[0]).max(0.0)
     }
 
     /// How many images would put a bound on the far side of `-lose` in four of five comparisons, if the difference
@@ -229,6 +266,12 @@ impl Paired {
 
     /// The bounds at `z` standard deviations, if there were `times` as many images of the same kind.
     fn bounds_at(&self, z: f64, times: f64) -> [f64; 2] {
+        let [low, high] = self.bounds_of_images(z, times);
+        let of_groups = self.of_groups.as_ref().map(|own| own.bounds_of_images(z, times));
+        of_groups.map_or([low, high], |[least, most]| [low.min(least), high.max(most)])
+    }
+
+    fn bounds_of_images(&self, z: f64, times: f64) -> [f64; 2] {
         let Some(z) = self
             .clustering
             .map_or(Some(z), |clustering| clustering.quantile(z))

@@ -3,7 +3,8 @@
 
 use super::curve::EqualAccuracy;
 use super::model::ModelFindings;
-use super::paired::{Paired, Score};
+use super::paired::Score;
+use super::recall::ClassCheck;
 use super::recipe::Recipes;
 use super::search::Tried;
 use super::{Confirm, Goal};
@@ -24,7 +25,7 @@ const EQUALLY_FAST: f64 = 1.05;
 pub enum Decision {
     /// It does, with 95 % certainty.
     Holds,
-    /// It loses more, with 95 % certainty.
+    /// It loses more, with 95 % certainty; or it was seen to lose too much of a class.
     Fails,
     /// The images cannot tell.
     Undecided,
@@ -176,6 +177,9 @@ pub struct Comparison {
     pub images_needed: Option<u64>,
     /// The class that loses most; `None` if none loses anything.
     pub worst_class: Option<ClassLoss>,
+    /// `None` unless a model's classes are protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub classes: Option<ClassCheck>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -225,6 +229,7 @@ pub fn compare(
         let is_open = decision == Decision::Undecided && low <= -lose;
         Comparison {
             decision,
+            classes: None,
             difference: paired.difference,
             difference_low: low,
             difference_high: high,
@@ -236,17 +241,17 @@ pub fn compare(
     finalists.iter().map(one).collect()
 }
 
-impl Confirm {
-    pub fn paired(&self, own: &[&Answers], reference: &[&Answers], groups: &[u32]) -> Paired {
-        if self.release() < Release::A55b8344 {
-            return Paired::uncorrected(own, reference, self.measure, self.images.total());
+/// Adds the checks of their classes to the comparisons of one sequence. A proof that fails ends it, as the overall test does.
+pub(crate) fn protect(comparisons: &mut [Comparison], checks: impl Iterator<Item = ClassCheck>) {
+    let mut all_held = true;
+    for (own, check) in comparisons.iter_mut().zip(checks) {
+        all_held &= check.is_proved();
+        if check.endangered.is_some() {
+            own.decision = Decision::Fails;
+        } else if !all_held && own.decision == Decision::Holds {
+            own.decision = Decision::Undecided;
         }
-        let paired = Paired::of(own, reference, self.measure, self.images.total(), groups);
-        if self.counts_changes() && matches!(own[0], Answers::Classes { .. }) {
-            paired.of_changes()
-        } else {
-            paired
-        }
+        own.classes = Some(check);
     }
 }
 
@@ -398,6 +403,7 @@ impl Confirmation {
             .filter_map(|one| Some((one, one.comparison.as_ref()?)));
         compared.filter(|(one, own)| {
             own.decision == Decision::Undecided
+                && own.classes.as_ref().is_none_or(ClassCheck::is_proved)
                 && one.beats_guessing
                 && one.is_cheaper_than(self.used(), self.goal, !self.order.is_empty())
         })

@@ -1,6 +1,6 @@
 //! `[confirm]`, which is also what `imgcalc confirm` and the page ask for.
 
-use super::DatasetFacts;
+use super::{ClassList, DatasetFacts};
 use crate::build::Build;
 use crate::confirm::{Confirm, Goal, Reference, USUAL_SIDE};
 use crate::time_budget::number_and_unit;
@@ -19,11 +19,16 @@ const MODEL_RUNS: u16 = 9;
 /// Maximum number of validation images of the searches. Differences are then known to about a quarter of a point.
 const SEARCH_IMAGES_MAX: u32 = 10_000;
 
+/// Named groups, such as patients, count once only if one image in this many is a near-duplicate.
+const IMAGES_PER_COPY: u32 = 10;
+
 /// The fields are those of [`Confirm`]. Omitted ones keep their values from the build's last confirmation, or get defaults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ConfirmSpec {
     pub lose: Option<Share>,
+    pub protect: Option<ClassList>,
+    pub recall: Option<Share>,
     #[serde(rename = "for")]
     pub goal: Option<Goal>,
     pub measure: Option<Measure>,
@@ -50,14 +55,14 @@ pub enum Share {
 }
 
 impl Share {
-    fn value(&self) -> Result<f64, FieldError> {
+    fn value(&self, field: &str) -> Result<f64, FieldError> {
         match self {
             Share::Number(share) => Ok(*share),
             Share::Text(text) => match number_and_unit(text) {
                 Some((percent, "%")) => Ok(percent / 100.0),
                 Some((share, "")) => Ok(share),
                 _ => Err(FieldError::new(
-                    "lose",
+                    field,
                     format!("{text:?}"),
                     "write a share such as 0.01 or \"1%\"",
                 )),
@@ -111,6 +116,7 @@ impl ConfirmSpec {
         let before =
             before.unwrap_or_else(|| defaults([searched, unseen], build.scratch.measure, &build.hardware));
         let mut request = self.over(&before)?;
+        self.protect(build, &mut request)?;
         if build.model.is_some() && self.trainings.is_none() && build.confirmation().is_none() {
             request.trainings = MODEL_RUNS;
         }
@@ -132,6 +138,7 @@ impl ConfirmSpec {
                 counts_changes: setup.outputs.is_empty()
                     && build.faster().is_none_or(|faster| faster.labels.is_empty()),
                 has_details: true,
+                protects_classes: setup.model.answer().has_classes() && request.recall != Some(0.0),
                 are_frames: dataset.source.are_frames,
                 ..terms
             }));
@@ -145,9 +152,64 @@ impl ConfirmSpec {
         Ok(request)
     }
 
+    /// Sets the classes that are named.
+    fn protect(&self, build: &Build, request: &mut Confirm) -> Result<(), FieldError> {
+        let setup = build
+            .model
+            .as_ref()
+            .filter(|setup| setup.model.answer().has_classes());
+        let Some(setup) = setup else {
+            let allowed =
+                "only the classes of a model can be protected, and this build has none; leave it out";
+            let is_off = self
+                .protect
+                .as_ref()
+                .is_none_or(|list| matches!(list.among(&[]), Ok(None)));
+            ensure(is_off, "protect", "[…]", allowed)?;
+            let recall = request.recall.take().unwrap_or(0.0);
+            return ensure(recall == 0.0, "recall", recall, allowed);
+        };
+        let Some(list) = &self.protect else {
+            if request.recall == Some(0.0) {
+                request.protect.clear();
+            }
+            return Ok(());
+        };
+        let are_known = setup.width > 0 || !setup.names.is_empty();
+        let names: Vec<String> = (0..=setup.last_class())
+            .filter(|_| are_known)
+            .map(|class| setup.counted_class(class))
+            .collect();
+        if let Some(classes) = list.among(&names)? {
+            request.protect = classes;
+            request
+                .recall
+                .take_if(|recall| *recall == 0.0 && self.recall.is_none());
+        } else {
+            ensure(
+                self.recall.is_none(),
+                "protect",
+                "\"none\"",
+                "contradicts the recall; leave one out",
+            )?;
+            request.protect.clear();
+            request.recall = Some(0.0);
+        }
+        Ok(())
+    }
+
     fn over(&self, before: &Confirm) -> Result<Confirm, FieldError> {
         Ok(Confirm {
-            lose: self.lose.as_ref().map_or(Ok(before.lose), Share::value)?,
+            lose: self
+                .lose
+                .as_ref()
+                .map_or(Ok(before.lose), |share| share.value("lose"))?,
+            recall: self
+                .recall
+                .as_ref()
+                .map(|share| share.value("recall"))
+                .transpose()?
+                .or(before.recall),
             goal: self.goal.unwrap_or(before.goal),
             measure: self.measure.unwrap_or(before.measure),
             seeds: self.seeds.unwrap_or(before.seeds),
@@ -208,6 +270,10 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
         counts_changes: false,
         has_details: false,
         are_frames: false,
+        protects_classes: false,
+        groups_count_once: source.near_duplicates > 0
+            && (!source.has_named_groups
+                || source.near_duplicates >= dataset.splits.total() / IMAGES_PER_COPY),
     }
 }
 
@@ -226,6 +292,8 @@ fn defaults([search_images, images]: [Subset; 2], measure: Measure, hardware: &s
         hardware: hardware.into(),
         avif: None,
         groups: None,
+        protect: Vec::new(),
+        recall: None,
         terms: None,
         is_implied: false,
     }

@@ -51,12 +51,20 @@ impl Steps {
             students,
             model,
             threshold,
+            deferred,
             audit,
             ..
         } = &*self.chain;
         let (mut images, end) = self.receive(request, deadline).await?;
         let is_whole = end == students.len();
-        let is_alarmed = audit.tally().evidence.is_alarming();
+        let is_alarmed = audit.tally().is_alarmed;
+        let is_final = |progress: &Progress| {
+            progress.is_sure
+                && (deferred.is_empty()
+                    || deferred
+                        .binary_search(&model.decision(&progress.probabilities))
+                        .is_err())
+        };
         for step in 0..students.len().min(end + 1) {
             // After the alarm, a client that sends in steps still needs a provisional answer.
             if is_alarmed && (is_whole || step > 0) {
@@ -72,7 +80,7 @@ impl Steps {
                 progress.steps += 1;
                 progress.probabilities = prediction.probabilities().into();
                 progress.is_sure = !is_alarmed && model.confidence(&progress.probabilities) >= *threshold;
-                *answered_by = (progress.is_sure && progress.sample.is_none()).then_some(step);
+                *answered_by = (is_final(progress) && progress.sample.is_none()).then_some(step);
             }
         }
         if is_whole {
@@ -83,12 +91,18 @@ impl Steps {
                     answered_by,
                     ..
                 } = &mut images[at];
-                let early = std::mem::replace(&mut progress.probabilities, prediction.probabilities().into());
+                let probabilities = prediction.probabilities();
                 if let Some(sample) = progress.sample.take() {
-                    sample.settle(
-                        progress.is_sure && model.decision(&early) != model.decision(&progress.probabilities),
-                    );
+                    let unaudited = if is_final(progress) {
+                        &progress.probabilities
+                    } else {
+                        probabilities
+                    };
+                    let answers = [probabilities, unaudited].map(|own| model.decision(own));
+                    sample
+                        .settle(answers.map(|answer| model.classes_in(&answer, probabilities.len()).into()));
                 }
+                progress.probabilities = probabilities.into();
                 *answered_by = Some(end);
             }
         }

@@ -58,6 +58,7 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     if !chains.is_empty() {
         register_answers(&mut registry, &chains);
         register_audits(registry.sub_registry_with_prefix("audit"), &chains);
+        register_classes(registry.sub_registry_with_prefix("audit_class"), &chains);
     }
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -120,6 +121,25 @@ fn register_audits(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
     });
     gauge("limit", "Highest allowed rate", |own| own.evidence.limit);
     gauge("alarm", "1 if the model answers every image", |own| {
-        own.evidence.is_alarming().into()
+        own.is_alarmed.into()
     });
+}
+
+fn register_classes(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
+    let images = Family::<_, Counter>::default();
+    let changes = Family::<_, Counter>::default();
+    let limits = Family::<_, Gauge<f64, AtomicU64>>::default();
+    for (last, chain) in chains {
+        for class in chain.audit.classes() {
+            let labels = [("model", last.package.name.clone()), ("class", class.name)];
+            images.get_or_create(&labels).inc_by(class.images);
+            changes.get_or_create(&labels).inc_by(class.changes);
+            if let Some(evidence) = class.evidence {
+                limits.get_or_create(&labels).set(evidence.limit);
+            }
+        }
+    }
+    registry.register("images", "Audited images by the model's class", images);
+    registry.register("changes", "Audited images that lost that class", changes);
+    registry.register("limit", "Highest allowed rate for a protected class", limits);
 }

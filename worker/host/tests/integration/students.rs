@@ -82,6 +82,8 @@ fn described(kind: Kind, takes_converted: bool) -> Package {
             threshold: 0.6,
             changes_max: 0.01,
             takes_converted,
+            deferred: Vec::new(),
+            protected: Vec::new(),
         }),
         ..plain(8)
     }
@@ -171,6 +173,37 @@ fn the_first_sure_step_answers_and_the_model_gets_the_image_as_it_was_sent() {
         ask(&host, &part(&LEVELS, 0..2), None);
         assert_eq!(metric(&host, "answers_total"), [6.0, 6.0, 5.0]);
     }
+}
+
+#[test]
+fn a_deferred_answer_goes_straight_to_the_model_and_is_no_change() {
+    let mut package = described(Kind::Classifier, true);
+    package.students.as_mut().unwrap().deferred = vec![vec![0]];
+    let host = Host::start_file(&file(&package, 1.0), &["--audit", "0"]);
+    ask(&host, &LEVELS.map(png), None);
+    assert_eq!(metric(&host, "answers_total"), [0.0, 1.0, 2.0]);
+    assert_eq!(metric(&host, "images_total"), [2.0, 3.0, 2.0]);
+    assert_eq!(
+        *output(&ask(&host, &part(&LEVELS, 0..2), None), "sure"),
+        [false, true, false]
+    );
+
+    let host = Host::start_file(&file(&package, -1.0), &["--audit", "1"]);
+    ask(&host, &LEVELS.map(png), None);
+    assert_eq!(metric(&host, "audit_class_images_total"), [2.0, 1.0]);
+    assert_eq!(metric(&host, "audit_class_changes_total"), [0.0; 2]);
+}
+
+#[test]
+fn a_protected_class_has_its_own_alarm() {
+    let mut package = described(Kind::Classifier, true);
+    let students = package.students.as_mut().unwrap();
+    students.changes_max = 0.5;
+    students.protected = vec![(1, 0.95)];
+    let host = Host::start_file(&file(&package, -1.0), &["--audit", "1"]);
+    ask(&host, &[96; 12].map(png), None);
+    assert_eq!(metric(&host, "audit_alarm"), [1.0]);
+    eventually("the class is named", || host.log().contains("dark"));
 }
 
 #[test]

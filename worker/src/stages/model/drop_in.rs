@@ -42,6 +42,7 @@ pub fn write(args: &Args) -> anyhow::Result<()> {
         "dead_zone": chain.format.quant().dead_zone,
         "keeps": chain.keeps,
         "threshold": chain.threshold,
+        "deferred": chain.deferred,
     });
     let file = python::drop_in(
         &variants::file(&base, &model, &chain.last)?,

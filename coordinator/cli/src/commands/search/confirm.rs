@@ -4,6 +4,7 @@ use crate::run::amendment::{HowArgs, amend};
 use crate::run::build::Cost;
 use crate::run::named_format;
 use crate::run::pools::{self, Fleet};
+use crate::run::protect::ProtectArgs;
 use crate::show::answer::print_confirmation;
 use crate::show::output::Output;
 use anyhow::Context;
@@ -27,6 +28,8 @@ pub(crate) struct Args {
     /// Maximum loss of accuracy against your images; 1% is one percentage point [default: 1%].
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE")]
     lose: Option<f64>,
+    #[command(flatten)]
+    protection: ProtectArgs,
     /// The cost to minimise [default: bytes].
     #[arg(long = "for", value_name = "COST")]
     goal: Option<Cost>,
@@ -121,6 +124,8 @@ impl Args {
     fn asked(&self, formats: Vec<Format>) -> ConfirmSpec {
         ConfirmSpec {
             lose: self.lose.map(Share::Number),
+            protect: self.protection.classes(),
+            recall: self.protection.recall.map(Share::Number),
             goal: self.goal.map(Cost::goal),
             measure: self.measure.map(|name| match name {
                 MeasureName::Accuracy => Measure::Accuracy,

@@ -14,6 +14,7 @@ mod spec;
 use crate::run::build::{BuildArgs, Cost, on_group, to_end};
 use crate::run::import;
 use crate::run::model::ModelArgs;
+use crate::run::protect::ProtectArgs;
 use crate::run::source::SourceArgs;
 use crate::show::answer::print_confirmation;
 use crate::show::output::Output;
@@ -84,6 +85,8 @@ pub(crate) struct Args {
     /// answers that may change.
     #[arg(long, value_parser = units::parse_share, value_name = "SHARE", default_value = "1%")]
     lose: f64,
+    #[command(flatten)]
+    protection: ProtectArgs,
     /// The cost to minimise.
     ///
     /// With --faster, it is time.
@@ -219,6 +222,10 @@ impl Args {
             self.running == ModelArgs::default(),
             "options such as --resize, --mean and --kind describe a model; name it with --model"
         );
+        ensure!(
+            only_trains || self.protection == ProtectArgs::default(),
+            "--protect and --recall need --model or --faster"
+        );
         let base = self.base(data_dir)?;
         let mut options = self.images.options(name.clone());
         ensure!(
@@ -287,6 +294,10 @@ impl Args {
         let imported = import::with_progress(&base, &options)?.imported;
         note!("{}", import::text(&imported, base.url()));
         let manifest = &imported.manifest;
+        // A wrong name must not wait for the training.
+        if let Some(list) = self.protection.classes() {
+            list.among(&manifest.classes)?;
+        }
 
         let facts = DatasetFacts {
             labels: dataset::load_labels(&base, manifest)?,

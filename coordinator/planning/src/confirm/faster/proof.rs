@@ -3,11 +3,15 @@
 //! The images for choosing fix a sequence of candidates, the safest first. The unseen images test them in that order, and stop at the
 //! first that does not hold. Source files and converted files each get such a test, and share the 5 % between them. So with 95 %
 //! certainty all candidates that hold are within the limit, and any of them may be taken.
+//!
+//! Students leave to the model the answers behind which they hide a class. Those that the images for choosing show are part of the
+//! sequence. Those that only the unseen images show are added to a candidate that already holds, which must then hold again.
 
 use super::sample::{Candidate, Path, Sample};
 use crate::confirm::Confirm;
 use crate::confirm::cascade::{NET_WORTHWHILE, WORTHWHILE};
-use crate::confirm::paired::Paired;
+use crate::confirm::paired::{Paired, Z, shared_z};
+use crate::confirm::recall::{ClassCheck, Recall};
 
 const STUDENTS_MAX: usize = 3;
 /// Safer variants of the model than the chosen one are tested first, up to this share of the allowed risk. They remain if it fails.
@@ -16,6 +20,11 @@ const FALLBACK_SHARE: f64 = 0.4;
 const RISK_MAX: f64 = 3.0;
 /// Both paths have one threshold. For the sake of converted files, source files may take this many times as long.
 const SLOWER_MAX: f64 = 1.15;
+/// The unseen images defer an answer only if it hides this many. A class that is scattered over many answers would otherwise look
+/// saved, although new images fall into yet other ones.
+const HIDDEN_MIN: usize = 2;
+/// Deferring lets the threshold fall, which may endanger another class. That is followed this many times.
+const DEFERRALS_MAX: usize = 2;
 
 pub(crate) struct Sequence {
     /// The fastest candidate within the allowed risk.
@@ -44,9 +53,17 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     }
     let lasts = 0..sample.lasts.len();
     let boldest = orders.iter().flat_map(|order| {
-        lasts
-            .clone()
-            .filter_map(|last| within(sample, order, last, risk).pop())
+        lasts.clone().flat_map(|last| {
+            boldest(
+                sample,
+                Candidate {
+                    students: order.clone(),
+                    last,
+                    ..Candidate::default()
+                },
+                risk,
+            )
+        })
     });
     let cost = |chain: &Candidate| {
         sample.time_us(chain, path)
@@ -59,8 +76,10 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
         let is_fallback = last < expected.last && !expected.students.is_empty();
         within(
             sample,
-            &expected.students,
-            last,
+            &Candidate {
+                last,
+                ..expected.clone()
+            },
             risk * if is_fallback { FALLBACK_SHARE } else { RISK_MAX },
         )
     };
@@ -70,19 +89,35 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
     }
 }
 
-/// The last step alone, to which a host falls back, and then these students at falling thresholds.
-fn within(sample: &Sample, students: &[usize], last: usize, risk: f64) -> Vec<Candidate> {
+/// These steps at the lowest threshold that is within the risk and spares the classes: as they are, and with deferred answers.
+fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
+    let spares = |chain: &Candidate| sample.spares_classes(chain, Path::Source);
+    let mut found = Vec::new();
+    for _ in 0..=DEFERRALS_MAX {
+        let all = within(sample, &steps, risk);
+        let Some(lowest) = all.last() else { break };
+        if spares(lowest) {
+            found.push(lowest.clone());
+            break;
+        }
+        found.extend(all[..all.partition_point(spares)].last().cloned());
+        steps = sample.deferring(lowest, Path::Source, 1);
+    }
+    found
+}
+
+/// The last step alone, to which a host falls back, and then all these steps at falling thresholds.
+fn within(sample: &Sample, steps: &Candidate, risk: f64) -> Vec<Candidate> {
     let alone = Candidate {
-        last,
+        last: steps.last,
         ..Candidate::default()
     };
-    if sample.risk(&alone) > risk {
+    if sample.risk(&alone) > risk || !sample.spares_classes(&alone, Path::Source) {
         return Vec::new();
     }
     let at = |threshold: f32| Candidate {
-        students: students.into(),
         threshold,
-        last,
+        ..steps.clone()
     };
     let mut thresholds: Vec<f32> = sample.cascade(&at(0.0), Path::Source).thresholds().collect();
     thresholds.dedup();
@@ -98,36 +133,96 @@ pub(crate) struct Proof<'a> {
     sample: &'a Sample,
     request: &'a Confirm,
     /// The candidates that hold on source files, and on both paths.
-    on_source: &'a [Candidate],
-    on_both: &'a [Candidate],
+    on_source: Vec<Candidate>,
+    on_both: Vec<Candidate>,
+}
+
+/// Testing converted files too widens the bounds. It is left out unless each proof of a recall has twice the images that it needs.
+pub(crate) fn can_test_converted(sample: &Sample) -> bool {
+    let mut proofs = sample.rule.iter().flat_map(|rule| rule.proofs(&[], Z));
+    proofs.all(|own| own.groups.unwrap_or(own.images) >= 2 * own.images_needed)
 }
 
 impl<'a> Proof<'a> {
-    pub(crate) fn of(sample: &'a Sample, candidates: &'a [Candidate], request: &'a Confirm) -> Proof<'a> {
+    pub(crate) fn of(sample: &'a Sample, candidates: &[Candidate], request: &'a Confirm) -> Proof<'a> {
         let untested = Proof {
             sample,
             request,
-            on_source: &[],
-            on_both: &[],
+            on_source: Vec::new(),
+            on_both: Vec::new(),
         };
-        let holding = |all: &'a [Candidate], path: Path| {
-            let holds = |chain: &&Candidate| {
-                sample.paths().contains(&path) && untested.loss_max(chain, path) < request.lose
-            };
-            &all[..all.iter().take_while(holds).count()]
+        let holding = |all: &[Candidate], path: Path| {
+            all.iter().take_while(|chain| untested.holds(chain, path)).count()
         };
-        let on_source = holding(candidates, Path::Source);
+        let on_source = &candidates[..holding(candidates, Path::Source)];
+        let on_both = &on_source[..holding(on_source, Path::Converted)];
+        let guarded = |all: &[Candidate], paths: &[Path]| {
+            all.iter()
+                .filter_map(|chain| untested.guarded(chain, paths))
+                .collect()
+        };
         Proof {
-            on_source,
-            on_both: holding(on_source, Path::Converted),
+            on_source: guarded(on_source, &[Path::Source]),
+            on_both: guarded(on_both, sample.paths()),
             ..untested
         }
+    }
+
+    fn holds(&self, chain: &Candidate, path: Path) -> bool {
+        let sample = self.sample;
+        sample.paths().contains(&path)
+            && self.loss_max(chain, path) < self.request.lose
+            && sample.rule.as_ref().is_none_or(|rule| {
+                rule.proofs(&sample.lost(chain, path), self.z())
+                    .all(|own| own.holds)
+            })
+    }
+
+    /// A chain that holds, with the deferred answers that the guard needs; `None` if none suffice.
+    fn guarded(&self, chain: &Candidate, paths: &[Path]) -> Option<Candidate> {
+        let sample = self.sample;
+        if paths.iter().all(|&path| sample.spares_classes(chain, path)) {
+            return Some(chain.clone());
+        }
+        let wider = paths.iter().fold(chain.clone(), |own, &path| {
+            sample.deferring(&own, path, HIDDEN_MIN)
+        });
+        let passes = |&path: &Path| sample.spares_classes(&wider, path) && self.holds(&wider, path);
+        paths.iter().all(passes).then_some(wider)
+    }
+
+    fn z(&self) -> f64 {
+        shared_z(self.sample.paths().len())
+    }
+
+    /// On source files.
+    pub(crate) fn classes(&self, chain: &Candidate) -> Option<ClassCheck> {
+        Some(
+            self.sample
+                .rule
+                .as_ref()?
+                .check(&self.sample.lost(chain, Path::Source), self.z()),
+        )
+    }
+
+    /// The class that stands in the way of the fastest of these chains whose overall loss is allowed, if that clearly beats `speedup`.
+    pub(crate) fn obstacle(&self, candidates: &[Candidate], speedup: f64) -> Option<Recall> {
+        let allowed = candidates
+            .iter()
+            .take_while(|chain| self.loss_max(chain, Path::Source) < self.request.lose);
+        let (fastest, own) = allowed
+            .map(|chain| (chain, self.sample.speedup(chain, Path::Source)))
+            .max_by(|a, b| a.1.total_cmp(&b.1))?;
+        self.classes(fastest)?
+            .obstacle()
+            .filter(|_| own * WORTHWHILE >= speedup)
+            .cloned()
     }
 
     pub(crate) fn paired(&self, chain: &Candidate, path: Path) -> Paired {
         let sample = self.sample;
         self.request.paired(
-            &[&sample.cascade(chain, path).answers(chain.threshold)],
+            &[&sample.judged(chain, path)],
             &[&sample.lasts[0].judged],
             &sample.groups,
         )
@@ -138,7 +233,10 @@ impl<'a> Proof<'a> {
     }
 
     /// The fastest of the allowed chains that hold, with the faster of its paths. `None` if it does not pay.
-    pub(crate) fn fastest(&self, is_allowed: impl Fn(&Candidate) -> bool) -> Option<(&'a Candidate, Path)> {
+    pub(crate) fn fastest(
+        &'a self,
+        is_allowed: impl Fn(&Candidate) -> bool,
+    ) -> Option<(&'a Candidate, Path)> {
         let time = |chain: &Candidate, path: Path| self.sample.time_us(chain, path);
         let fastest = |all: &'a [Candidate], path: Path| {
             all.iter()
@@ -146,8 +244,8 @@ impl<'a> Proof<'a> {
                 .map(|chain| (chain, time(chain, path)))
                 .min_by(|a, b| a.1.total_cmp(&b.1))
         };
-        let (plain, least) = fastest(self.on_source, Path::Source)?;
-        let converted = fastest(self.on_both, Path::Converted).filter(|&(chain, own)| {
+        let (plain, least) = fastest(&self.on_source, Path::Source)?;
+        let converted = fastest(&self.on_both, Path::Converted).filter(|&(chain, own)| {
             !chain.students.is_empty() && own < least && time(chain, Path::Source) <= SLOWER_MAX * least
         });
         let (chain, path) = converted.map_or((plain, Path::Source), |(chain, _)| (chain, Path::Converted));

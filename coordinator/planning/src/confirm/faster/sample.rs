@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use imgcalc_shared::model::AUDIT_SHARE;
-use imgcalc_shared::task::{Answers, ModelAnswer, StepTime};
+use imgcalc_shared::task::{Answers, Bits, ModelAnswer, StepTime};
 
 use crate::confirm::cascade::{Cascade, Step, mean_cost, right};
 use crate::confirm::paired::Score;
+use crate::confirm::recall::{ClassRule, Loss};
 
 /// An answer that a chain corrects makes up for this much of one that it spoils. The choice among many chains favours lucky ones.
 const GAIN_WEIGHT: f64 = 0.8;
@@ -18,6 +19,8 @@ pub(crate) struct Sample {
     /// Their labels; where there is none, the model's answer.
     pub(crate) truth: Vec<ModelAnswer>,
     pub(crate) groups: Vec<u32>,
+    /// `None` unless classes are protected.
+    pub(crate) rule: Option<ClassRule>,
     pub(crate) students: Vec<StepAnswers>,
     /// The model as it is, and then its variants, the safest first.
     pub(crate) lasts: Vec<StepAnswers>,
@@ -29,6 +32,8 @@ pub(crate) struct Sample {
 pub(crate) struct StepAnswers {
     pub(crate) said: Vec<ModelAnswer>,
     pub(crate) judged: Answers,
+    /// What it loses of the model's classes.
+    pub(crate) lost: Vec<Loss>,
     /// Empty for a last step.
     pub(crate) confidences: Vec<f32>,
     pub(crate) keep: u16,
@@ -40,6 +45,8 @@ pub(crate) struct StepAnswers {
 pub(crate) struct Candidate {
     pub(crate) students: Vec<usize>,
     pub(crate) threshold: f32,
+    /// See [`imgcalc_shared::package::Students::deferred`].
+    pub(crate) deferred: BTreeSet<ModelAnswer>,
     pub(crate) last: usize,
 }
 
@@ -66,6 +73,7 @@ impl Sample {
         }
     }
 
+    /// Without its deferred answers.
     pub(crate) fn cascade(&self, chain: &Candidate, path: Path) -> Cascade<'_> {
         let step = |&at: &usize| Step {
             answers: &self.students[at].judged,
@@ -77,20 +85,97 @@ impl Sample {
         }
     }
 
+    /// The step that answers an image. The students are numbered from 0, and the last step follows them.
+    fn answering(&self, chain: &Candidate, image: usize) -> usize {
+        let mut students = chain.students.iter().map(|&at| &self.students[at]).enumerate();
+        students
+            .find(|(_, one)| one.confidences[image] >= chain.threshold)
+            .filter(|(_, one)| !chain.deferred.contains(&one.said[image]))
+            .map_or(chain.students.len(), |(step, _)| step)
+    }
+
+    fn step(&self, chain: &Candidate, path: Path, step: usize) -> &StepAnswers {
+        chain
+            .students
+            .get(step)
+            .map_or(self.last(chain, path), |&at| &self.students[at])
+    }
+
+    /// The share of the images that a step answers.
+    pub(crate) fn answered(&self, chain: &Candidate, step: usize) -> f64 {
+        let images = self.images.len();
+        (0..images)
+            .filter(|&image| self.answering(chain, image) == step)
+            .count() as f64
+            / images as f64
+    }
+
     /// The share of the images that reach each step.
-    pub(crate) fn reached(&self, chain: &Candidate) -> Vec<f64> {
-        self.cascade(chain, Path::Source).reached(chain.threshold)
+    fn reached(&self, chain: &Candidate) -> Vec<f64> {
+        let mut shares = self.cascade(chain, Path::Source).reached(chain.threshold);
+        if !chain.deferred.is_empty() {
+            shares[chain.students.len()] = self.answered(chain, chain.students.len());
+        }
+        shares
     }
 
     /// The chain's answer to each image.
     pub(crate) fn said(&self, chain: &Candidate, path: Path) -> impl Iterator<Item = &ModelAnswer> {
-        (0..self.images.len()).map(move |image| {
-            let mut students = chain.students.iter().map(|&at| &self.students[at]);
-            &students
-                .find(|one| one.confidences[image] >= chain.threshold)
-                .unwrap_or(self.last(chain, path))
-                .said[image]
-        })
+        (0..self.images.len())
+            .map(move |image| &self.step(chain, path, self.answering(chain, image)).said[image])
+    }
+
+    /// Which of them are right.
+    pub(crate) fn judged(&self, chain: &Candidate, path: Path) -> Answers {
+        let mut answers = self.cascade(chain, path).answers(chain.threshold);
+        if !chain.deferred.is_empty()
+            && let Answers::Classes { right, .. } = &mut answers
+        {
+            let all: Vec<bool> = self
+                .said(chain, path)
+                .zip(&self.truth)
+                .map(|(own, truth)| own == truth)
+                .collect();
+            *right = Bits::of(&all);
+        }
+        answers
+    }
+
+    /// What the chain loses of the model's classes.
+    pub(crate) fn lost(&self, chain: &Candidate, path: Path) -> Vec<Loss> {
+        let of_step = |step: usize| {
+            let all = self.step(chain, path, step).lost.iter();
+            all.filter(move |loss| self.answering(chain, loss.image) == step)
+        };
+        (0..=chain.students.len()).flat_map(of_step).copied().collect()
+    }
+
+    /// Whether the guard of the classes lets the chain pass.
+    pub(crate) fn spares_classes(&self, chain: &Candidate, path: Path) -> bool {
+        self.rule
+            .as_ref()
+            .is_none_or(|rule| rule.endangered(&self.lost(chain, path)).is_empty())
+    }
+
+    /// The same chain, which also defers each answer behind which students hide this many independent images of endangered classes.
+    pub(crate) fn deferring(&self, chain: &Candidate, path: Path, images_min: usize) -> Candidate {
+        let mut wider = chain.clone();
+        let Some(rule) = &self.rule else { return wider };
+        let lost = self.lost(chain, path);
+        let endangered = rule.endangered(&lost);
+        let mut hidden: BTreeMap<&ModelAnswer, BTreeSet<u32>> = BTreeMap::new();
+        for &Loss { image, .. } in lost.iter().filter(|loss| endangered.contains(&loss.class)) {
+            if let Some(&at) = chain.students.get(self.answering(chain, image)) {
+                let group = self.groups.get(image).copied().unwrap_or(image as u32);
+                hidden
+                    .entry(&self.students[at].said[image])
+                    .or_default()
+                    .insert(group);
+            }
+        }
+        hidden.retain(|_, groups| groups.len() >= images_min);
+        wider.deferred.extend(hidden.into_keys().cloned());
+        wider
     }
 
     /// The number of images that the chain answers otherwise than this step.
@@ -134,7 +219,7 @@ impl Sample {
 
     /// A cautious estimate of the loss on source files.
     pub(crate) fn risk(&self, chain: &Candidate) -> f64 {
-        let own = self.cascade(chain, Path::Source).answers(chain.threshold);
+        let own = self.judged(chain, Path::Source);
         let reference = &self.lasts[0].judged;
         if !matches!(own, Answers::Classes { .. }) {
             let [before, after] =

@@ -6,8 +6,9 @@ use crate::confirm::curve::{EqualAccuracy, line};
 use crate::confirm::field::nearly_lossless;
 use crate::confirm::ladder::order_of_tests;
 use crate::confirm::paired::Score;
+use crate::confirm::recall::ClassCheck;
 use crate::confirm::result::{
-    BestGuess, Comparison, Confirmation, Contender, Speed, Winner, beats_guessing, compare,
+    BestGuess, Comparison, Confirmation, Contender, Speed, Winner, beats_guessing, compare, protect,
 };
 use imgcalc_shared::dataset::{ROW_GROUP_IMAGES, are_unequal};
 use imgcalc_shared::format::Size;
@@ -20,6 +21,14 @@ use std::collections::BTreeSet;
 const COUNTED_PIXELS: u32 = 256 * 224 * 224;
 /// A column of fewer images would be mostly header.
 const COUNTED_IMAGES_MIN: u32 = 64;
+
+/// What only a model's finalist has.
+#[derive(Default)]
+pub(super) struct OfModel {
+    /// [`Contender::input_bytes`] as a share of the bytes.
+    pub(super) input_share: Option<f64>,
+    pub(super) classes: Option<ClassCheck>,
+}
 
 impl Nets<'_> {
     fn answers(&self) -> Vec<&Answers> {
@@ -63,12 +72,13 @@ impl Confirming<'_, '_> {
         );
         Ok(Confirmation {
             equal_accuracy,
-            ..self.decide(reference, sides, &sequences, &bytes, times, |_| None)?
+            ..self.decide(reference, sides, &sequences, &bytes, times, |_| {
+                OfModel::default()
+            })?
         })
     }
 
     /// Tests the finalists in these sequences. `bytes` and `times` are those of the reference, and then of each finalist.
-    /// `input_share` gives [`Contender::input_bytes`] as a share of the bytes.
     pub(super) fn decide(
         &self,
         reference: &Nets,
@@ -76,7 +86,7 @@ impl Confirming<'_, '_> {
         sequences: &[Vec<usize>],
         bytes: &[ImageBytes],
         times: &[Vec<InferenceTime>],
-        input_share: impl Fn(Storage) -> Option<f64>,
+        of_model: impl Fn(Storage) -> OfModel,
     ) -> Result<Confirmation, Pending> {
         let build = self.draft.build;
         let request = self.request;
@@ -87,11 +97,14 @@ impl Confirming<'_, '_> {
         let mut comparisons = vec![None; 1 + tested.len()];
         for sequence in sequences {
             let answers = Vec::from_iter(sequence.iter().map(|&at| tested[at].answers()));
-            for (at, comparison) in
+            let mut compared = compare(&answers, &theirs, &told.names, &told.groups, request);
+            protect(
+                &mut compared,
                 sequence
                     .iter()
-                    .zip(compare(&answers, &theirs, &told.names, &told.groups, request))
-            {
+                    .map_while(|&at| of_model(tested[at].storage).classes),
+            );
+            for (at, comparison) in sequence.iter().zip(compared) {
                 comparisons[1 + at] = Some(comparison);
             }
         }
@@ -116,7 +129,9 @@ impl Confirming<'_, '_> {
                 bytes: bytes[at].in_dataset,
                 file_bytes: bytes[at].as_file,
                 small_file_bytes: bytes[at].as_small_file,
-                input_bytes: input_share(nets.storage).map(|share| share * bytes[at].in_dataset),
+                input_bytes: of_model(nets.storage)
+                    .input_share
+                    .map(|share| share * bytes[at].in_dataset),
                 speed: Speed::of(&times[at], &times[0], bytes[at], request),
                 task: nets.task,
                 task_accuracy: Score::of(&answers[..1], request.measure).accuracy,

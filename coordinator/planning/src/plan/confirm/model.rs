@@ -6,10 +6,12 @@ mod runs;
 mod speedup;
 mod students;
 
+use super::judge::OfModel;
 use super::{Confirming, Finalists, Nets, Pending, Sides};
 use crate::confirm::Goal;
 use crate::confirm::curve::EqualAccuracy;
 use crate::confirm::model::{Effect, ImageAnswers, ModelFindings, ModelSetup};
+use crate::confirm::paired::Z;
 use crate::confirm::result::{Avif, Confirmation};
 use crate::plan::Work;
 use choice::Choice;
@@ -89,8 +91,16 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
     let mut order = Vec::from_iter(0..finalists.len());
     order.sort_by(|&a, &b| choice.safer(finalists[a], finalists[b]));
     let bytes = Vec::from_iter(runs.iter().map(|run| run.bytes()));
+    let rule = originals.class_rule(setup, request);
     let found = confirming.decide(&reference, &sides, &[order], &bytes, times, |name| {
-        choice.input_share(name)
+        let run = tested.iter().find(|run| run.storage == name);
+        OfModel {
+            input_share: choice.input_share(name),
+            classes: rule
+                .as_ref()
+                .zip(run)
+                .map(|(rule, run)| rule.check(&run.class_losses(setup), Z)),
+        }
     })?;
 
     let featured = found.featured().name;
@@ -114,6 +124,7 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         screened: choice.screened,
         only_shrunk: choice.only_shrunk,
         other_margins,
+        protection: rule.map(|rule| rule.protection()),
         unread: setup.unread.clone(),
         are_frames: request.terms.is_some_and(|terms| terms.are_frames),
     };

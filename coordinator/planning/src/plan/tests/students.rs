@@ -33,6 +33,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
         let right: Vec<bool> = said.iter().zip(&truth).map(|(a, b)| a == b).collect();
         StepAnswers {
             said,
+            lost: Vec::new(),
             keep,
             judged: Answers::Classes {
                 sizes: vec![images],
@@ -54,6 +55,7 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
         converted: [(0, 0.02, 1000.0), (0, 0.07, 500.0)].map(&mut step).into(),
         images: (0..images).collect(),
         truth,
+        rule: None,
         groups: Vec::new(),
     }
 }

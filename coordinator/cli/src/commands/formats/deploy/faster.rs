@@ -86,6 +86,12 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
             threshold: chain.threshold,
             changes_max: best.changes_max,
             takes_converted: best.converted.is_some(),
+            deferred: chain.deferred.clone(),
+            protected: found
+                .protection
+                .iter()
+                .flat_map(|own| own.protected.clone())
+                .collect(),
         }),
         ..model::described(build, setup, &model, chain.format, input, tested.id)
     };

@@ -79,8 +79,9 @@ impl Args {
             .store
             .as_ref()
             .map_or(String::new(), |store| format!("store = \"{store}\"\n"));
+        let protection = self.protection.fields();
         let text = format!(
-            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n{store}\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{more}\n[workers]\ncount = {workers}\nthreads = {}\n",
+            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n{store}\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{protection}{more}\n[workers]\ncount = {workers}\nthreads = {}\n",
             super::spec::HEAD,
             toml::Value::from(base.url()),
             self.lose,

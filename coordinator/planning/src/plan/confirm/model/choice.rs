@@ -359,10 +359,12 @@ fn run_into(
     let run = runner.compare(model, &[name], runner.first(u32::MAX))?.remove(0);
     let effect = run.effect(runner.setup, request.measure);
     effects.insert(name, effect);
+    let rule = run.class_rule(runner.setup, request);
+    let spares_classes = rule.is_none_or(|rule| rule.endangered(&run.class_losses(runner.setup)).is_empty());
     Ok(Tried {
         name,
         accuracy: Some(run.accuracy(runner.setup, request.measure)),
-        qualifies: effect.loss <= request.search_loss() + 1e-9,
+        qualifies: spares_classes && effect.loss <= request.search_loss() + 1e-9,
     })
 }
 

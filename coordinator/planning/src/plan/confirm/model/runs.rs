@@ -1,15 +1,15 @@
 //! Divides a run of the model into tasks, and joins their outcomes.
 
-use crate::confirm::mean;
 use crate::confirm::model::{Effect, ImageAnswers, ModelSetup, PROBED_IMAGES};
 use crate::confirm::paired::Score;
+use crate::confirm::recall::{ClassRule, Loss};
+use crate::confirm::{Confirm, mean};
 use crate::plan::confirm::{Confirming, Pending, all};
 use crate::plan::{Stage, Work};
 use imgcalc_shared::dataset::{ObjectRef, class_sizes};
 use imgcalc_shared::detection::Ranked;
 use imgcalc_shared::format::{Positions, Table};
 use imgcalc_shared::model::Model;
-use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{
     Answers, Bits, ChainStep, Changes, Compared, Evaluated, FasterStep, Files, ImageBytes, ModelStep,
     ModelTask, Outcome, Probed, Storage, Task, TaskId,
@@ -38,7 +38,14 @@ pub(super) struct Run<'a> {
 impl<'a> Runner<'_, '_, 'a> {
     /// See [`crate::confirm::Reference::has_details`].
     pub(super) fn has_details(&self) -> bool {
-        self.confirming.request.release() >= Release::V0_3
+        self.confirming
+            .request
+            .terms
+            .is_some_and(|terms| terms.has_details)
+    }
+
+    fn is_by_class(&self) -> bool {
+        self.confirming.request.protects_classes() && self.setup.model.answer().has_places()
     }
 
     /// At most this many of the images for choosing.
@@ -136,6 +143,7 @@ impl<'a> Runner<'_, '_, 'a> {
             groups: self.groups(&images),
             details: self.has_details(),
             annotated: self.annotated(),
+            by_class: self.is_by_class(),
         };
         self.runs(model, &step, storages, 1 + storages.len(), images)
     }
@@ -155,6 +163,7 @@ impl<'a> Runner<'_, '_, 'a> {
             steps,
             groups: self.groups(&images),
             annotated: self.annotated(),
+            by_class: self.is_by_class(),
         });
         self.runs(&self.setup.model.like_formats(), &step, &storages, passes, images)
     }
@@ -244,6 +253,59 @@ impl<'a> Run<'a> {
         losses
     }
 
+    /// The classes that the model gives to each original.
+    pub(super) fn classes(&self, setup: &ModelSetup) -> Vec<&'a [u16]> {
+        let listed = |&part: &&'a Compared| {
+            if part.classes.is_empty() {
+                &part.answers
+            } else {
+                &part.classes
+            }
+        };
+        self.parts
+            .iter()
+            .flat_map(listed)
+            .map(|answer| setup.model.classes_in(answer, setup.width as usize))
+            .collect()
+    }
+
+    /// What it loses of them.
+    pub(super) fn class_losses(&self, setup: &ModelSetup) -> Vec<Loss> {
+        let had = self.classes(setup);
+        let mut losses = Vec::new();
+        for row in &self.rows {
+            for (at, (image, after)) in row.changed.iter().enumerate() {
+                let image = (image - self.images.start) as usize;
+                if let Some(percents) = row.class_losses.get(at) {
+                    let lost = had[image]
+                        .iter()
+                        .zip(percents)
+                        .filter(|(_, percent)| **percent > 0);
+                    losses.extend(lost.map(|(&class, &percent)| Loss {
+                        image,
+                        class,
+                        share: f64::from(percent) / 100.0,
+                    }));
+                } else {
+                    losses.extend(Loss::between(
+                        image,
+                        had[image],
+                        setup.model.classes_in(after, setup.width as usize),
+                    ));
+                }
+            }
+        }
+        losses
+    }
+
+    pub(super) fn class_rule(&self, setup: &ModelSetup, request: &Confirm) -> Option<ClassRule> {
+        ClassRule::new(setup, request, &self.classes(setup), &self.groups())
+    }
+
+    fn groups(&self) -> Vec<u32> {
+        self.parts.iter().flat_map(|part| part.groups.clone()).collect()
+    }
+
     fn ranked(&self) -> Ranked {
         let images = self.parts.iter().enumerate().flat_map(|(at, part)| {
             let hits = self.rows.get(at).map_or(&part.hits, |row| &row.hits);
@@ -253,7 +315,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn evaluated(&self, setup: &ModelSetup) -> Evaluated {
-        let groups: Vec<u32> = self.parts.iter().flat_map(|part| part.groups.clone()).collect();
+        let groups = self.groups();
         let answers = if setup.model.needs_boxes() {
             mean::of_hits(&self.ranked(), self.images.len(), &groups)
         } else if setup.model.partial_loss().is_some() {

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use super::runs::{Run, Runner};
 use super::students::Trials;
 use crate::confirm::binomial;
-use crate::confirm::faster::proof::{Proof, sequence};
+use crate::confirm::faster::proof::{Proof, can_test_converted, sequence};
 use crate::confirm::faster::sample::{Candidate, Path, Sample, StepAnswers};
 use crate::confirm::faster::{Faster, PathFacts, Proved, Speedup, StepFacts, TriedVariant, WorstClass};
-use crate::confirm::model::ModelSetup;
+use crate::confirm::recall::ClassRule;
 
 /// Students mostly differ from the model where it is unsure too. About three answers change for each that is lost, and a
 /// third of the allowed loss goes into the bound. So this multiple of it may change.
@@ -34,8 +34,11 @@ pub(super) struct Steps<'a> {
 pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Run], runs: &[Run]) -> Speedup {
     let setup = runner.setup;
     let request = runner.confirming.request;
-    let choice = steps.sample(setup, faster, choosing);
-    let tested = steps.sample(setup, faster, runs);
+    let mut choice = steps.sample(runner, faster, choosing);
+    let mut tested = steps.sample(runner, faster, runs);
+    if !can_test_converted(&tested) {
+        tested.converted.clear();
+    }
     let path = tested.paths()[tested.paths().len() - 1];
     // The table's labels play no part in the order of the tests, so it is known beforehand which images need one.
     let takes_table = setup.outputs.is_empty() && setup.model.takes_students();
@@ -48,12 +51,23 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
         .as_ref()
         .filter(|_| request.counts_changes())
         .map(|own| tested.speedup(&own.expected, Path::Source));
+    let has_table = takes_table && !request.counts_changes();
     let order = for_table
-        .filter(|_| !request.counts_changes())
+        .filter(|_| has_table)
         .unwrap_or_else(|| sequence(&choice, request.search_loss(), path));
     let proof = Proof::of(&tested, &order.candidates, request);
     let proved = |(chain, path)| steps.proved(runner, &tested, &proof, runs, chain, path);
     let best = proof.fastest(|_| true).map(proved);
+    // The choice without the rule shows what the classes cost.
+    let obstacle = choice.rule.take().and_then(|_| {
+        let risk = if has_table {
+            CHANGES_PER_LOSS * request.lose
+        } else {
+            request.search_loss()
+        };
+        let speedup = best.as_ref().map_or(1.0, |best| best.on_source.speedup);
+        proof.obstacle(&sequence(&choice, risk, path).candidates, speedup)
+    });
     let is_shrunk = best.as_ref().is_some_and(|best| best.chain.last.shrink.is_some());
     let originals = runs[0].on_originals();
     let finished = steps
@@ -65,6 +79,8 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
     let objects: u32 = originals.parts.iter().map(|part| part.objects).sum();
     Speedup {
         best,
+        obstacle,
+        protection: tested.rule.as_ref().map(ClassRule::protection),
         at_full_size: proof
             .fastest(|chain| is_shrunk && steps.lasts[chain.last].shrink.is_none())
             .map(proved),
@@ -117,7 +133,8 @@ fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
 }
 
 impl Steps<'_> {
-    fn sample(&self, setup: &ModelSetup, faster: &Faster, runs: &[Run]) -> Sample {
+    fn sample(&self, runner: &Runner, faster: &Faster, runs: &[Run]) -> Sample {
+        let setup = runner.setup;
         let originals = runs[0].on_originals();
         let answers = originals.answers(&setup.model);
         let labels: Vec<u16> = originals
@@ -127,7 +144,18 @@ impl Steps<'_> {
             .collect();
         let output = |at: usize| setup.outputs.get(usize::from(labels[at]));
         let mut order: Vec<usize> = (0..answers.len()).collect();
-        order.sort_by_key(|&at| output(at).map(|_| labels[at]));
+        order.sort_by_key(|&at| {
+            output(at)
+                .filter(|_| !setup.model.needs_boxes())
+                .map(|_| labels[at])
+        });
+        let mut places = vec![0; order.len()];
+        for (place, &at) in order.iter().enumerate() {
+            places[at] = place;
+        }
+        let had = originals.classes(setup);
+        let had: Vec<&[u16]> = order.iter().map(|&at| had[at]).collect();
+        let groups = originals.evaluated(setup).groups;
         // Without a label, every change counts as a loss. A table that is only partly filled in so errs on the safe side.
         let truth = |&at: &usize| {
             output(at).map_or_else(
@@ -156,7 +184,10 @@ impl Steps<'_> {
                     right: Bits::of(&right),
                 }
             };
+            let mut lost = run.class_losses(setup);
+            lost.iter_mut().for_each(|loss| loss.image = places[loss.image]);
             StepAnswers {
+                lost,
                 said,
                 judged,
                 confidences: order
@@ -176,7 +207,8 @@ impl Steps<'_> {
             lasts: each.by_ref().take(self.lasts.len()).collect(),
             converted: each.collect(),
             images: order.iter().map(|&at| answers[at].image).collect(),
-            groups: originals.evaluated(setup).groups,
+            rule: ClassRule::new(setup, runner.confirming.request, &had, &groups),
+            groups,
             truth,
         }
     }
@@ -213,7 +245,6 @@ impl Steps<'_> {
                 images,
             )[1]
         };
-        let reached = tested.reached(chain);
         let named = chain.students.iter().map(|&at| {
             (
                 self.trials.finished[at].facts(setup, self.format, None).name,
@@ -238,6 +269,7 @@ impl Steps<'_> {
                     .map(|&at| tested.students[at].keep)
                     .collect(),
                 threshold: chain.threshold,
+                deferred: chain.deferred.iter().cloned().collect(),
                 last: self.lasts[chain.last].clone(),
             },
             steps: named
@@ -245,7 +277,7 @@ impl Steps<'_> {
                 .map(|(nth, (name, time))| StepFacts {
                     name,
                     net_us: time.net_us,
-                    answers: reached[nth] - reached.get(nth + 1).unwrap_or(&0.0),
+                    answers: tested.answered(chain, nth),
                 })
                 .collect(),
             on_source: facts(Path::Source, &last.on_originals()),
@@ -255,6 +287,15 @@ impl Steps<'_> {
                 lost: lost as u32,
                 images: all as u32,
             }),
+            classes: proof.classes(chain),
+            deferred: chain
+                .deferred
+                .iter()
+                .map(|answer| {
+                    let classes = setup.model.classes_in(answer, setup.width as usize);
+                    classes.iter().map(|&class| setup.counted_class(class)).collect()
+                })
+                .collect(),
             changes_max: audited(Path::Source)
                 .max(audited(faster_path))
                 .max(request.lose)
