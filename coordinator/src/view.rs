@@ -75,7 +75,7 @@ pub struct RunningAttempt {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Overview {
-    /// Oldest first.
+    /// In the order of their latest submissions.
     pub builds: Vec<BuildSummary>,
     /// Workers that were heard from recently.
     pub workers: Vec<WorkerView>,
@@ -100,6 +100,9 @@ pub struct BuildSummary {
     pub id: BuildId,
     /// Name of the dataset.
     pub dataset: String,
+    /// Whether it searches for a faster model.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub faster: bool,
     pub phase: BuildPhase,
     /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
@@ -226,9 +229,9 @@ impl Overview {
     /// number of ended tasks and expected total, if available. Otherwise they are derived from its plan,
     /// which takes a while for a build with a thousand trainings.
     pub fn of(state: &State, known: impl Fn(&BuildId) -> Option<(usize, usize)>) -> Overview {
-        let mut builds: Vec<BuildSummary> = state
-            .builds()
-            .iter()
+        let builds: Vec<BuildSummary> = state
+            .builds_as_asked()
+            .into_iter()
             .map(|(id, build)| {
                 let (done, expected) = match (&build.phase, known(id)) {
                     (BuildPhase::Ended { tasks, .. }, _) => (*tasks, *tasks),
@@ -238,6 +241,7 @@ impl Overview {
                 BuildSummary {
                     id: id.clone(),
                     dataset: build.build.dataset_name.clone(),
+                    faster: build.build.faster().is_some(),
                     phase: build.phase.clone(),
                     submitted_at_ms: build.submitted_at_ms,
                     priority: build.priority,
@@ -246,7 +250,6 @@ impl Overview {
                 }
             })
             .collect();
-        builds.sort_by_key(|build| build.submitted_at_ms);
         Overview {
             builds,
             ..Overview::default()

@@ -100,29 +100,48 @@ impl Source {
         }
     }
 
-    /// Finds the build that `text` refers to: by id, by name (the latest build of that name), or by an id prefix if only
+    /// Finds the build that `text` refers to: by id, by name (the one that was last asked for), or by an id prefix if only
     /// one build matches. Without `text`, returns the latest build.
     pub async fn find(&mut self, text: Option<&str>) -> anyhow::Result<BuildId> {
-        let ids: Vec<BuildId> = match self {
-            // An overview would plan every build, and only the ids are needed here.
-            Source::Offline(state) => {
-                let mut builds: Vec<_> = state.builds().iter().collect();
-                builds.sort_by_key(|(_, build)| build.submitted_at_ms);
-                builds.into_iter().map(|(id, _)| id.clone()).collect()
-            }
-            Source::Running(_) => self
-                .overview()
-                .await?
-                .builds
-                .into_iter()
-                .map(|build| build.id)
-                .collect(),
-        };
+        let ids: Vec<BuildId> = self.searches().await?.into_iter().map(|(id, _)| id).collect();
         find_among(&ids, text)
+    }
+
+    /// The same for a command that needs a search with `--faster`, or one without. A name then never stands for the other kind
+    /// if the same images have had both.
+    pub async fn find_search(&mut self, text: &str, is_faster: bool) -> anyhow::Result<BuildId> {
+        let second = second_name(text, is_faster);
+        let fits = |(id, kind): &(BuildId, bool)| *kind == is_faster && [text, &second].contains(&id.name());
+        match self.searches().await?.into_iter().rfind(fits) {
+            Some((id, _)) => Ok(id),
+            None => self.find(Some(text)).await,
+        }
+    }
+
+    /// All builds in the order of their latest submissions, each with whether it searches for a faster model.
+    pub async fn searches(&mut self) -> anyhow::Result<Vec<(BuildId, bool)>> {
+        Ok(match self {
+            // An overview would plan every build.
+            Source::Offline(state) => {
+                let builds = state.builds_as_asked().into_iter();
+                builds
+                    .map(|(id, own)| (id.clone(), own.build.faster().is_some()))
+                    .collect()
+            }
+            Source::Running(_) => {
+                let builds = self.overview().await?.builds.into_iter();
+                builds.map(|own| (own.id, own.faster)).collect()
+            }
+        })
     }
 }
 
-/// Finds a build as [`Source::find`] does. `ids` lists all builds, oldest first.
+/// What a search with or without `--faster` is called if the other one has its default name.
+pub fn second_name(name: &str, is_faster: bool) -> String {
+    format!("{name}-{}", if is_faster { "faster" } else { "smaller" })
+}
+
+/// Finds a build as [`Source::find`] does. `ids` lists all builds, the latest last.
 pub fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId> {
     let Some(text) = text else {
         return ids
@@ -130,7 +149,7 @@ pub fn find_among(ids: &[BuildId], text: Option<&str>) -> anyhow::Result<BuildId
             .cloned()
             .context("there is no build yet; start one with `imgcalc find`");
     };
-    let named = |id: &&BuildId| id.0.rsplit_once('-').is_some_and(|(name, _)| name == text);
+    let named = |id: &&BuildId| id.name() == text;
     if let Some(found) = ids
         .iter()
         .find(|id| id.0 == text)

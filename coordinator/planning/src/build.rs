@@ -139,6 +139,7 @@ impl Build {
             model: self.model.clone().map(|setup| ModelSetup {
                 model: setup.model.like_formats(),
                 unread: Vec::new(),
+                title: None,
                 faster: setup.faster.map(|faster| Faster {
                     model_seconds: 0.0,
                     ..faster
@@ -166,6 +167,7 @@ impl Build {
                     .is_some_and(|design| design.has_strong_rivals),
             ),
             self.net.release(),
+            Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
             V0_3.when(self.faster().is_some() || self.width.is_some()),
             V0_3.when(
                 self.model
@@ -409,6 +411,13 @@ impl Build {
     pub fn link_cost(&self, link: &Link) -> f64 {
         let epochs = self.hyper(link.parent.is_some(), None).epochs;
         f64::from(epochs) * self.epoch_cost(self.shape(link.format))
+    }
+}
+
+impl BuildId {
+    /// The name from the spec.
+    pub fn name(&self) -> &str {
+        self.0.rsplit_once('-').map_or(&self.0, |(name, _)| name)
     }
 }
 

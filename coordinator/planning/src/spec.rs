@@ -51,6 +51,9 @@ pub struct Spec {
     /// Name of a model in the base, which is tested as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
+    /// What `imgcalc deploy` calls that model, such as the name of its file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model_title: Option<String>,
     /// What ordinary files for that model store: `whole` or `input`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<Store>,

@@ -5,6 +5,7 @@
 
 use super::{Command, Record, State, TaskRecord};
 use imgcalc_planning::build::BuildId;
+use imgcalc_planning::confirm::Confirm;
 use imgcalc_planning::plan::Results;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::task::{FailureClass, TaskId, Versions};
@@ -26,13 +27,18 @@ pub struct Logged {
 }
 
 /// See the module documentation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Decision {
     /// The command itself says everything.
     Plain,
     Submit {
         build: BuildId,
+    },
+    /// A known build is asked for again. It gets `confirm` if another confirmation has replaced that of its spec.
+    Resubmit {
+        build: BuildId,
+        confirm: Option<Box<Confirm>>,
     },
     /// `known` says whether the build already covers the amendment.
     Amend {
@@ -82,13 +88,36 @@ impl State {
         if let Some(why) = self.objection(&command) {
             return Err(why);
         }
-        let decision = Some(self.derive(&command, versions));
+        let decision = self
+            .resubmission(&command)
+            .or_else(|| Some(self.derive(&command, versions)));
         Ok(Logged { command, decision })
     }
 
     /// The decision on a command in the first format. Only valid commands were logged, so nothing is checked.
     pub(super) fn implied(&self, command: &Command) -> Decision {
         self.derive(command, &Versions::unstated())
+    }
+
+    fn resubmission(&self, command: &Command) -> Option<Decision> {
+        let Command::Submit { build: fresh, .. } = command else {
+            return None;
+        };
+        let id = fresh.id();
+        let stored = &self.builds().get(&id)?.build;
+        let asked = stored.confirm.as_ref().filter(|own| !own.is_implied);
+        let confirm = asked
+            .zip(fresh.confirm.as_ref())
+            .map(|(own, fresh)| own.renewed(fresh));
+        let is_replaced = |own: &Confirm| {
+            stored
+                .confirmation()
+                .is_none_or(|latest| !own.is_same_look(latest))
+        };
+        (self.format() >= Release::V0_4.ledger_format()).then(|| Decision::Resubmit {
+            build: id,
+            confirm: confirm.filter(is_replaced).map(Box::new),
+        })
     }
 
     fn derive(&self, command: &Command, versions: &Versions) -> Decision {

@@ -44,6 +44,9 @@ pub struct BuildState {
     pub phase: BuildPhase,
     /// Time of the first submission, in milliseconds since 1970.
     pub submitted_at_ms: u64,
+    /// That of the latest one, if there were several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resubmitted_at_ms: Option<u64>,
     /// Builds with higher priority get workers first.
     pub priority: i32,
 }
@@ -152,6 +155,19 @@ impl State {
                     (self.tokens_after, self.token) = (*tokens_after, *tokens_after);
                 }
                 self.submit(id, build, *priority, *at_ms)
+            }
+            (
+                Command::Submit {
+                    build,
+                    priority,
+                    at_ms,
+                    ..
+                },
+                Decision::Resubmit { build: id, confirm },
+            ) => {
+                let effect = self.submit(id.clone(), build, *priority, *at_ms);
+                self.renew(&id, confirm, *at_ms);
+                effect
             }
             (
                 Command::Direct {

@@ -210,6 +210,7 @@ mod tests {
             id: BuildId("b-1".into()),
             dataset: "d".into(),
             phase: BuildPhase::Running,
+            faster: false,
             submitted_at_ms: 0,
             priority: 0,
             done: 1,

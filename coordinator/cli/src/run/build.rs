@@ -183,6 +183,9 @@ pub(crate) async fn on_group(
 }
 
 fn advise(build: &Build, dataset: &DatasetFacts) {
+    if let Some(setup) = &build.model {
+        note!("its model: {}", imgcalc_program::printable(setup.described()));
+    }
     let advice = classes::advice(&dataset.labels, dataset.truth, build.scratch.measure)
         .filter(|_| build.model.is_none());
     let forecast = build

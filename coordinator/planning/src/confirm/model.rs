@@ -53,6 +53,9 @@ pub struct ModelSetup {
     /// See [`imgcalc_shared::model::ModelFacts::unread`]. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,
+    /// What the user calls the model. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// If it is set, the build searches for speed instead of a storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faster: Option<crate::confirm::faster::Faster>,
@@ -187,6 +190,12 @@ impl ModelSetup {
         let Size { height, width } = self.model.size;
         let images = 600 * 224 * 224 / (u64::from(height) * u64::from(width) * passes as u64).max(1);
         1 << images.clamp(2, 128).ilog2()
+    }
+
+    /// Its title and the start of its digest, which tells the versions of one file apart.
+    pub fn described(&self) -> String {
+        let title = self.title.as_deref().unwrap_or(self.model.kind.name());
+        format!("{title} (BLAKE3 {})", self.model.digest.short())
     }
 
     /// See [`Model::is_yes_or_no`].

@@ -3,9 +3,38 @@
 use super::{BuildPhase, BuildState, State, charge, refused};
 use crate::ledger::{Effect, Ending, Wanted};
 use imgcalc_planning::build::{Amendment, Build, BuildId};
+use imgcalc_planning::confirm::Confirm;
 use imgcalc_shared::task::TaskId;
 
+impl BuildState {
+    fn asked_at_ms(&self) -> u64 {
+        self.resubmitted_at_ms.unwrap_or(self.submitted_at_ms)
+    }
+}
+
 impl State {
+    /// The builds in the order of their latest submissions. A name stands for the last one that has it.
+    pub fn builds_as_asked(&self) -> Vec<(&BuildId, &BuildState)> {
+        let mut builds: Vec<_> = self.builds.iter().collect();
+        builds.sort_by_key(|(_, state)| state.asked_at_ms());
+        builds
+    }
+
+    /// Makes a build the latest one, even if this leader's clock is behind that of an earlier one.
+    pub(super) fn renew(&mut self, id: &BuildId, confirm: Option<Box<Confirm>>, at_ms: u64) {
+        let latest = self
+            .builds
+            .values()
+            .map(|state| state.asked_at_ms() + 1)
+            .fold(at_ms, u64::max);
+        if let Some(state) = self.builds.get_mut(id) {
+            state.resubmitted_at_ms = Some(latest);
+        }
+        if let Some(request) = confirm {
+            self.amend(id, &Amendment::Confirm(*request), false);
+        }
+    }
+
     pub(super) fn submit(&mut self, id: BuildId, build: &Build, priority: i32, at_ms: u64) -> Effect {
         let known = self.builds.contains_key(&id);
         // Amendments arrive only through their own command, and a build keeps them when it is submitted
@@ -18,6 +47,7 @@ impl State {
             build: bare,
             phase: BuildPhase::Running,
             submitted_at_ms: at_ms,
+            resubmitted_at_ms: None,
             priority,
         };
         let state = self.builds.entry(id.clone()).or_insert(fresh);

@@ -55,6 +55,42 @@ fn recorded_ids_tokens_and_quarantines_are_not_derived_again() {
 }
 
 #[test]
+fn a_build_that_is_submitted_again_becomes_the_latest_and_gets_its_own_limit_back() {
+    let mut build = testing::stored();
+    let asked = testing::confirmation(&build);
+    build.confirm = Some(asked.clone());
+    let other = Build {
+        threads: build.threads + 1,
+        ..build.clone()
+    };
+    let mut state = upgraded(&build);
+    state.apply(&submit(&other));
+    let mut looser = asked.clone();
+    looser.lose = 0.4;
+    state.apply(&Command::Amend {
+        build: build.id(),
+        amendment: Amendment::Confirm(looser),
+        at_ms: 1,
+    });
+    // An entry of an earlier release keeps its meaning.
+    state.replay(&Logged {
+        command: submit(&build),
+        decision: Some(Decision::Submit { build: build.id() }),
+    });
+    assert_eq!(
+        state.builds()[&build.id()].build.confirmation().unwrap().lose,
+        0.4
+    );
+
+    for own in [&build, &other, &build] {
+        state.apply(&submit(own));
+        let (id, latest) = state.builds_as_asked().pop().unwrap();
+        assert_eq!((id, latest.build.confirmation()), (&own.id(), Some(&asked)));
+    }
+    assert_eq!(state.builds()[&build.id()].build.amendments.len(), 2);
+}
+
+#[test]
 fn commands_of_a_later_format_wait_for_the_upgrade() {
     let mut state = State::default();
     let fork = Command::Fork { tokens_after: 9 };

@@ -62,7 +62,9 @@ pub(crate) struct Args {
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
     let here = arguments.pools.as_ref().map(|_| target.for_pools()).transpose()?;
     let target = here.as_ref().unwrap_or(target);
-    let view = target.view(Some(&arguments.like)).await?;
+    let mut builds = target.source().await?;
+    let id = builds.find_search(&arguments.like, false).await?;
+    let view = builds.view(&id).await?;
     if arguments.withdraw {
         return group::withdraw(&view, &arguments.out, &arguments.output, target).await;
     }

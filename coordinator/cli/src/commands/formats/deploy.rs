@@ -3,6 +3,7 @@
 mod faster;
 mod model;
 mod net;
+mod origin;
 mod publish;
 mod shown;
 
@@ -102,7 +103,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         .await?
         .pop();
     let mut source = target.source().await?;
-    let id = source.find(Some(&arguments.build)).await?;
+    let id = arguments.find_build(&mut source).await?;
     let before = source.view(&id).await?;
     ensure!(
         arguments.drop_in.is_none() || before.build.faster().is_some(),
@@ -253,6 +254,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let last = trained.swap_remove(levers.last);
     let shown = Shown {
         last: file,
+        build: id.clone(),
         measure: last.measure,
         guessing: last.guessing,
         beats_guessing: last.beats_guessing,

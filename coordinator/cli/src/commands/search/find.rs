@@ -5,6 +5,7 @@ mod detector;
 mod duration;
 mod faster;
 mod model;
+mod name;
 mod net;
 mod proof;
 mod reference;
@@ -31,7 +32,7 @@ use imgcalc_planning::confirm::USUAL_SIDE;
 
 use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::dataset::{NAME_RULE, Splits, Truth, is_name};
+use imgcalc_shared::dataset::{Splits, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 
@@ -121,6 +122,9 @@ pub(crate) struct Args {
     hardware: Option<String>,
     #[arg(skip)]
     site: Site,
+    /// Whether the search with or without `--faster` has the default name, and this is the other one.
+    #[arg(skip)]
+    is_second_search: bool,
     /// Import the images and write the spec, but do not build it.
     #[arg(long, conflicts_with = "json")]
     spec_only: bool,
@@ -140,7 +144,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     if arguments.site.is_here() && !arguments.spec_only && target.data_dir.holder()?.is_some() {
         target.data_dir.lock(&arguments.what())?;
     }
-    arguments.warn_of_taken_name(target).await?;
+    arguments.choose_name(target).await?;
     let fleet = block_in_place(|| arguments.fleet(target))?;
     let spec = block_in_place(|| match &arguments.model {
         Some(place) => arguments.prepare_for_model(place, data_dir),
@@ -314,24 +318,6 @@ impl Args {
                 .clone()
                 .unwrap_or_else(|| data_dir.join("base").display().to_string()),
         )?)
-    }
-
-    fn name(&self) -> anyhow::Result<String> {
-        if let Some(name) = &self.name {
-            ensure!(is_name(name), "--name {name:?}: {NAME_RULE}");
-            return Ok(name.clone());
-        }
-        let folder = self
-            .images
-            .source
-            .canonicalize()
-            .unwrap_or(self.images.source.clone());
-        let own = folder.file_name().unwrap_or_default().to_string_lossy();
-        let words = own
-            .split(|letter: char| !letter.is_ascii_alphanumeric())
-            .filter(|word| !word.is_empty());
-        let name: String = Vec::from_iter(words).join("-").chars().take(40).collect();
-        Ok(if is_name(&name) { name } else { "images".into() })
     }
 
     /// The limit of the import, if the source exceeds it. `found` then describes the sample.

@@ -96,6 +96,7 @@ impl Spec {
         )?;
         build.images = Subset::first(choice_images, 0, 0);
         build.batch = 1;
+        setup.title = Some(self.model_title.as_deref().unwrap_or(name).into());
         build.model = Some(setup);
         build.confirm = Some(
             self.confirm
@@ -181,6 +182,7 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>, is_fo
         model,
         store,
         faster: None,
+        title: None,
         unread: facts.unread.clone(),
         names: facts
             .names

@@ -1,11 +1,10 @@
 //! Writes the chain that makes a model faster: as a package for the host, or as a drop-in file.
 
 use anyhow::{Context, anyhow, bail, ensure};
-use imgcalc_client::lead::Summary;
+use imgcalc_client::lead::{Summary, at_most};
 use imgcalc_client::units::percent;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::{Base, local_files, nets};
-use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::faster::{Proved, Speedup};
 use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::explore::Query;
@@ -16,10 +15,10 @@ use imgcalc_shared::package::{InputType, Package, Students};
 use serde_json::json;
 use std::path::Path;
 
+use super::origin::Origin;
 use super::publish::write;
 use super::{Args, InputTypeArg, model};
 use crate::run::worker_program;
-use crate::show::output;
 
 pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> anyhow::Result<()> {
     let build = &view.build;
@@ -60,7 +59,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     };
     let students: Vec<_> = chain.students.iter().map(read).collect::<Result<_, _>>()?;
     if let Some(out) = &arguments.drop_in {
-        return drop_in(arguments, build, &setup.model, found, out);
+        return drop_in(arguments, view, setup, found, out);
     }
     let model = Model {
         whole_files: true,
@@ -97,22 +96,20 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     };
     let bytes = package.around_with(&last, &Vec::from_iter(students.iter().map(|file| &file[..])));
     let out = arguments.out(&build.name);
-    let audit = package.students.as_ref().map(|_| {
+    let audit = package.students.as_ref().map(|students| {
+let classes = if students.protected.is_empty() { "" } else { ", or lose a protected class" };
         (
             "audit",
             format!(
-                "only the last step answers once students clearly change more than {} of all answers",
+                "only the last step answers once students clearly change more than {} of all answers{classes}",
                 percent(Some(best.changes_max))
             ),
         )
     });
-    arguments.output.print(&write(package, &bytes, &out)?, |_| {
-        output::facts(
-            [("package", printable_path(&out)), steps(best)]
-                .into_iter()
-                .chain(audit),
-        )
-    })?;
+    let facts = [("package", printable_path(&out)), steps(best)]
+        .into_iter()
+        .chain(audit);
+    origin(view, setup, found, best).print(arguments.output, write(package, &bytes, &out)?, facts)?;
     note!(
         "serve it: imgcalc host {}",
         imgcalc_cluster::quoted(&out.to_string_lossy())
@@ -122,11 +119,13 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
 
 fn drop_in(
     arguments: &Args,
-    build: &Build,
-    model: &Model,
+    view: &BuildView,
+    setup: &ModelSetup,
     found: &Speedup,
     out: &Path,
 ) -> anyhow::Result<()> {
+    let build = &view.build;
+    let model = &setup.model;
     let own = found.for_drop_in(model).map_err(|why| {
         anyhow!("no drop-in file can be made: {why}; without --drop-in, the host gets a package")
     })?;
@@ -143,13 +142,12 @@ fn drop_in(
     let bytes = std::fs::read(draft)?;
     local_files::write_keeping(out, &bytes)?;
     let value = json!({ "file": out.to_string_lossy(), "bytes": bytes.len(), "steps": own.steps });
-    arguments.output.print(&value, |_| {
-        output::facts([
-            ("drop-in file", printable_path(out)),
-            steps(own),
-            ("preprocessing", model.to_string()),
-        ])
-    })?;
+    let facts = [
+        ("drop-in file", printable_path(out)),
+        steps(own),
+        ("preprocessing", model.to_string()),
+    ];
+    origin(view, setup, found, own).print(arguments.output, value, facts)?;
     if found.best.as_ref() != Some(own) {
         note!(
             "smaller pictures would change the scale of its outputs, so it runs at full size, {:.1}× as fast as your model",
@@ -160,6 +158,23 @@ fn drop_in(
         "warning: a drop-in file has no audit. If your images change, it may lose far more without a sign; compare it with your model from time to time"
     );
     Ok(())
+}
+
+fn origin<'a>(
+    view: &'a BuildView,
+    setup: &'a ModelSetup,
+    found: &'a Speedup,
+    proved: &'a Proved,
+) -> Origin<'a> {
+    Origin {
+        build: &view.id,
+        setup,
+        lose: found.lose,
+        limit: at_most(found.lose, found.labelled, &found.measure),
+        holds: true,
+        protection: found.protection.as_ref(),
+        classes: proved.classes.as_ref(),
+    }
 }
 
 fn steps(proved: &Proved) -> (&'static str, String) {

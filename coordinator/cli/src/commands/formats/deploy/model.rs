@@ -1,10 +1,10 @@
 //! Packages a model as it is, behind a format or for ordinary files that its build has tested.
 
 use super::Args;
+use super::origin::Origin;
 use super::publish::write;
-use crate::show::output;
 use anyhow::{Context, ensure};
-use imgcalc_client::lead::Summary;
+use imgcalc_client::lead::{Summary, at_most};
 use imgcalc_client::units::percent;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_data::files::for_model::{Original, codebook, codebook_images};
@@ -99,26 +99,35 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     };
     let bytes = package.around(&nets::load_model(&base, &model.digest)?);
     let out = arguments.out(&build.name);
-    arguments
-        .output
-        .print(&write(package, &bytes, &out)?, |written| {
-            let facts = [
-                ("package", printable_path(&out)),
-                ("format", storage.to_string()),
-                (
-                    &found.measure,
-                    format!("{} of {} images", percent(Some(own.accuracy)), found.images),
-                ),
-            ];
-            output::facts(
-                facts.into_iter().chain(
-                    written
-                        .codebook
-                        .iter()
-                        .map(|file| ("codebook", printable_path(file))),
-                ),
-            )
-        })?;
+    let written = write(package, &bytes, &out)?;
+    let facts = [
+        ("package", printable_path(&out)),
+        ("format", storage.to_string()),
+        (
+            &found.measure,
+            format!("{} of {} images", percent(Some(own.accuracy)), found.images),
+        ),
+    ];
+    let codebook = written
+        .codebook
+        .iter()
+        .map(|file| ("codebook", printable_path(file)));
+    let is_labelled = !setup.outputs.is_empty();
+    let measure = if is_labelled {
+        &found.measure
+    } else {
+        model.partial_loss().unwrap_or("the answers")
+    };
+    let origin = Origin {
+        build: id,
+        setup,
+        lose: found.lose,
+        limit: at_most(found.lose, is_labelled, measure),
+        holds: own.comparison.is_none() || own.is_usable(),
+        protection: found.model.as_ref().and_then(|model| model.protection.as_ref()),
+        classes: own.comparison.as_ref().and_then(|own| own.classes.as_ref()),
+    };
+    origin.print(arguments.output, &written, facts.into_iter().chain(codebook))?;
     note!(
         "serve it: imgcalc host {}",
         imgcalc_cluster::quoted(&out.to_string_lossy())

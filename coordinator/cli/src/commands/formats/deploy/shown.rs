@@ -42,6 +42,7 @@ pub(super) struct Incremental {
 pub(super) struct Shown {
     #[serde(flatten)]
     pub(super) last: File,
+    pub(super) build: imgcalc_planning::build::BuildId,
     /// What the package's accuracy measures, and what guessing would score.
     pub(super) measure: String,
     pub(super) guessing: f64,
@@ -71,6 +72,7 @@ impl Shown {
         };
         let mut facts = vec![
             ("package", file.display().to_string()),
+            ("build", self.build.to_string()),
             ("format", self.levers.input.to_string()),
             (&self.measure, images),
             ("guessing", percent(Some(self.guessing))),

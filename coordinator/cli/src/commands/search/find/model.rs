@@ -2,7 +2,6 @@
 
 use super::{Args, PATIENCE, import, net, save};
 use imgcalc_client::confirm::model_seconds;
-use imgcalc_client::target::Target;
 use imgcalc_client::{spec_file, units};
 use imgcalc_data::Base;
 use imgcalc_data::files::avif;
@@ -39,29 +38,6 @@ impl Args {
         self.save_for_model(&dataset, &model, &facts, more, data_dir)
     }
 
-    /// The default must not be taken for the build that trains on this folder.
-    pub(super) fn name_with_model(&self) -> anyhow::Result<String> {
-        Ok(self.name()? + if self.name.is_some() { "" } else { "-model" })
-    }
-
-    /// The searches with and without `--faster` have the same default name, and a name stands for its latest build.
-    pub(super) async fn warn_of_taken_name(&self, target: &Target) -> anyhow::Result<()> {
-        let name = self.name_with_model()?;
-        if (self.model.is_some() || self.speed.faster)
-            && let Ok(other) = target.view(Some(&name)).await
-            && other.build.name == name
-            && other.build.faster().is_some() != self.speed.faster
-        {
-            note!(
-                "warning: {} is a search {} --faster, and is also called {name}. The name stands for the newer build, so use ids in \
-                 other commands, or give this one a --name",
-                other.id,
-                if self.speed.faster { "without" } else { "with" }
-            );
-        }
-        Ok(())
-    }
-
     /// Returns the spec. `more` follows the fields of its `[confirm]`.
     pub(super) fn save_for_model(
         &self,
@@ -79,9 +55,14 @@ impl Args {
             .store
             .as_ref()
             .map_or(String::new(), |store| format!("store = \"{store}\"\n"));
+        let title = self
+            .model
+            .as_ref()
+            .map_or("the trained reference".into(), |place| place.to_string_lossy());
+        let title = toml::Value::from(&*title);
         let protection = self.protection.fields();
         let text = format!(
-            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\n{store}\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{protection}{more}\n[workers]\ncount = {workers}\nthreads = {}\n",
+            "{}\nname = \"{name}\"\nbase = {}\ndataset = \"{dataset}\"\nmodel = \"{model}\"\nmodel_title = {title}\n{store}\n[confirm]\nlose = {:?}\nfor = \"{}\"\n{protection}{more}\n[workers]\ncount = {workers}\nthreads = {}\n",
             super::spec::HEAD,
             toml::Value::from(base.url()),
             self.lose,
