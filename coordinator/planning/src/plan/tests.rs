@@ -7,6 +7,8 @@ mod embedding;
 mod faster;
 mod model;
 mod nets;
+mod recall;
+mod recall_simulation;
 mod refine;
 mod scaling;
 mod sensitivity;
