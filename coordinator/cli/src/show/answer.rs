@@ -274,7 +274,14 @@ pub(crate) fn print_confirmation(
     let plan = after.plan();
     let answer = plan.answer(&after.build);
     if let Some(found) = &answer.faster {
-        super::faster::print(after, &answer, found, output, &source[0], target)?;
+        super::faster::print(
+            after,
+            &answer,
+            found,
+            output,
+            source.first().map(String::as_str),
+            target,
+        )?;
         note!(
             "report: {}",
             report::save(after, &plan, &answer, report, target)?.display()

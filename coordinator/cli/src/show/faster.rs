@@ -16,13 +16,13 @@ use super::output::{self, Output};
 
 const HOW: &str = "To use labels, fill in this table. Then run `imgcalc find` again, or build a spec that names it as faster.labels:";
 
-/// `source` is for the commands.
+/// `source` is for the commands; `None` if `imgcalc encode` does not take it.
 pub(super) fn print(
     view: &BuildView,
     answer: &Answer,
     found: &Speedup,
     output: Output,
-    source: &str,
+    source: Option<&str>,
     target: &Target,
 ) -> anyhow::Result<()> {
     let id = &view.id;
@@ -49,7 +49,13 @@ pub(super) fn print(
     Ok(())
 }
 
-fn commands(view: &BuildView, found: &Speedup, best: &Proved, source: &str, target: &Target) -> String {
+fn commands(
+    view: &BuildView,
+    found: &Speedup,
+    best: &Proved,
+    source: Option<&str>,
+    target: &Target,
+) -> String {
     let id = &view.id;
     let flag = target.flag();
     let mut text = format!("To serve it:\n  imgcalc deploy {id}{flag}");
@@ -68,7 +74,11 @@ fn commands(view: &BuildView, found: &Speedup, best: &Proved, source: &str, targ
             "\nFor your own code, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx{flag}"
         );
     }
-    if best.converted.is_some() {
+    if best.converted.is_some() && source.is_none() {
+        text +=
+            "\nConverting needs a local folder of image files, with names that differ before the extension.";
+    }
+    if let Some(source) = best.converted.as_ref().and(source) {
         text += &format!(
             "\nTo convert a folder of images:\n  imgcalc encode {source} --format {id} --out {}-converted{flag}",
             view.build.name

@@ -76,6 +76,11 @@ pub fn encode(input: &Path, out: &Path, form: Form) -> anyhow::Result<Vec<anyhow
     Ok(jobs.par_iter().map(encode).collect())
 }
 
+/// Whether this is a folder that [`encode`] takes. Other sources, such as shards, have no image files to convert one by one.
+pub fn takes_folder(input: &Path) -> bool {
+    input.is_dir() && local_files::jobs(input, input, &image_file::EXTENSIONS, "ic").is_ok()
+}
+
 fn encode_file(job: &Job, form: Form) -> anyhow::Result<Encoded> {
     let source = image_file::read(&job.input).map_err(anyhow::Error::msg)?;
     let fitted = |size, fit, channels| {

@@ -136,6 +136,15 @@ impl Args {
 
     /// The source and its options, for the printed `imgcalc convert`. That uses workers only if they are sure to reach the source.
     pub(super) fn source_to_convert(&self) -> Vec<String> {
+        // With --faster, the command is `imgcalc encode`.
+        if self.speed.faster {
+            let takes_it = imgcalc_data::encode::takes_folder(&self.images.source);
+            return if takes_it {
+                self.images.as_typed()
+            } else {
+                Vec::new()
+            };
+        }
         let mut words = self.images.as_typed();
         let how = match &self.site {
             Site::Here => None,
@@ -148,8 +157,8 @@ impl Args {
                 path.map(|path| format!(" --pools {}", quoted(&path.to_string_lossy())))
             }
         };
-        // A further word would count as an option for labels. With --faster, the command is `imgcalc encode`.
-        words[0].extend(how.filter(|_| !self.speed.faster));
+        // A further word would count as an option for labels.
+        words[0].extend(how);
         words
     }
 }
