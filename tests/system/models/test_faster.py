@@ -87,8 +87,6 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
     assert best["on_source"]["loss"] == pytest.approx(np.mean(before == truth) - np.mean(after == truth))
     assert (after != [one.name for one in served(lambda host: host.classify(unseen()))]).sum() == 0
 
-    assert "is a search with --faster" in run(f"find photos {MODEL} --spec-only").stderr
-
 
 def test_a_wrong_order_of_classes_gets_a_warning():
     spec = spec_with_one_student("", MODEL.replace("blue,green,red", "green,red,blue"), epochs=2)

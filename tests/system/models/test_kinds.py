@@ -54,6 +54,12 @@ def region_loss(before, after):
     return 1 - np.mean([((before == one) & (after == one)).sum() / ((before == one) | (after == one)).sum() for one in np.union1d(before, after)])
 
 
+def assert_class_loss(reported, masks):
+    """`masks` show where each image has the class, before and after."""
+    percents = [np.ceil(100 * int((before & ~after).sum()) / int(before.sum())) for before, after in masks if before.any()]
+    assert (reported["images"], reported["lost"]) == (len(percents), pytest.approx(sum(percents) / 100))
+
+
 def differs(before, after):
     return before != after
 
@@ -90,6 +96,10 @@ def test_each_kind_loses_and_is_served_what_it_answers(kind):
     assert [image["loss"] for image, *_ in pairs] == pytest.approx(losses, abs=1e-6)
     assert 0 < np.mean(losses) == pytest.approx(-answer["difference"], abs=1e-6)
     assert np.mean(losses) < -answer["difference_low"] < np.mean(losses) + 0.25
+    if kind == "segmenter":
+        worst = answer["classes"]["worst"]
+        masks = [[np.array(side) == int(worst["of"]["class"]) for side in sides] for _, *sides in pairs]
+        assert_class_loss(worst, masks)
     with host(answer) as post:
         assert not any(loss(post(image["name"])[field], after) for image, _, after in pairs)
     assert {"segmenter": "<path transform", "numbers": "<b>value "}.get(kind, " → ") in Path(f"data/reports/{answer['build']}.html").read_text()
@@ -109,9 +119,12 @@ def test_rt_detr_is_judged_by_its_objects_or_by_map():
     export(queries, ["output0"], **RTDETR)
     answer = one_format("--model net.onnx --filter bilinear --threshold 0.45 --loss objects", "objects")
     assert (answer["model"]["kind"], answer["model"]["resize"]) == ("rtdetr", "stretch:bilinear") and answer["difference"] < 0
+    masks = []
     for image, *sides in inputs(answer):
         before, after = (queries(side)[0, :, 4] >= 0.45 for side in sides)
         assert image["loss"] == pytest.approx(float((before ^ after).sum() / (before | after).sum().clamp(min=1)))
+        masks.append((before, after))
+    assert_class_loss(answer["classes"]["proofs"][0], masks)
     assert 'class="changed"' in Path(f"data/reports/{answer['build']}.html").read_text()
 
     # The truth is what it finds in the originals, so their mAP is 1.
