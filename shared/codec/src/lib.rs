@@ -21,6 +21,7 @@ pub mod column;
 pub mod encoded;
 #[cfg(feature = "image-files")]
 pub mod image_file;
+pub mod near_duplicates;
 #[cfg(feature = "image-files")]
 pub mod prepare;
 pub mod sealed;
