@@ -6,6 +6,7 @@
 
 mod annotations;
 mod names;
+mod near_duplicates;
 mod subset;
 
 pub use annotations::{Annotations, INSTANCES_MAX, Truth, open_instances, seal_instances};
@@ -102,7 +103,7 @@ pub struct Manifest {
     /// The names of the images in the source; not part of the digest. Release af1066c7 did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<ObjectRef>,
-    /// The group of each image, such as its patient, as 32-bit little-endian integers; not part of the digest.
+    /// The group of each image, such as its patient or its near-duplicates, as 32-bit little-endian integers; not part of the digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<ObjectRef>,
     /// The median height and width of a sample of the source's images; not part of the digest. `None` if it is not known.

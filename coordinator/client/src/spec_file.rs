@@ -71,7 +71,9 @@ pub fn dataset(file: &SpecFile) -> anyhow::Result<DatasetFacts> {
 pub(crate) fn facts(base: &Base, manifest: &Manifest) -> Result<DatasetFacts, Failure> {
     let mut facts = DatasetFacts::from(manifest);
     facts.source.are_frames = facts.source.has_originals
-        && manifest.groups.is_none()
+        && !manifest.has_named_groups()
+        // If most images are near-duplicates, their groups are the videos.
+        && manifest.near_duplicates() < manifest.splits.total() / 2
         && imgcalc_data::looks_like_frames(base, manifest)?;
     Ok(DatasetFacts {
         labels: dataset::load_labels(base, manifest)?,

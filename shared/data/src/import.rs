@@ -14,6 +14,7 @@ mod copies;
 mod cursor;
 mod groups;
 mod known;
+mod near_duplicates;
 mod originals;
 mod plan;
 mod record;
@@ -88,7 +89,7 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
     );
     let source = open_source(options, base.folder(), false, observer)?;
     if options.sample.is_some()
-        && let Some(outcome) = unchanged::find(base, &source, options)?
+        && let Some(outcome) = unchanged::find(base, &source, options, unchanged::key)?
     {
         return Ok(outcome);
     }
@@ -106,6 +107,16 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
         return append::run(&job, first);
     }
     let plan = Plan::of(&source, options, Some((job.readers, observer)))?;
+    if options.sample.is_some()
+        && plan.near_duplicates.change_nothing()
+        && let Some(outcome) = unchanged::find(base, &source, options, unchanged::former_key)?
+    {
+        base.put(
+            &unchanged::key(&outcome.imported.manifest, &source, options),
+            Vec::new(),
+        )?;
+        return Ok(outcome);
+    }
     let written = job.write_with_one_white(&plan)?;
     let manifest = &written.manifest;
     check_trainable(manifest)?;
@@ -126,7 +137,7 @@ pub fn run(base: &Base, options: &Options, observer: &dyn Observer) -> anyhow::R
         dataset.publish(base, change, before.as_ref())
     })?;
     if options.sample.is_some() {
-        base.put(&unchanged::key(manifest.digest, &source, options), Vec::new())?;
+        base.put(&unchanged::key(manifest, &source, options), Vec::new())?;
     }
     let columns = columns::make_whole(base, manifest, &options.columns, observer)?;
     if !options.columns.is_empty() {

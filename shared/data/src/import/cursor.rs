@@ -129,7 +129,7 @@ impl<'a> PlanCursor<'a> {
             if let Some(&spare) = spare {
                 *used += 1;
                 found.push(spare);
-            } else if self.source.groups.is_empty() && !self.seen.contains(&label) && replaced.insert(label) {
+            } else if !self.plan.has_groups && !self.seen.contains(&label) && replaced.insert(label) {
                 found.extend(self.take_from_later(part, label));
             }
         }

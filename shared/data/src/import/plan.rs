@@ -1,12 +1,14 @@
 //! Decides which candidates an import uses, and which split each goes to.
 
 use super::copies::{self, Id};
+use super::near_duplicates::{NearDuplicates, is_warning};
 use crate::Observer;
 use crate::sources::note::note;
 use crate::sources::options::Options;
 use crate::sources::source::{Part, Source};
 use crate::sources::split::{Group, divide, shares};
 use anyhow::ensure;
+use imgcalc_codec::near_duplicates::Sets;
 use imgcalc_shared::dataset::{Note, class_sizes};
 use imgcalc_shared::digest::Digest;
 use rayon::ThreadPool;
@@ -25,12 +27,15 @@ pub(super) struct Plan {
     pub(super) spare: BTreeMap<(Part, u16), Vec<u32>>,
     /// Identifies the source, and the known candidates that are left out of it.
     pub(super) listing: Digest,
+    pub(super) near_duplicates: NearDuplicates,
+    /// Whether there are named groups or near-duplicates.
+    pub(super) has_groups: bool,
     pub(super) notes: Vec<Note>,
     pub(super) warnings: Vec<Note>,
 }
 
 impl Plan {
-    /// Copies are looked for only if there are threads to read the images.
+    /// Copies and near-duplicates are looked for only if there are threads to read the images.
     pub(super) fn of(
         source: &Source,
         options: &Options,
@@ -71,49 +76,124 @@ impl Plan {
             left_out = keep_unseen(source, part, &mut chosen[part as usize], readers)?;
         }
         let ids = Part::ALL.into_iter().zip(&chosen);
-        let ids = ids
+        let ids: Vec<Id> = ids
             .flat_map(|(part, order)| order.iter().map(move |&index| (part, index)))
             .collect();
         let copies = match readers {
-            Some((readers, observer)) => copies::find(source, ids, readers, observer)?,
+            Some((readers, observer)) => copies::find(source, ids.clone(), readers, observer)?,
             None => Vec::new(),
         };
         source.check_store()?;
+        let mut near_duplicates = match readers.filter(|_| options.groups_near_duplicates()) {
+            Some((readers, observer)) => NearDuplicates::find(source, &ids, &copies, readers, observer)?,
+            None => NearDuplicates::default(),
+        };
         // A spare image could belong to a group in another split, or be a copy.
-        spare.retain(|_, _| source.groups.is_empty() && !options.keeps_splits);
+        spare.retain(|_, _| {
+            source.groups.is_empty() && near_duplicates.groups.is_empty() && !options.keeps_splits
+        });
 
-        let own = |part: Part| if source.has(part) { part } else { Part::Main };
-        let percent = |part: Part, percent: u8| if source.has(part) { 0 } else { percent };
-        let place: HashMap<u32, usize> = chosen[0].iter().copied().zip(0..).collect();
-        let [main, validation, test] = chosen;
-        let mut splits = divide(
-            classes(source, &main, &copies),
-            percent(Part::Validation, options.split.validation),
-            percent(Part::Test, options.split.test),
-        );
-        for split in &mut splits {
-            split.sort_by_key(|index| place[index]);
+        let mut splits = split(source, options, &chosen, &copies);
+        let mut listing = if options.keeps_splits {
+            Digest::of_value(&(source.listing, known, "kept splits"))
+        } else if known.is_empty() {
+            source.listing
+        } else {
+            Digest::of_value(&(source.listing, known))
+        };
+        if !near_duplicates.groups.is_empty() {
+            let mut kept = near_duplicates.clone();
+            let separated = separate(source, options, chosen, &mut kept);
+            if can_replace(source, &separated, &splits) {
+                splits = separated;
+                near_duplicates = kept;
+            } else {
+                near_duplicates.are_inseparable = true;
+            }
+            // Row groups that were written for another split must not be continued.
+            listing = Digest::of_value(&(listing, &splits));
         }
-        for split in &mut splits[1..] {
-            interleave(source, split, options.seed);
-        }
-        splits[1].extend(validation);
-        splits[2].extend(test);
+        let (warnings, more): (Vec<Note>, Vec<Note>) =
+            near_duplicates.notes(source).into_iter().partition(is_warning);
         Ok(Plan {
             splits,
-            parts: Part::ALL.map(own),
+            parts: Part::ALL.map(|part| if source.has(part) { part } else { Part::Main }),
             spare,
-            listing: if options.keeps_splits {
-                Digest::of_value(&(source.listing, known, "kept splits"))
-            } else if known.is_empty() {
-                source.listing
-            } else {
-                Digest::of_value(&(source.listing, known))
-            },
-            notes: notes(source, &copies).into_iter().chain(left_out).collect(),
-            warnings: Vec::from_iter(divided_groups(source)),
+            listing,
+            has_groups: !source.groups.is_empty() || !near_duplicates.groups.is_empty(),
+            near_duplicates,
+            notes: notes(source, &copies)
+                .into_iter()
+                .chain(left_out)
+                .chain(more)
+                .collect(),
+            warnings: divided_groups(source).into_iter().chain(warnings).collect(),
         })
     }
+}
+
+/// Takes the splits that the source lacks from its training images. Each set of `together` goes to one split.
+fn split(source: &Source, options: &Options, chosen: &[Vec<u32>; 3], together: &[Vec<Id>]) -> [Vec<u32>; 3] {
+    let percent = |part: Part, percent: u8| if source.has(part) { 0 } else { percent };
+    let [main, validation, test] = chosen;
+    let place: HashMap<u32, usize> = main.iter().copied().zip(0..).collect();
+    let mut splits = divide(
+        classes(source, main, together),
+        percent(Part::Validation, options.split.validation),
+        percent(Part::Test, options.split.test),
+    );
+    for split in &mut splits {
+        split.sort_by_key(|index| place[index]);
+    }
+    for split in &mut splits[1..] {
+        interleave(source, split, options.seed);
+    }
+    splits[1].extend(validation);
+    splits[2].extend(test);
+    splits
+}
+
+/// Like [`split`], but no image of the last split has a near-duplicate in another.
+fn separate(
+    source: &Source,
+    options: &Options,
+    mut chosen: [Vec<u32>; 3],
+    near_duplicates: &mut NearDuplicates,
+) -> [Vec<u32>; 3] {
+    if let Some(part) = source.held_out() {
+        let seen = near_duplicates.leave_out_seen(part);
+        chosen[part as usize].retain(|index| !seen.contains(index));
+    }
+    let mut splits = split(source, options, &chosen, &near_duplicates.groups);
+    if options.keeps_splits {
+        // Students may learn from one run of the training images and be chosen on the next, so a group stays in one place.
+        let mut places: HashMap<Id, usize> = splits[0]
+            .iter()
+            .map(|&index| (Part::Main, index))
+            .zip(0..)
+            .collect();
+        for group in &near_duplicates.groups {
+            if let Some(&place) = group.iter().min().and_then(|id| places.get(id)) {
+                places.extend(group.iter().map(|&id| (id, place)));
+            }
+        }
+        splits[0].sort_by_key(|&index| places[&(Part::Main, index)]);
+    }
+    splits
+}
+
+/// Whether no split has become empty, and most classes still have training images.
+fn can_replace(source: &Source, new: &[Vec<u32>; 3], old: &[Vec<u32>; 3]) -> bool {
+    let trained = |splits: &[Vec<u32>; 3]| {
+        let labels = splits[0]
+            .iter()
+            .map(|&index| source.candidate(Part::Main, index).label);
+        labels.collect::<BTreeSet<u16>>().len()
+    };
+    new.iter()
+        .zip(old)
+        .all(|(new, old)| !new.is_empty() || old.is_empty())
+        && 2 * trained(new) > trained(old)
 }
 
 /// Leaves out the images of a part that have a copy or their group in an earlier part. Images beyond the limit count too, because a
@@ -278,26 +358,17 @@ fn joined(source: &Source, order: &[u32], copies: impl Iterator<Item = Group>) -
             stated[group as usize].push(index);
         }
     }
-    // Each image points towards the one that stands for its set.
-    let mut parents = Vec::from_iter(0..source.candidates[Part::Main as usize].len() as u32);
-    let root = |parents: &mut [u32], mut index: u32| {
-        while parents[index as usize] != index {
-            parents[index as usize] = parents[parents[index as usize] as usize];
-            index = parents[index as usize];
-        }
-        index
-    };
+    let mut linked = Sets::new(source.candidates[Part::Main as usize].len());
     let mut members = BTreeSet::new();
     for group in copies.chain(stated) {
         for &index in &group {
-            let (own, first) = (root(&mut parents, index), root(&mut parents, group[0]));
-            parents[own as usize] = first;
+            linked.join(index as usize, group[0] as usize);
             members.insert(index);
         }
     }
-    let mut sets: BTreeMap<u32, Group> = BTreeMap::new();
+    let mut sets: BTreeMap<usize, Group> = BTreeMap::new();
     for &index in order.iter().filter(|index| members.contains(index)) {
-        sets.entry(root(&mut parents, index)).or_default().push(index);
+        sets.entry(linked.first(index as usize)).or_default().push(index);
     }
     sets.into_values().collect()
 }

@@ -29,6 +29,7 @@ const JPEG_BYTES_MAX: usize = 256 << 20;
 /// Takes or leaves out each candidate, whether it is decoded now or was decoded by an earlier run.
 pub(super) struct Taker<'a> {
     pub(super) source: &'a Source,
+    plan: &'a Plan,
     /// Whether an unusable image fails the import.
     refuse: bool,
     pub(super) cursor: PlanCursor<'a>,
@@ -55,6 +56,7 @@ impl<'a> Taker<'a> {
     ) -> anyhow::Result<Taker<'a>> {
         let mut taker = Taker {
             source,
+            plan,
             refuse: options.refuse_bad,
             cursor: PlanCursor::new(source, plan),
             row_group,
@@ -263,15 +265,17 @@ impl<'a> Taker<'a> {
         Ok(manifest)
     }
 
-    /// `None` if the source states no groups. An image without a group gets one of its own.
+    /// `None` without named groups and near-duplicates. An image without a group gets one of its own.
     fn store_groups(&self, base: &Base) -> anyhow::Result<Option<ObjectRef>> {
-        if self.source.groups.is_empty() {
+        if !self.plan.has_groups {
             return Ok(None);
         }
         let numbered = self.origins.iter().zip(self.source.groups.len() as u32..);
-        let groups = numbered
-            .map(|(&(part, index), unused)| self.source.candidate(part, index).group.unwrap_or(unused));
-        let bytes: Vec<u8> = groups.flat_map(u32::to_le_bytes).collect();
+        let mut groups: Vec<u32> = numbered
+            .map(|(&(part, index), unused)| self.source.candidate(part, index).group.unwrap_or(unused))
+            .collect();
+        self.plan.near_duplicates.merge_into(&self.origins, &mut groups);
+        let bytes: Vec<u8> = groups.into_iter().flat_map(u32::to_le_bytes).collect();
         Ok(Some(base.put_content(CONTENT, bytes)?))
     }
 

@@ -2,16 +2,31 @@
 
 use super::plan::Plan;
 use super::record::DECODERS;
-use super::{Imported, Outcome, survey};
+use super::{Imported, Outcome, near_duplicates, survey};
 use crate::Base;
 use crate::dataset::{self, CONTENT, Snapshot};
 use crate::sources::options::Options;
 use crate::sources::source::Source;
+use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::digest::Digest;
 use std::collections::HashMap;
 
-/// The key of an empty object that says so.
-pub(super) fn key(dataset: Digest, source: &Source, options: &Options) -> String {
+/// The key of an empty object that says so. It covers the groups, which another import of the same images may replace.
+pub(super) fn key(dataset: &Manifest, source: &Source, options: &Options) -> String {
+    let inputs = (
+        former_key(dataset, source, options),
+        "near-duplicates",
+        &dataset.groups,
+    );
+    format!(
+        "datasets/{}/sources/{}",
+        dataset.digest,
+        Digest::of_value(&inputs)
+    )
+}
+
+/// The key of releases that did not look for near-duplicates. It counts only if the source has none.
+pub(super) fn former_key(dataset: &Manifest, source: &Source, options: &Options) -> String {
     let shape = (options.size, options.fit, options.white, options.grey);
     let choice = (
         options.seed,
@@ -23,15 +38,20 @@ pub(super) fn key(dataset: Digest, source: &Source, options: &Options) -> String
     if options.keeps_splits {
         digest = Digest::of_value(&(digest, "kept splits"));
     }
-    format!("datasets/{dataset}/sources/{digest}")
+    format!("datasets/{}/sources/{digest}", dataset.digest)
 }
 
 /// `None` unless the name still stands for that import, and all its objects are there.
-pub(super) fn find(base: &Base, source: &Source, options: &Options) -> anyhow::Result<Option<Outcome>> {
+pub(super) fn find(
+    base: &Base,
+    source: &Source,
+    options: &Options,
+    key: fn(&Manifest, &Source, &Options) -> String,
+) -> anyhow::Result<Option<Outcome>> {
     let Ok(manifest) = dataset::load_by_name(base, &options.name) else {
         return Ok(None);
     };
-    if !base.exists(&key(manifest.digest, source, options))? {
+    if !base.exists(&key(&manifest, source, options))? {
         return Ok(None);
     }
     let lengths = HashMap::<String, u64>::from_iter(base.list(CONTENT)?);
@@ -41,7 +61,14 @@ pub(super) fn find(base: &Base, source: &Source, options: &Options) -> anyhow::R
     {
         return Ok(None);
     }
-    let plan = Plan::of(source, options, None)?;
+    let mut plan = Plan::of(source, options, None)?;
+    plan.warnings.extend(
+        manifest
+            .notes
+            .iter()
+            .filter(|note| near_duplicates::is_warning(note))
+            .cloned(),
+    );
     Ok(Some(Outcome {
         version: Snapshot::of(base, &manifest)?.version,
         added: 0,
@@ -55,4 +82,37 @@ pub(super) fn find(base: &Base, source: &Source, options: &Options) -> anyhow::R
             manifest,
         },
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use imgcalc_shared::random::Random;
+
+    #[test]
+    fn the_sample_of_an_earlier_release_serves_only_without_near_duplicates() {
+        for (scenes, expected) in [(10, (0, 0)), (5, (10, 5))] {
+            let folder = tempfile::tempdir().unwrap();
+            for number in 0..10 {
+                let mut random = Random::new(number % scenes, "scene");
+                let image =
+                    image::GrayImage::from_fn(8, 8, |_, _| [(20 + random.below(160) + number) as u8].into());
+                image.save(folder.path().join(format!("{number}.png"))).unwrap();
+            }
+            let mut options = Options {
+                source: folder.path().into(),
+                name: "sample".into(),
+                ..Options::default()
+            };
+            options.labels.none = true;
+            let base = Base::open("memory://").unwrap();
+            let former = crate::import::import(&base, &options, &()).unwrap().manifest;
+            options.sample = Some(10);
+            let source = crate::labels::open_source(&options, None, false, &()).unwrap();
+            base.put(&former_key(&former, &source, &options), Vec::new())
+                .unwrap();
+            let again = crate::import::import(&base, &options, &()).unwrap();
+            assert_eq!((again.decoded, again.manifest.near_duplicates()), expected);
+        }
+    }
 }

@@ -122,6 +122,11 @@ impl Options {
         self.originals && !self.keeps_splits
     }
 
+    /// Whether the dataset is for a proof: that of `find`, or one with a model.
+    pub(crate) fn groups_near_duplicates(&self) -> bool {
+        (self.sample.is_some() || self.originals) && self.continues.is_none()
+    }
+
     /// Whether tables and annotations are read for their splits, although their labels are not wanted.
     pub(crate) fn wants_only_splits(&self) -> bool {
         self.keeps_splits && self.labels.none

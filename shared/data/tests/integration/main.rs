@@ -20,6 +20,7 @@ mod data_import;
 mod data_kept_splits;
 mod data_loader;
 mod data_meaning;
+mod data_near_duplicates;
 mod data_published;
 mod data_support;
 mod data_tables;

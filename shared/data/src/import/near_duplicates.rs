@@ -1,0 +1,201 @@
+//! The near-duplicates among the images of an import.
+//!
+//! The split depends on them, so all images are decoded once before it is made. Their thumbnails wait in a temporary file.
+
+use super::copies::Id;
+use crate::dataset::pixels::Image;
+use crate::files::image_file;
+use crate::observer::{Observer, Step};
+use crate::sources::note::note;
+use crate::sources::source::{Part, Shape, Source};
+use anyhow::Context;
+use imgcalc_codec::near_duplicates::{self, SIDE, Sets, Sketch, Thumbnail};
+use imgcalc_program::printable_path;
+use imgcalc_shared::dataset::Note;
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
+use rayon::ThreadPool;
+use rayon::prelude::*;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::FileExt;
+
+/// Number of images that are decoded before the observer is asked whether to stop.
+const AT_ONCE: usize = 256;
+
+const CHAINED: &str = "images that small steps link with each other, but that count as different; if they are frames of videos, name \
+                       those with --group-column";
+const INSEPARABLE: &str = "too few different images to fill the splits, so all count as one group and nothing can be proved; add other \
+                           images. The near-duplicates";
+
+#[derive(Clone, Default)]
+pub(super) struct NearDuplicates {
+    /// Each has two or more images, in the order in which they were given.
+    pub(super) groups: Vec<Vec<Id>>,
+    /// Whether the split divides the groups, because they are too few.
+    pub(super) are_inseparable: bool,
+    /// See [`near_duplicates::Groups::chained`].
+    chained: Vec<Id>,
+    /// Each image that was left out, with its near-duplicate in an earlier part.
+    left_out: Vec<[Id; 2]>,
+}
+
+impl NearDuplicates {
+    /// `images` are sorted by part. `copies` are the groups of identical files among them.
+    pub(super) fn find(
+        source: &Source,
+        images: &[Id],
+        copies: &[Vec<Id>],
+        readers: &ThreadPool,
+        observer: &dyn Observer,
+    ) -> anyhow::Result<NearDuplicates> {
+        let failed = || {
+            format!(
+                "a temporary file for thumbnails cannot be kept in {}; make room there, or set TMPDIR",
+                printable_path(&std::env::temp_dir())
+            )
+        };
+        let mut step = Step::start(observer, "looking for near-duplicates", images.len() as u64, 0);
+        let mut file = tempfile::tempfile().with_context(failed)?;
+        let mut usable = Vec::new();
+        let mut source_pixels = Vec::new();
+        let mut sketches = Vec::new();
+        for some in images.chunks(AT_ONCE) {
+            step.check()?;
+            let sketched = |&id: &Id| thumbnail(source, id).map(|small| (id, Sketch::of(&small), small));
+            let decoded: Vec<_> = readers.install(|| some.par_iter().filter_map(sketched).collect());
+            source.check_store()?;
+            for (id, sketch, small) in decoded {
+                file.write_all(&small.samples).with_context(failed)?;
+                usable.push(id);
+                source_pixels.push(small.source_pixels);
+                sketches.push(sketch);
+            }
+            step.add(some.len() as u64);
+        }
+        let found = near_duplicates::find(&sketches, &mut |image| {
+            if observer.should_stop() {
+                return Err(ErrorKind::Interrupted.into());
+            }
+            let mut samples = [0; 3 * SIDE * SIDE];
+            let start = image * samples.len();
+            file.read_exact_at(&mut samples, start as u64)?;
+            Ok(Thumbnail {
+                samples,
+                source_pixels: source_pixels[image],
+            })
+        });
+        step.check()?;
+        let found = found.with_context(failed)?;
+
+        let mut sets = sets_of(&usable, copies);
+        for (image, &first) in found.firsts.iter().enumerate() {
+            sets.join(image, first);
+        }
+        let mut groups: BTreeMap<usize, Vec<Id>> = BTreeMap::new();
+        for (image, &id) in usable.iter().enumerate() {
+            groups.entry(sets.first(image)).or_default().push(id);
+        }
+        Ok(NearDuplicates {
+            groups: groups.into_values().filter(|group| group.len() > 1).collect(),
+            chained: found.chained.iter().map(|&image| usable[image]).collect(),
+            ..NearDuplicates::default()
+        })
+    }
+
+    /// Whether the import is the same as if nobody had looked.
+    pub(super) fn change_nothing(&self) -> bool {
+        self.groups.is_empty() && self.left_out.is_empty() && self.chained.is_empty()
+    }
+
+    /// Takes out the images of the source's last part that have a near-duplicate in another. Returns their indices.
+    pub(super) fn leave_out_seen(&mut self, last: Part) -> BTreeSet<u32> {
+        for group in self.groups.iter_mut().filter(|group| group[0].0 != last) {
+            let first = group[0];
+            let seen = group.extract_if(.., |(part, _)| *part == last);
+            self.left_out.extend(seen.map(|id| [id, first]));
+        }
+        self.groups.retain(|group| group.len() > 1);
+        self.left_out.iter().map(|[(_, index), _]| *index).collect()
+    }
+
+    /// Changes the numbers of these images' groups, so that near-duplicates share theirs.
+    pub(super) fn merge_into(&self, images: &[Id], numbers: &mut [u32]) {
+        if self.are_inseparable {
+            numbers.fill(0);
+        }
+        let mut sets = sets_of(images, &self.groups);
+        let mut firsts = HashMap::new();
+        for (image, &number) in numbers.iter().enumerate() {
+            sets.join(image, *firsts.entry(number).or_insert(image));
+        }
+        for image in 0..numbers.len() {
+            numbers[image] = numbers[sets.first(image)];
+        }
+    }
+
+    pub(super) fn notes(&self, source: &Source) -> Vec<Note> {
+        let name = |(part, index): Id| &source.candidate(part, index).name;
+        let named = |[own, first]: [Id; 2]| format!("{} ≈ {}", name(own), name(first));
+        let pairs = self
+            .groups
+            .iter()
+            .flat_map(|group| group[1..].iter().map(|&id| [id, group[0]]));
+        let last = source.held_out().unwrap_or(Part::Test).name();
+        let notes = [
+            note(
+                &Note::about_near_duplicates(self.groups.len(), !source.groups.is_empty()),
+                pairs.clone().map(named),
+            ),
+            note(
+                &format!("{last} images left out, because another split has a near-duplicate"),
+                self.left_out.iter().copied().map(named),
+            ),
+            note(CHAINED, self.chained.iter().copied().map(name)),
+            note(INSEPARABLE, pairs.filter(|_| self.are_inseparable).map(named)),
+        ];
+        notes.into_iter().flatten().collect()
+    }
+}
+
+/// Whether a note is one of this module's warnings.
+pub(super) fn is_warning(note: &Note) -> bool {
+    [CHAINED, INSEPARABLE].contains(&note.what.as_str())
+}
+
+/// The groups as sets of places in `images`. Members that have no place are ignored.
+fn sets_of(images: &[Id], groups: &[Vec<Id>]) -> Sets {
+    let places: HashMap<Id, usize> = images.iter().copied().zip(0..).collect();
+    let mut sets = Sets::new(images.len());
+    for group in groups {
+        let mut first = None;
+        for &place in group.iter().filter_map(|id| places.get(id)) {
+            sets.join(place, *first.get_or_insert(place));
+        }
+    }
+    sets
+}
+
+/// `None` for an unusable image, which the import reports later.
+fn thumbnail(source: &Source, (part, index): Id) -> Option<Box<Thumbnail>> {
+    let shape = Shape {
+        size: Size::square(SIDE as u32),
+        fit: Fit::Stretch,
+        channels: 3,
+    };
+    let (samples, size) = if let Some(file) = source.pixels.file(part, index) {
+        let decoded = image_file::decode(&file, Some(shape.size), Some(shape.channels)).ok()?;
+        (decoded.picture.samples, decoded.source_size)
+    } else {
+        // IDX images have no files of their own.
+        let loaded = source.pixels.load(part, index, shape).ok()?;
+        let Image::Pixels(samples) = loaded.image else {
+            return None;
+        };
+        (samples, loaded.source_size)
+    };
+    Some(Box::new(Thumbnail {
+        samples: samples.try_into().ok()?,
+        source_pixels: u64::from(size.height) * u64::from(size.width),
+    }))
+}
