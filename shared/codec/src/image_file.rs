@@ -3,8 +3,10 @@
 //! Everything that reads image files decodes them with [`decode`], so the same file always gives the same
 //! pixels.
 
+pub mod huffman;
 mod jpeg;
 mod levels;
+mod limits;
 mod others;
 mod unread;
 
@@ -13,19 +15,12 @@ use image::metadata::Orientation;
 use image::{DynamicImage, GrayImage, RgbImage};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use limits::admit;
+use std::sync::MutexGuard;
 
-pub use jpeg::first_picture as jpeg;
+pub use jpeg::{Jpeg, first_picture as jpeg, is_jpeg, read_stored as read_stored_jpeg};
 pub use levels::{opaque, white_for};
-
-/// Maximum number of pixels in an image. A small file may claim to hold a huge image.
-const PIXELS_MAX: u64 = 100_000_000;
-/// Maximum side length of an image, in pixels.
-const SIDE_MAX: u32 = 65_535;
-/// Images with more pixels are decoded one at a time.
-const ALONE_PIXELS_MIN: u64 = 16_000_000;
-
-static ALONE: Mutex<()> = Mutex::new(());
+pub use limits::BadImage;
 
 /// A decoded file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -161,17 +156,6 @@ pub fn decode_with(
     };
     // A panic in the decoder must fail only one image, not the whole import.
     std::panic::catch_unwind(decode).unwrap_or_else(|_| Err("the decoder crashed".into()))
-}
-
-/// Rejects an oversized image before memory is allocated for it. Hold the returned guard while the image is in memory.
-fn admit(width: u32, height: u32) -> Result<Option<MutexGuard<'static, ()>>, String> {
-    let pixels = u64::from(width) * u64::from(height);
-    if pixels > PIXELS_MAX || width.max(height) > SIDE_MAX {
-        return Err(format!(
-            "it has {width} x {height} pixels, but at most {PIXELS_MAX} in total and {SIDE_MAX} per side are allowed; scale it down"
-        ));
-    }
-    Ok((pixels > ALONE_PIXELS_MIN).then(|| ALONE.lock().unwrap_or_else(PoisonError::into_inner)))
 }
 
 fn swaps_sides(orientation: Orientation) -> bool {

@@ -2,34 +2,66 @@
 
 use image::RgbImage;
 use image::metadata::Orientation;
-use imgcalc_codec::image_file::{self, Decoded, Source, decode_with};
+use imgcalc_codec::image_file::{Decoded, Jpeg, Source, decode_with, is_jpeg};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
+use mozjpeg::decompress::DecompressBuilder;
 use mozjpeg::{Decompress, Marker};
+use mozjpeg_sys::{jpeg_common_struct, jpeg_error_mgr, jpeg_std_error};
+use std::ffi::c_int;
 
-/// libjpeg takes any number of scans, and each costs a pass over the image.
-const SCANS_MAX: usize = 100;
+/// libjpeg's `DSTATE_READY`. In later states, it reads the scans.
+const HEADERS_READ: c_int = 202;
 
-/// Like [`crate::avif::decode_fitted`], with libjpeg for whole JPEG files. It would fill a truncated one with grey.
+/// Like [`crate::avif::decode_fitted`], with libjpeg for the JPEG files that it turns into RGB.
 pub fn decode_for_model(
     file: &[u8],
     size: Option<Size>,
     fit: Fit,
     channels: Option<u16>,
 ) -> Result<Decoded, String> {
-    if file.starts_with(&[0xff, 0xd8])
-        && let Some(whole) = image_file::jpeg(file.into())
-        && memchr::memmem::find_iter(&whole, &[0xff, 0xda]).count() <= SCANS_MAX
-        && let Ok(decoded) = decode_with(read, file, size, fit, channels)
-    {
-        return Ok(decoded);
+    let as_imported = || crate::avif::decode_fitted(file, size, fit, channels);
+    if !is_jpeg(file) {
+        return as_imported();
     }
-    crate::avif::decode_fitted(file, size, fit, channels)
+    Jpeg::open(file)?.decode_whole(
+        || decode_with(read_strictly, file, size, fit, channels).ok(),
+        || decode_with(read, file, size, fit, channels).or_else(|_| as_imported()),
+    )
+}
+
+/// For a file that has been accepted before: data that ends early gives grey.
+pub fn read(file: &[u8]) -> Result<Source, String> {
+    Jpeg::open(file)?;
+    read_with(Decompress::builder(), file)
+}
+
+/// Gives up at any warning about the scans, such as that their data ends early.
+fn read_strictly(file: &[u8]) -> Result<Source, String> {
+    extern "C-unwind" fn give_up(_: &mut jpeg_common_struct) {
+        std::panic::resume_unwind(Box::new(()));
+    }
+    extern "C-unwind" fn on_message(decoder: &mut jpeg_common_struct, level: c_int) {
+        if level < 0 && decoder.global_state > HEADERS_READ {
+            give_up(decoder);
+        }
+    }
+    // SAFETY: the struct holds only numbers, raw pointers and optional functions, for which zero is valid. libjpeg fills it in.
+    #[allow(unsafe_code)]
+    let mut errors = unsafe {
+        let mut errors: jpeg_error_mgr = std::mem::zeroed();
+        jpeg_std_error(&mut errors);
+        errors
+    };
+    errors.error_exit = Some(give_up);
+    errors.emit_message = Some(on_message);
+    read_with(Decompress::builder().with_err(errors), file)
 }
 
 /// libjpeg reports errors by unwinding, which [`decode_with`] catches.
-pub fn read(file: &[u8]) -> Result<Source, String> {
-    let decoder = Decompress::with_markers(&[Marker::APP(1)])
+fn read_with(builder: DecompressBuilder<'static>, file: &[u8]) -> Result<Source, String> {
+    let decoder = builder
+        .with_markers(&[Marker::APP(1)])
         .from_mem(file)
         .map_err(|error| error.to_string())?;
     let exif = decoder

@@ -1,12 +1,12 @@
 //! PNG, WebP, BMP, GIF and TIFF files.
 
-use super::{Source, unread};
+use super::{BadImage, Jpeg, Source, unread};
 use image::metadata::Orientation;
 use image::{DynamicImage, ImageDecoder, ImageError, ImageFormat, ImageReader};
 use imgcalc_shared::format::Size;
 use std::borrow::Cow;
 use std::io::Cursor;
-use tiff::tags::Tag;
+use tiff::tags::{CompressionMethod, Tag};
 
 const PNG_END: &[u8] = b"\0\0\0\0IEND\xAE\x42\x60\x82";
 
@@ -38,6 +38,11 @@ pub(super) fn read(file: &[u8]) -> Result<Source, String> {
     let mut decoder = reader.into_decoder().map_err(reason)?;
     let (width, height) = decoder.dimensions();
     Source::of(Size { height, width }, file.len(), || {
+        if format == ImageFormat::Tiff
+            && let Some(flaw) = flaw_in_jpeg_data(file)
+        {
+            return Err(flaw.into());
+        }
         // A damaged EXIF block does not mean that the pixels are damaged.
         let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
         let image = DynamicImage::from_decoder(decoder).map_err(reason)?;
@@ -50,6 +55,29 @@ fn starts_with_thumbnail(file: &[u8]) -> bool {
     let kind = tiff::decoder::Decoder::new(Cursor::new(file))
         .and_then(|mut file| file.find_tag_unsigned::<u32>(Tag::NewSubfileType));
     matches!(kind, Ok(Some(kind)) if kind & 1 == 1)
+}
+
+/// The strips or tiles of a TIFF file may be JPEG pictures that share their tables.
+fn flaw_in_jpeg_data(file: &[u8]) -> Option<BadImage> {
+    let mut tiff = tiff::decoder::Decoder::new(Cursor::new(file)).ok()?;
+    if tiff.get_tag_unsigned::<u16>(Tag::Compression).ok()? != CompressionMethod::ModernJPEG.to_u16() {
+        return None;
+    }
+    let tables = tiff.get_tag_u8_vec(Tag::JPEGTables).unwrap_or_default();
+    let head = tables.strip_suffix(&[0xFF, 0xD9]).unwrap_or(&[0xFF, 0xD8]);
+    let mut numbers = |tags: [Tag; 2]| {
+        tags.into_iter()
+            .find_map(|tag| tiff.find_tag_unsigned_vec::<usize>(tag).ok()?)
+    };
+    let starts = numbers([Tag::StripOffsets, Tag::TileOffsets])?;
+    let lengths = numbers([Tag::StripByteCounts, Tag::TileByteCounts])?;
+    starts.into_iter().zip(lengths).find_map(|(start, length)| {
+        let Some(part) = file.get(start..start.saturating_add(length)) else {
+            return Some(BadImage::EndsEarly);
+        };
+        let picture = [head, part.get(2..)?].concat();
+        Jpeg::open(&picture).and_then(|jpeg| jpeg.check_whole()).err()
+    })
 }
 
 fn reason(error: ImageError) -> String {

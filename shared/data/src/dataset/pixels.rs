@@ -76,7 +76,7 @@ impl Image {
     /// Its pixels in a dataset of this shape.
     pub(crate) fn picture(self, size: Size, channels: u16) -> Result<Picture, String> {
         match self {
-            Image::File(file) => Ok(image_file::decode(&file, Some(size), Some(channels))?.picture),
+            Image::File(file) => Ok(image_file::decode_stored(&file, Some(size), Some(channels))?.picture),
             Image::Pixels(samples) => Ok(Picture {
                 size,
                 channels,

@@ -6,7 +6,7 @@
 //! ```
 
 use super::{image_file, pillow};
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
 use imgcalc_shared::fit::{Filter, Fit, Placement, Resize};
@@ -151,7 +151,7 @@ impl Coder {
 }
 
 fn upright(file: &[u8], model: &Model) -> anyhow::Result<Picture> {
-    if model.white.is_none() || pillow::is_jpeg(file) {
+    if model.white.is_none() || image_file::is_jpeg(file) {
         return pillow::decode(file, model.channels);
     }
     let fit = Fit::Stretch.with_white(model.white);
@@ -209,7 +209,7 @@ pub fn codec_like(file: &[u8], channels: u16) -> anyhow::Result<Codec> {
     let is_smaller =
         |codec: &Codec| pillow::encode(&picture, *codec).is_ok_and(|own| own.len() <= file.len());
     let smaller = codecs.partition_point(is_smaller);
-    let is_lossless = file.starts_with(b"\x89PNG") || smaller == codecs.len() && !pillow::is_jpeg(file);
+    let is_lossless = file.starts_with(b"\x89PNG") || smaller == codecs.len() && !image_file::is_jpeg(file);
     Ok(if is_lossless {
         Codec::Png
     } else {
@@ -219,9 +219,8 @@ pub fn codec_like(file: &[u8], channels: u16) -> anyhow::Result<Codec> {
 
 /// libjpeg would fill the missing part of a picture with grey.
 pub(crate) fn whole(file: &[u8]) -> anyhow::Result<&[u8]> {
-    ensure!(
-        !file.starts_with(&[0xff, 0xd8]) || image_file::jpeg(file.into()).is_some(),
-        "it is truncated: it has no end marker"
-    );
+    if image_file::is_jpeg(file) {
+        image_file::Jpeg::open(file)?.check_whole()?;
+    }
     Ok(file)
 }

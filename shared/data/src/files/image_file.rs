@@ -1,10 +1,11 @@
 //! Reads users' image files.
 
+use imgcalc_codec::image_file::{decode_with, read_stored_jpeg};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use std::path::Path;
 
-pub use imgcalc_codec::image_file::{Decoded, jpeg};
+pub use imgcalc_codec::image_file::{Decoded, Jpeg, is_jpeg, jpeg};
 pub use imgcalc_native::avif::decode_fitted;
 
 /// Extensions that image files usually have.
@@ -30,3 +31,20 @@ pub fn read(path: &Path) -> Result<Vec<u8>, String> {
 pub fn decode(file: &[u8], size: Option<Size>, channels: Option<u16>) -> Result<Decoded, String> {
     decode_fitted(file, size, Fit::Stretch, channels)
 }
+
+/// Like [`decode`], for a file that has been accepted before. Earlier releases imported JPEG files whose data ends early, and
+/// their datasets keep those pixels.
+pub(crate) fn decode_stored(
+    file: &[u8],
+    size: Option<Size>,
+    channels: Option<u16>,
+) -> Result<Decoded, String> {
+    if is_jpeg(file) {
+        decode_with(read_stored_jpeg, file, size, Fit::Stretch, channels)
+    } else {
+        decode(file, size, channels)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -11,14 +11,10 @@ use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Codec;
 use mozjpeg::{ColorSpace, Compress};
 
-pub(crate) fn is_jpeg(file: &[u8]) -> bool {
-    file.starts_with(&[0xff, 0xd8])
-}
-
 /// The upright picture of a file that an import has accepted, or that [`encode`] wrote.
 pub(crate) fn decode(file: &[u8], channels: u16) -> anyhow::Result<Picture> {
     // What libjpeg does not turn into RGB, such as CMYK, is read as an import reads it.
-    match is_jpeg(file).then(|| {
+    match image_file::is_jpeg(file).then(|| {
         decode_with(
             imgcalc_native::jpeg::read,
             file,
@@ -49,7 +45,7 @@ pub(crate) fn decode_quickly(file: &[u8], channels: u16) -> anyhow::Result<Pictu
         }
         .with_channels(channels)?);
     }
-    Ok(image_file::decode(file, None, Some(channels))
+    Ok(image_file::decode_stored(file, None, Some(channels))
         .map_err(Error::msg)?
         .picture)
 }

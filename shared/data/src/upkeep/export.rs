@@ -177,7 +177,7 @@ fn from_pixels(
     done.from_pixels += (stored.len() - source_files) as u64;
     let file = |image: Image| match image {
         Image::File(bytes) => {
-            let size = image_file::decode(&bytes, None, None)
+            let size = image_file::decode_stored(&bytes, None, None)
                 .map_err(anyhow::Error::msg)?
                 .source_size;
             Ok(File { bytes, size })

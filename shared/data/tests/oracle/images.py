@@ -89,6 +89,11 @@ def jpegs():
         put(f"{height}x{width}.jpg", saved(photo(height, width), "JPEG", quality=90))
     good = saved(photo(), "JPEG", quality=90)
     put("restarts.jpg", saved(photo(), "JPEG", quality=90, restart_marker_blocks=3))
+    put("restarts-progressive.jpg", saved(photo(), "JPEG", quality=90, progressive=True, restart_marker_blocks=3))
+    put("ends-early.jpg", good[:-99] + good[-2:], read=False)
+    strip = saved(photo(), "TIFF", compression="jpeg")
+    middle = strip.index(b"\xff\xda") + 40
+    put("ends-early-jpeg.tiff", strip[:middle] + good[-2:] + strip[middle + 2 :], read=False)
     put("grey.jpg", saved(photo(mode="L"), "JPEG", quality=90))
     put("rgb.jpg", saved(photo(), "JPEG", quality=90, keep_rgb=True))
     put("film.jpg", good + FILM)

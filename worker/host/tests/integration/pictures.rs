@@ -37,6 +37,8 @@ fn a_jpeg_file_gets_the_same_answer_as_its_encoded_form() {
     assert!(output(&both, "confidence")[0].as_f64() < Some(1.0), "{both}");
     let (_, alone) = host.ask(&post("/v2/models/tiny/classify", "", &jpeg));
     assert_eq!(alone["class"], output(&both, "class")[0]);
+    let cut = [&jpeg[..jpeg.len() - 50], &[0xFF, 0xD9]].concat();
+    assert_eq!(host.ask(&post("/v2/models/tiny/classify", "", &cut)).0, 400);
     let small = |codebook: &Codebook| {
         host.ask(&post(
             "/v2/models/tiny/classify",

@@ -3,6 +3,8 @@
 
 mod optimise;
 
+use imgcalc_codec::image_file::Jpeg;
+use imgcalc_codec::image_file::huffman::{Bits, Huffman};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::task::Failure;
 pub(super) use optimise::optimised;
@@ -13,9 +15,6 @@ const ZIGZAG: [u8; 64] = [
     14, 21, 28, 35, 42, 49, 56, 57, 50, 43, 36, 29, 22, 15, 23, 30, 37, 44, 51, 58, 59, 52, 45, 38, 31, 39,
     46, 53, 60, 61, 54, 47, 55, 62, 63,
 ];
-
-/// Codes up to this length are looked up in one step. Longer ones are rare.
-const QUICK_BITS: usize = 9;
 
 /// The planes of an image made up of whole blocks: one per channel, with coefficient (i, j) of a block in row i and
 /// column j of the block's square. A subsampled chroma block covers several squares and is repeated in each.
@@ -36,7 +35,7 @@ struct Parsed<'a> {
 }
 
 fn parse(file: &[u8], size: Size, channels: u16) -> Option<Parsed<'_>> {
-    let mut rest = file.strip_prefix(&[0xFF, 0xD8])?;
+    let mut rest = Jpeg::open(file).ok().and(file.get(2..))?;
     let mut factors = [[0; 64]; 4];
     // First the four tables for DC coefficients, then the four for AC coefficients.
     let mut tables: [Option<Huffman>; 8] = Default::default();
@@ -143,7 +142,7 @@ fn scan(parsed: &Parsed, size: Size) -> Option<Vec<i16>> {
                 let [dc, ac] = component.tables.map(|table| tables.get(table)?.as_ref());
                 let repeats = [group[0] / down, group[1] / across];
                 for (i, j) in (0..down).flat_map(|i| (0..across).map(move |j| (i, j))) {
-                    let block = bits.block(dc?, ac?, factors.get(component.factors)?, constant)?;
+                    let block = block(&mut bits, dc?, ac?, factors.get(component.factors)?, constant)?;
                     let row = (group_row * down + i) * repeats[0];
                     let column = (group_column * across + j) * repeats[1];
                     for row in row..(row + repeats[0]).min(height / 8) {
@@ -161,152 +160,29 @@ fn scan(parsed: &Parsed, size: Size) -> Option<Vec<i16>> {
     bits.are_complete().then_some(planes)
 }
 
-/// A table of Huffman codes.
-struct Huffman {
-    /// Indexed by the next bits: symbol and length of the code that they start with. The length is 0 if the code is longer.
-    quick: [(u8, u8); 1 << QUICK_BITS],
-    /// For each code length: the first number above all codes of that length, and the difference between a symbol's
-    /// position and its code.
-    lengths: [(u32, i32); 17],
-    symbols: Vec<u8>,
-}
-
-impl Huffman {
-    /// `counts` holds the number of codes of each length, from 1 to 16 bits.
-    fn new(counts: &[u8; 16], symbols: &[u8]) -> Option<Huffman> {
-        let mut table = Huffman {
-            quick: [(0, 0); 1 << QUICK_BITS],
-            lengths: [(0, 0); 17],
-            symbols: symbols.to_vec(),
-        };
-        let (mut code, mut position) = (0_u32, 0);
-        for (length, &count) in (1..).zip(counts) {
-            table.lengths[length].1 = position as i32 - code as i32;
-            for _ in 0..count {
-                if length <= QUICK_BITS {
-                    let unused = QUICK_BITS - length;
-                    let first = (code as usize) << unused;
-                    let entries = table.quick.get_mut(first..first + (1 << unused))?;
-                    entries.fill((symbols[position], length as u8));
-                }
-                code += 1;
-                position += 1;
-            }
-            table.lengths[length].0 = code;
-            code <<= 1;
+/// The coefficients of a block. `constant` is the previous block's DC coefficient, still quantised.
+fn block(
+    bits: &mut Bits,
+    dc: &Huffman,
+    ac: &Huffman,
+    factors: &[i32; 64],
+    constant: &mut i32,
+) -> Option<[i16; 64]> {
+    let mut block = [0; 64];
+    let length = bits.symbol(dc)? & 15;
+    *constant = constant.wrapping_add(bits.number(length));
+    block[0] = constant.wrapping_mul(factors[0]) as i16;
+    let mut at = 1;
+    while at < 64 {
+        let symbol = bits.symbol(ac)?;
+        let (zeros, length) = (usize::from(symbol >> 4), symbol & 15);
+        if length == 0 && zeros < 15 {
+            break;
         }
-        Some(table)
+        at += zeros;
+        let position = usize::from(*ZIGZAG.get(at)?);
+        block[position] = (bits.number(length) * factors[at]) as i16;
+        at += 1;
     }
-}
-
-/// The bits of a scan.
-struct Bits<'a> {
-    rest: &'a [u8],
-    /// The next bits, most significant first.
-    next: u64,
-    held: u32,
-    /// Number of zeros that were added after the end of the scan.
-    invented: u32,
-}
-
-impl<'a> Bits<'a> {
-    fn new(rest: &'a [u8]) -> Bits<'a> {
-        Bits {
-            rest,
-            next: 0,
-            held: 0,
-            invented: 0,
-        }
-    }
-
-    /// Reads ahead until at least 32 bits are buffered, enough for a code and the number after it.
-    fn fill(&mut self) {
-        if self.held >= 32 {
-            return;
-        }
-        if let Some((bytes, rest)) = self.rest.split_first_chunk::<4>()
-            && !bytes.contains(&0xFF)
-        {
-            self.next |= u64::from(u32::from_be_bytes(*bytes)) << (32 - self.held);
-            (self.held, self.rest) = (self.held + 32, rest);
-            return;
-        }
-        while self.held <= 56 {
-            let (byte, rest) = match self.rest {
-                [0xFF, 0, rest @ ..] => (0xFF, rest),
-                // A marker ends the scan.
-                [0xFF, ..] | [] => {
-                    self.invented += 8;
-                    (0, self.rest)
-                }
-                [byte, rest @ ..] => (*byte, rest),
-            };
-            self.next |= u64::from(byte) << (56 - self.held);
-            (self.held, self.rest) = (self.held + 8, rest);
-        }
-    }
-
-    fn skip(&mut self, count: u32) {
-        self.next <<= count;
-        self.held -= count;
-    }
-
-    fn symbol(&mut self, table: &Huffman) -> Option<u8> {
-        self.fill();
-        let (symbol, length) = table.quick[(self.next >> (64 - QUICK_BITS)) as usize];
-        if length > 0 {
-            self.skip(length.into());
-            return Some(symbol);
-        }
-        let code = |length: usize| (self.next >> (64 - length)) as u32;
-        let length = (QUICK_BITS + 1..=16).find(|&length| code(length) < table.lengths[length].0)?;
-        let position = code(length) as i32 + table.lengths[length].1;
-        self.skip(length as u32);
-        table.symbols.get(usize::try_from(position).ok()?).copied()
-    }
-
-    /// Reads a number of `length` bits (at most 15). The lower half of the range represents negative numbers.
-    fn number(&mut self, length: u8) -> i32 {
-        if length == 0 {
-            return 0;
-        }
-        let number = (self.next >> (64 - length)) as i32;
-        self.skip(length.into());
-        match number >> (length - 1) {
-            0 => number - (1 << length) + 1,
-            _ => number,
-        }
-    }
-
-    /// The coefficients of a block. `constant` is the previous block's DC coefficient, still quantised.
-    fn block(
-        &mut self,
-        dc: &Huffman,
-        ac: &Huffman,
-        factors: &[i32; 64],
-        constant: &mut i32,
-    ) -> Option<[i16; 64]> {
-        let mut block = [0; 64];
-        let length = self.symbol(dc)? & 15;
-        *constant = constant.wrapping_add(self.number(length));
-        block[0] = constant.wrapping_mul(factors[0]) as i16;
-        let mut at = 1;
-        while at < 64 {
-            let symbol = self.symbol(ac)?;
-            let (zeros, length) = (usize::from(symbol >> 4), symbol & 15);
-            if length == 0 && zeros < 15 {
-                break;
-            }
-            at += zeros;
-            let position = usize::from(*ZIGZAG.get(at)?);
-            block[position] = (self.number(length) * factors[at]) as i16;
-            at += 1;
-        }
-        Some(block)
-    }
-
-    /// Whether all bits that were read came from the file.
-    fn are_complete(&self) -> bool {
-        self.invented <= self.held
-    }
+    Some(block)
 }

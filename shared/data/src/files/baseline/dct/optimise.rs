@@ -99,8 +99,7 @@ fn symbols(parsed: &Parsed, size: Size) -> Option<Vec<Coded>> {
             let table = if at == 0 { dc } else { ac };
             let symbol = bits.symbol(parsed.tables.get(table)?.as_ref()?)?;
             let length = u32::from(symbol & 15);
-            let number = bits.next.checked_shr(64 - length).unwrap_or(0) as u16;
-            bits.skip(length);
+            let number = bits.take(length) as u16;
             symbols.push(Coded {
                 table,
                 symbol,
