@@ -35,7 +35,7 @@ use crate::dataset::{SIDE_MAX, Truth};
 use crate::digest::Digest;
 use crate::fit::Fit;
 use crate::format::{BlockShape, Format, Size};
-use crate::model::{Answer, Model};
+use crate::model::{Answer, Kind, Model};
 use crate::net::Layer;
 use crate::space::feasibility;
 use crate::task::TaskId;
@@ -213,6 +213,13 @@ impl Package {
     /// Whether its net takes only ordinary image files.
     pub fn reads_pixels(&self) -> bool {
         self.variant.input == InputType::Pixels
+    }
+
+    /// Whether its net gives a vector for each image.
+    pub fn embeds(&self) -> bool {
+        self.model
+            .as_ref()
+            .is_some_and(|model| model.kind == Kind::Embedder)
     }
 
     /// What its net says about an image.
