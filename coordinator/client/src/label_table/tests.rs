@@ -137,3 +137,20 @@ fn for_a_single_output_zero_means_no() {
     }
     assert!(classes.parse("00").is_err());
 }
+
+#[test]
+fn a_name_with_any_separator_is_quoted() {
+    for own in [',', ';'] {
+        for inner in [',', ';', '\t', '|', '"'] {
+            let name = format!("a{inner}=1+1{inner}44.png");
+            let images = Images::new(vec![name.clone()]);
+            let file = saved(format!("file{own}label\n"));
+            replace_copied(file.path(), &images, &classes(), &[(0, 0)]).unwrap();
+            assert_eq!(
+                std::fs::read_to_string(&file).unwrap(),
+                format!("file{own}label\n\"{}\"{own}cat\n", name.replace('"', "\"\""))
+            );
+            assert_eq!(labels(file.path(), &images, &classes()).unwrap(), [(0, vec![0])]);
+        }
+    }
+}

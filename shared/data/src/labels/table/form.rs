@@ -8,12 +8,13 @@ use crate::sources::names::{ends_in, folded, joined, plain};
 use crate::sources::scan::Scan;
 use crate::sources::text;
 use anyhow::{Context, ensure};
-use csv::{StringRecord, Terminator, WriterBuilder};
+use csv::StringRecord;
 use encoding_rs::{Encoding, UTF_8};
 use std::collections::BTreeSet;
 use std::path::Path;
 
 const HEADINGS: [&str; 3] = ["file", "label", "hint"];
+const SEPARATORS: &[u8] = b",;\t|";
 /// Maximum size of the file, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
 
@@ -69,7 +70,7 @@ impl Form {
                 Vec::from_iter(rows.filter(|row| !are_headings(row))),
             ))
         };
-        let (separator, headings, records) = b",;\t|"
+        let (separator, headings, records) = SEPARATORS
             .iter()
             .find_map(headed)
             .context("no line has the headings `file` and `label`; put them back")?;
@@ -99,25 +100,23 @@ impl Form {
     /// Writes the table without some lines, and with more rows of a file, a label and a hint.
     pub fn save(&self, path: &Path, removed: &BTreeSet<usize>, added: &[[String; 3]]) -> anyhow::Result<()> {
         let lines = (1_usize..).zip(self.text.split_inclusive('\n'));
-        let kept: String = lines
+        let mut text: String = lines
             .filter(|(line, _)| !removed.contains(line))
             .map(|(_, text)| text)
             .collect();
-        let mut writer = WriterBuilder::new()
-            .delimiter(self.separator)
-            .terminator(Terminator::Any(b'\n'))
-            .from_writer(kept.into_bytes());
+        let separator = char::from(self.separator).to_string();
         for [file, label, hint] in added {
             // A spreadsheet could take any other name for a number, a date or a formula.
             let is_text = file.starts_with(char::is_alphanumeric) && ends_in(file, &image_file::EXTENSIONS);
             let file = format!("{}{file}", if is_text { "" } else { "./" });
             let cells = [&file, label, hint];
-            writer.write_record(self.headings.iter().map(|heading| {
+            let row = self.headings.iter().map(|heading| {
                 let column = HEADINGS.iter().position(|name| *name == heading.as_str());
-                column.map_or("", |column| cells[column].as_str())
-            }))?;
+                quoted(column.map_or("", |column| cells[column].as_str()))
+            });
+            text += &row.collect::<Vec<_>>().join(&separator);
+            text.push('\n');
         }
-        let text = String::from_utf8(writer.into_inner()?)?;
         if text == self.text {
             return Ok(());
         }
@@ -133,6 +132,18 @@ impl Form {
             std::fs::create_dir_all(folder)?;
         }
         local_files::write(path, &bytes)
+    }
+}
+
+/// A spreadsheet may split at any separator, not only at the table's own.
+fn quoted(cell: &str) -> String {
+    if cell
+        .bytes()
+        .any(|byte| SEPARATORS.contains(&byte) || b"\"\r\n".contains(&byte))
+    {
+        format!("\"{}\"", cell.replace('"', "\"\""))
+    } else {
+        cell.into()
     }
 }
 
