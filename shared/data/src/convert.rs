@@ -149,13 +149,12 @@ impl Conversion {
         let mut options = request.options();
         // What is left of a source may have only one of the dataset's classes.
         options.continues = history.parts.first().cloned().or(options.continues);
-        let is_deleted = must_exist && options.source.is_absolute() && !options.source.try_exists()?;
         let input = Input::open(
             &options,
             converter.extension(),
             folder.as_deref(),
             &history,
-            is_deleted,
+            must_exist,
             observer,
         )?;
         Ok(Conversion {

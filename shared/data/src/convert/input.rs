@@ -7,7 +7,7 @@ use crate::labels::{open_scan, open_source};
 use crate::sources::blob::Store;
 use crate::sources::containers::{self, Spool, shards};
 use crate::sources::options::Options;
-use crate::sources::scan::{Entry, Scan};
+use crate::sources::scan::{Entry, NoObjects, Scan};
 use crate::sources::source::Source;
 use crate::sources::{classes, idx};
 use anyhow::{Context, bail, ensure};
@@ -31,13 +31,17 @@ impl Input {
         extension: Option<&str>,
         out: Option<&Path>,
         history: &History,
-        is_deleted: bool,
+        may_be_deleted: bool,
         observer: &dyn Observer,
     ) -> anyhow::Result<Input> {
+        let listed = Scan::with_hidden(&options.source, out);
+        let is_deleted = may_be_deleted
+            && (listed.as_ref().is_err_and(|why| why.is::<NoObjects>())
+                || options.source.is_absolute() && !options.source.try_exists()?);
         let mut scan = if is_deleted {
             Scan::default()
         } else {
-            Scan::with_hidden(&options.source, out).context("cannot read the source")?
+            listed.context("cannot read the source")?
         };
         let store = scan.store.clone();
         // Labels from elsewhere must fit the ordinary files too.
@@ -85,7 +89,7 @@ impl Input {
                     .map(|_| true)
             };
             Inventory::of_files(scan, options, has_shards, &history.receipts, was_mask)?
-        } else if options.prefix.is_some()
+        } else if options.prefix.is_some() && !is_deleted
             || options.source.is_dir() && idx::find_folder(&options.source)?.is_some()
         {
             of_idx(scan, options, observer)?

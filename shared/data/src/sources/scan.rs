@@ -17,6 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub(crate) use disk::changed;
+pub(crate) use store::NoObjects;
 
 /// Maximum number of files in a source, including the members and rows of its containers.
 pub(crate) const FILES_MAX: usize = 50_000_000;

@@ -225,3 +225,21 @@ fn parquet_columns_keep_their_values_and_types() {
     );
     assert_eq!(bench.text("train-0.depth.bin"), "raw");
 }
+
+#[test]
+fn results_are_verified_after_a_source_in_a_store_is_deleted() {
+    for (storage, copies) in [("webp-75", ""), (FORMAT, "datasets/conversions/d/files/")] {
+        let mut bench = Bench::new(storage, "stretch", &["a/0.png", "b/1.png"]);
+        bench.put("README.md", "one");
+        bench.request.source.insert_str(0, "file://");
+        bench.convert();
+        for name in ["a/0.png", "b/1.png", "README.md"] {
+            bench.delete(&format!("source/{name}"));
+        }
+        assert!(bench.refusal().contains("holds no object"));
+        let account = bench.verify();
+        assert!(account.is_whole() && account.departed == 3, "{account:?}");
+        put(&bench.path(&format!("out/{copies}README.md")), b"two");
+        assert_eq!(bench.verify().damaged.len(), 1);
+    }
+}

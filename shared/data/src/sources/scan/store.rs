@@ -11,6 +11,10 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
+#[derive(Debug, thiserror::Error)]
+#[error("the store holds no object there")]
+pub(crate) struct NoObjects;
+
 pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
     let halves = url.rsplit_once('/');
     let file = halves.filter(|(folder, file)| !folder.ends_with('/') && ends_in(file, &super::CONTAINERS));
@@ -21,7 +25,7 @@ pub(super) fn list(url: &str, empty: Scan) -> anyhow::Result<Scan> {
         // Spark and Dask write folders that are named like files.
         _ => base.list_versions(&name)?,
     };
-    ensure!(!objects.is_empty(), "the store holds no object there");
+    ensure!(!objects.is_empty(), NoObjects);
     let store = Arc::new(Store {
         base,
         outage: Default::default(),
