@@ -182,7 +182,10 @@ impl Conversion {
             self.state.claim(&self.request)?;
             self.state.agree_on(own)?
         };
-        Ok(())
+        match self.converter.codebook().filter(|_| !self.plan.items.is_empty()) {
+            Some(codebook) => self.unless_ended((), || pieces::agree_on_codebook(&self.state, codebook)),
+            None => Ok(()),
+        }
     }
 
     fn maker(&self) -> Maker<'_> {

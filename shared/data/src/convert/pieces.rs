@@ -7,9 +7,11 @@
 //!
 //! If the highest bit of the split is set, the objects follow the small file, as JSON after a u32 length.
 
-use super::state::{State, Unit};
+use super::state::{State, Unit, load, store};
+use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::sealed::{BadBytes, Fields, checksum, seal};
 use imgcalc_shared::detection::Instance;
+use imgcalc_shared::task::ConvertStep;
 
 /// The number of ranges of hashes, and so the most parts that a round can have.
 pub(super) const RANGES: usize = 1024;
@@ -123,4 +125,51 @@ pub(super) fn write(state: &State, nth: usize, samples: Vec<Sample>, unit: &mut 
     unit.piece = Some(checksum(&piece));
     state.out.put(&key(state, nth, unit.piece), piece)?;
     Ok(())
+}
+
+/// Each build fits a codebook to its own images, but all pieces of a round need the same. The first run decides.
+pub(super) fn agree_on_codebook(state: &State, codebook: &Codebook) -> anyhow::Result<()> {
+    let out = &state.out;
+    let key = state.working("codebook");
+    let own = checksum(&codebook.to_bytes());
+    if !out.exists(&key)? && adopt(state, codebook)? {
+        state.make_folders();
+        store(out, &key, &own)?;
+    }
+    anyhow::ensure!(
+        load(out, &key)? == Some(own),
+        "{} holds an unfinished conversion that was begun with another build; continue it with the same --like, \
+         choose another --name, or delete {} there to begin it again",
+        out.url(),
+        state.working("")
+    );
+    Ok(())
+}
+
+/// Whether this codebook can continue a round that has recorded none, as those of releases up to 0.3. If several builds have
+/// written to it, the units of the others are done again.
+fn adopt(state: &State, codebook: &Codebook) -> anyhow::Result<bool> {
+    let mut has_own = false;
+    let mut foreign = Vec::new();
+    for nth in state.noted(ConvertStep::Read)? {
+        let unit: Unit = state.note_of(ConvertStep::Read, nth)?;
+        let Some(&end) = unit.starts.iter().find(|&&start| start > 0) else {
+            continue;
+        };
+        let bytes = state.out.get_range(&key(state, nth, unit.piece), 0..end)?;
+        match Sample::take(&mut Fields(&bytes)) {
+            Ok(sample) if codebook.read(&sample.file).is_ok() => has_own = true,
+            Ok(_) => foreign.push(nth),
+            // Mixing reports the damage.
+            Err(_) => {}
+        }
+    }
+    if has_own {
+        for nth in &foreign {
+            state
+                .out
+                .delete(&state.working(&format!("{}/{nth}", ConvertStep::Read)))?;
+        }
+    }
+    Ok(has_own || foreign.is_empty())
 }

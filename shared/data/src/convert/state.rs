@@ -5,7 +5,7 @@
 //! PREFIX.3.plan, PREFIX.3.done  for each round
 //! PREFIX.3.receipts             what has become of its files, packed with Zstandard
 //! PREFIX.missing                for columns, how many files the latest run has left out
-//! PREFIX.3/                     notes and pieces, until the round has ended
+//! PREFIX.3/                     notes, pieces and the checksum of their codebook, until the round has ended
 //! ```
 //!
 //! Among ordinary files, only hidden files remain: `ImageFolder` would take even a hidden folder for a class.

@@ -14,6 +14,17 @@ const FORMAT: &str = "1x1-b8-k3-q20";
 
 /// For a build whose classes are `a` and `b`.
 pub(crate) fn request(source: &Path, storage: &str, fit: &str, side: u32) -> Request {
+    request_like(photo, source, storage, fit, side)
+}
+
+/// `photo` makes the images of the build.
+fn request_like(
+    photo: fn(u32, &str) -> Vec<u8>,
+    source: &Path,
+    storage: &str,
+    fit: &str,
+    side: u32,
+) -> Request {
     let sample = tempfile::tempdir().unwrap();
     for (nth, name) in (0..).zip(["a/0.png", "a/1.png", "b/2.png", "b/3.png"]) {
         put(&sample.path().join(name), &photo(nth, name));

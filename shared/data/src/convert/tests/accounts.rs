@@ -243,3 +243,32 @@ fn results_are_verified_after_a_source_in_a_store_is_deleted() {
         assert_eq!(bench.verify().damaged.len(), 1);
     }
 }
+
+#[test]
+fn another_build_cannot_spoil_an_unfinished_conversion() {
+    let bench = Bench::new(FORMAT, "stretch", &[]);
+    for nth in 0..2 {
+        let files = [
+            (format!("{nth}.png"), photo(nth, "0.png")),
+            (format!("{nth}.cls"), nth.to_string().into()),
+        ];
+        bench.put(&format!("{nth}.tar"), tar_of(&files));
+    }
+    let flat =
+        |seed: u32, name: &str| encoded(RgbImage::from_pixel(16, 16, [60 * seed as u8; 3].into()), name);
+    let other = request_like(flat, &bench.path("source"), FORMAT, "stretch", 16);
+    let open = |request: &Request| Conversion::open(bench.out.clone(), request.clone(), &());
+    let is_refused = || open(&other).is_err_and(|why| why.to_string().contains("another build"));
+    // Release 0.3 kept no such record.
+    let forget = || bench.delete("out/datasets/conversions/d/round.0/codebook");
+    let intruder = open(&other).unwrap();
+    forget();
+    let first = open(&bench.request).unwrap();
+    assert!(is_refused());
+    first.read(&[0], &()).unwrap();
+    forget();
+    assert!(is_refused());
+    intruder.read(&[1], &()).unwrap();
+    assert_eq!(bench.convert().converted, 2);
+    assert!(open(&other).is_ok());
+}
