@@ -29,6 +29,7 @@ mod target;
 pub(crate) mod tests;
 mod units;
 mod verify;
+mod ways_back;
 
 pub use account::Account;
 pub(crate) use history::left_out;
@@ -378,6 +379,7 @@ impl Conversion {
             earlier,
             warnings: leftovers
                 .map(|why| format!("{why:#}; it is not needed any more"))
+                .chain(self.ways_back())
                 .collect(),
             account,
         })

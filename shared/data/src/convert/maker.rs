@@ -1,12 +1,12 @@
 //! Makes the result of one file, without writing it. A run, its check before it writes, and a verification all go through here.
 
-use super::Conversion;
 use super::inventory::{Inventory, Member, Role, UNREAD_TABLES, stem};
 use super::pieces::Sample;
 use super::receipt::{Loss, Receipt};
 use super::shard::Shard;
 use super::stored::fingerprint;
 use super::verify::{Draw, Pair};
+use super::{Conversion, ways_back};
 use crate::files::image_file::{self, FILE_BYTES_MAX};
 use crate::files::mapping::{Mapping, have_same_proportions, sides};
 use crate::files::mask_file;
@@ -336,7 +336,9 @@ impl<'a> Maker<'a> {
             receipt.lose(Loss::Unread, true);
         }
         let start = moved::start_of(file).with_context(|| format!("cannot copy {}", file.name))?;
-        receipt.lose(Loss::Paths, start.contains(&request.source));
+        let leads_back = ends_in(&file.name, &ways_back::SETTINGS)
+            && !ways_back::find(&file.name, &start, &request.source).is_empty();
+        receipt.lose(Loss::Paths, leads_back || start.contains(&request.source));
         let moved = match links.moved(file, &start, request.labels.corner_boxes, self) {
             Ok(moved) => moved,
             Err(why) if why.is::<NoImage>() => return Ok(Err(why)),

@@ -275,3 +275,25 @@ fn damaged_labels_and_masks_cause_no_panic() {
     }
     assert!((100..900).contains(&refused), "{refused}");
 }
+
+#[test]
+fn a_line_that_leads_back_to_the_source_is_named() {
+    for (line, right) in [
+        ("path: HERE/source", Some("out")),
+        ("path: 'HERE/link/' # root", Some("out")),
+        ("path: ../datasets/source", Some("out")),
+        ("train: [HERE/source/images]", Some("out/images")),
+        ("train: images", None),
+        ("# path: HERE/source", None),
+    ] {
+        let bench = Bench::new("webp-75", "stretch", &["images/0.png"]);
+        std::os::unix::fs::symlink("source", bench.path("link")).unwrap();
+        bench.put("labels/0.txt", "0 0.5 0.5 0.2 0.2");
+        let line = line.replace("HERE", bench.folder.path().to_str().unwrap());
+        bench.put("data.yaml", format!("names: [a, b]\n{line}\n"));
+        let said = run(&bench.out, &bench.request).unwrap().warnings.concat();
+        let start = format!("line 2 of {} ", bench.path("out/data.yaml").display());
+        let names = |right| said.starts_with(&start) && said.ends_with(bench.path(right).to_str().unwrap());
+        assert!(right.map_or(said.is_empty(), names), "{line}: {said}");
+    }
+}
