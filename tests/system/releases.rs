@@ -2,7 +2,7 @@
 //! `tests/releases/scripts`.
 
 use imgcalc_tests::programs::{self, ProgramOutput};
-use imgcalc_tests::sandbox::Sandbox;
+use imgcalc_tests::sandbox::{Sandbox, files};
 use imgcalc_tests::{releases, root};
 use serde_json::json;
 use std::process::Command;
@@ -10,7 +10,6 @@ use std::time::Duration;
 
 /// Time limit for one part of all releases together.
 const PATIENCE: Duration = Duration::from_secs(1800);
-const RELEASES: [&str; 3] = ["af1066c7: ", "e82cca72: ", "a55b8344: "];
 
 fn plain_python() -> Command {
     let mut python = Command::new("python3");
@@ -40,62 +39,77 @@ fn check(sandbox: &Sandbox, mut python: Command, arguments: &[&str]) -> ProgramO
     programs::start(&mut sandbox.marked(python, arguments)).finish(PATIENCE)
 }
 
-/// Checks one part of every release. The output must contain `summaries`, which shows that nothing was left out.
-fn assert_part_holds(python: Command, part: &str, summaries: &[&str]) {
+/// The output must contain `summaries`, which shows that nothing was left out.
+fn assert_holds(python: Command, arguments: &[&str], summaries: &[&str]) {
     let sandbox = Sandbox::new();
-    let printed = check(&sandbox, python, &["--only", part]).ok().stdout;
+    let printed = check(&sandbox, python, arguments).ok().stdout;
     for summary in summaries {
         assert!(printed.contains(summary), "no {summary:?} in\n{printed}");
     }
     sandbox.assert_nothing_runs("the check");
 }
 
+fn assert_part_holds(release: &str, part: &str, promises: u32) {
+    let needs_packages = ["hub", "python"].contains(&part);
+    assert_holds(
+        if needs_packages {
+            full_python()
+        } else {
+            plain_python()
+        },
+        &[&releases::folder(release).display().to_string(), "--only", part],
+        &[&format!("{release}: {promises} of {promises} ")],
+    );
+}
+
+/// Makes a test of each part of each release, given the number of its promises. `.ci/rotation.toml` names these modules.
+macro_rules! parts_hold {
+    ($($module:ident { $($part:ident: $promises:literal),+ })+) => {
+        const MODULES: &[&str] = &[$(stringify!($module)),+];
+        $(mod $module {
+            $(#[test]
+            fn $part() {
+                super::assert_part_holds(super::release_of(stringify!($module)), stringify!($part), $promises);
+            })+
+        })+
+    };
+}
+
+parts_hold! {
+    of_af1066c7 { work: 9 }
+    of_e82cca72 { work: 9, design: 14, hub: 3, python: 5 }
+    of_a55b8344 { work: 9, design: 14, hub: 3, python: 11, model: 10, data: 11 }
+    of_2a150bc2 { work: 9, design: 14, hub: 3, python: 13, model: 10, data: 11, faster: 13, receipts: 6 }
+}
+
+fn release_of(module: &str) -> &str {
+    module.trim_start_matches("of_")
+}
+
+fn tested_releases() -> Vec<&'static str> {
+    MODULES.iter().copied().map(release_of).collect()
+}
+
+#[test]
+fn every_recorded_release_has_its_tests() {
+    for file in files(&releases::folder("")) {
+        let is_tested = |release| file.starts_with(releases::folder(release));
+        assert!(
+            !file.ends_with("surface.txt") || tested_releases().into_iter().any(is_tested),
+            "add the release of {} to parts_hold!",
+            file.display()
+        );
+    }
+}
+
 #[test]
 fn released_answers_stay_the_same() {
-    assert_part_holds(plain_python(), "answers", &RELEASES);
+    assert_holds(plain_python(), &["--only", "answers"], &tested_releases());
 }
 
 #[test]
 fn released_names_still_work() {
-    assert_part_holds(plain_python(), "surface", &RELEASES);
-}
-
-#[test]
-fn released_builds_can_be_continued() {
-    assert_part_holds(plain_python(), "work", &RELEASES);
-}
-
-#[test]
-fn released_designs_codebooks_and_sources_still_work() {
-    assert_part_holds(
-        plain_python(),
-        "design",
-        &["e82cca72: 14 of 14 ", "a55b8344: 14 of 14 "],
-    );
-}
-
-#[test]
-fn released_hub_nets_are_served_trained_and_exported() {
-    assert_part_holds(full_python(), "hub", &["e82cca72: 3 of 3 ", "a55b8344: 3 of 3 "]);
-}
-
-#[test]
-fn released_models_and_cascades_still_work() {
-    assert_part_holds(plain_python(), "model", &["a55b8344: 10 of 10 "]);
-}
-
-#[test]
-fn released_conversions_and_dataset_versions_can_be_continued() {
-    assert_part_holds(plain_python(), "data", &["a55b8344: 11 of 11 "]);
-}
-
-#[test]
-fn python_reads_released_files_columns_and_loader_states() {
-    assert_part_holds(
-        full_python(),
-        "python",
-        &["e82cca72: 5 of 5 ", "a55b8344: 11 of 11 "],
-    );
+    assert_holds(plain_python(), &["--only", "surface"], &tested_releases());
 }
 
 #[test]

@@ -10,6 +10,9 @@ from typing import Any
 
 import extra_programs
 import extra_python
+import faster_programs
+import faster_python
+import faster_receipts
 import model_data
 import model_programs
 import model_python
@@ -18,6 +21,7 @@ from programs import HERE, Programs, extract
 
 EXTRA = "extra.tar.gz"
 MODEL = "model.tar.gz"
+FASTER = "faster.tar.gz"
 # In each archive: the result of each probe, by its name.
 EXPECTED = "expected.json"
 
@@ -89,9 +93,38 @@ MODEL_PARTS: dict[str, dict[Probe, float]] = {
         model_python.the_loader_draws_the_same_weighted_subset: TOLERANCE,
     },
 }
-ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS}
-PARTS = tuple(EXTRA_PARTS | MODEL_PARTS)
-PACKAGES = {"hub": ("torch", "onnx"), "python": ("torch", "imgcalc")}
+FASTER_PARTS: dict[str, dict[Probe, float]] = {
+    "faster": {
+        faster_programs.the_finished_build_keeps_its_answer_and_students: TOLERANCE,
+        faster_programs.the_same_search_does_no_new_work: TOLERANCE,
+        faster_programs.the_interrupted_student_goes_on_from_its_checkpoint: TOLERANCE,
+        faster_programs.the_backup_is_restored: TOLERANCE,
+        faster_programs.a_lost_table_of_labels_is_written_again: TOLERANCE,
+        faster_programs.the_half_filled_table_is_kept_and_completed: TOLERANCE,
+        faster_programs.the_package_describes_itself: TOLERANCE,
+        faster_programs.student_and_model_answer_ordinary_and_converted_files: NET_TOLERANCE,
+        faster_programs.posted_files_are_answered_and_audited: NET_TOLERANCE,
+        faster_programs.the_name_of_the_build_encodes_the_same_files: TOLERANCE,
+        faster_programs.a_new_deploy_after_gc_takes_the_old_files: NET_TOLERANCE,
+        faster_programs.the_segmenter_and_the_tagger_keep_their_answers: TOLERANCE,
+        faster_programs.the_host_gives_regions_and_labels: NET_TOLERANCE,
+    },
+    "receipts": {
+        faster_receipts.old_results_are_verified: NET_TOLERANCE,
+        faster_receipts.another_run_converts_nothing: TOLERANCE,
+        faster_receipts.a_skipped_image_is_converted_once_it_is_mended: TOLERANCE,
+        faster_receipts.lost_masks_and_boxes_are_noticed_and_made_again: TOLERANCE,
+        faster_receipts.a_changed_original_keeps_its_former_result: TOLERANCE,
+        faster_receipts.checksums_find_damage_after_the_original_is_gone: TOLERANCE,
+    },
+    "python": {
+        faster_python.python_takes_the_steps_of_students_and_gets_labels: NET_TOLERANCE,
+        faster_python.a_new_drop_in_file_gives_the_same_outputs: 2e-3,
+    },
+}
+ARCHIVES = {EXTRA: EXTRA_PARTS, MODEL: MODEL_PARTS, FASTER: FASTER_PARTS}
+PARTS = tuple(EXTRA_PARTS | MODEL_PARTS | FASTER_PARTS)
+PACKAGES = {"hub": ("torch", "onnx"), "python": ("torch", "onnx", "onnxruntime", "imgcalc")}
 
 
 def missing_packages(part: str) -> list[str]:
@@ -127,7 +160,7 @@ def expected(archive: Path) -> dict[str, Any]:
 def prepared(archive: Path, part: str, folder: Path, temporary: Path) -> Iterator[tuple[Probe, Programs]]:
     """The probes of a part, each with the programs in an unpacked copy. Those of EXTRA share one, and build on each other."""
     for number, probe in enumerate(ARCHIVES[archive.name][part]):
-        root = temporary / (part if archive.name == EXTRA else probe.__name__)
+        root = temporary / (part if archive.name == EXTRA else f"{part}-{probe.__name__}")
         if not root.exists():
             extract(archive, root)
         programs = programs_in(folder, root)

@@ -53,11 +53,11 @@ class Server:
     address: str
     token: str | None
 
-    def request(self, method: str, path: str) -> tuple[int, str]:
-        """The status and the body of the response to a request without a body."""
+    def request(self, method: str, path: str, body: bytes | None = None) -> tuple[int, str]:
+        """The status and the body of the response."""
         connection = HTTPConnection(self.address, timeout=PATIENCE_SECONDS)
         try:
-            connection.request(method, path, headers={"Authorization": f"Bearer {self.token}"} if self.token else {})
+            connection.request(method, path, body, headers={"Authorization": f"Bearer {self.token}"} if self.token else {})
             response = connection.getresponse()
             return response.status, response.read().decode()
         finally:

@@ -12,12 +12,13 @@ from pathlib import Path
 import contents
 import extra
 import extra_contents
+import faster_contents
 import surface
 from answers import Asker, questions
 from check import CHECKOUT, PARTS, RELEASES, check, programs_folder, unpack
 from programs import Broken, Programs, ensure, extract
 
-ARCHIVE_BYTES_MAX = {"fixture.tar.gz": 600_000, extra.EXTRA: 1_200_000, extra.MODEL: 700_000}
+ARCHIVE_BYTES_MAX = {"fixture.tar.gz": 600_000, extra.EXTRA: 1_200_000, extra.MODEL: 700_000, extra.FASTER: 700_000}
 # `df` and `gc` treat recent files differently, so all files are old from the start.
 MODIFIED_SECONDS = 1_600_000_000
 
@@ -74,6 +75,13 @@ def record_model(release: Path, folder: Path, temporary: Path) -> None:
     record_probes(written, release / extra.MODEL, folder, temporary)
 
 
+def record_faster(release: Path, folder: Path, temporary: Path) -> None:
+    written = temporary / "faster"
+    extract(faster_contents.INPUTS_ARCHIVE, written, *faster_contents.INPUTS)
+    faster_contents.write(extra.programs_in(folder, written))
+    record_probes(written, release / extra.FASTER, folder, temporary)
+
+
 def record(folder: Path, commit: str, temporary: Path) -> Path:
     name = git("rev-parse", "--short=8", commit)
     ensure(not (RELEASES / name).exists(), f"{RELEASES / name} exists; a release is recorded only once")
@@ -101,6 +109,9 @@ def record(folder: Path, commit: str, temporary: Path) -> Path:
 
     print("recording models, a cascade, conversions and a dataset with versions", flush=True)
     record_model(release, folder, temporary)
+
+    print("recording students, more kinds of model, and receipts", flush=True)
+    record_faster(release, folder, temporary)
 
     ensure(check(release, folder, CHECKOUT, PARTS, set()), "the programs fail the check of their own fixture")
     return Path(shutil.move(release, RELEASES / name))
