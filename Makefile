@@ -32,8 +32,8 @@ export PATH := $(PATH):$(CURDIR)/.deps/nasm/usr/bin
 setup: set-up-libtorch set-up-onnxruntime set-up-avif
 	@cluster/setup/nasm.sh || echo "continuing without NASM; JPEG files for a model will be read more slowly"
 setup-test: setup set-up-python set-up-python-package set-up-trackers set-up-fashion-mnist set-up-nextest set-up-pytorch-cpu set-up-pretrained
-setup-test-all: set-up-slurm set-up-etcd set-up-kubernetes set-up-chromium set-up-axe set-up-wasm set-up-gpu-stand-in \
-	set-up-azurite set-up-seaweedfs set-up-qemu
+# CI gets SKIP_SETUP and SKIP_TESTS from .ci/rotation.py.
+setup-test-all: $(addprefix set-up-,$(filter-out $(SKIP_SETUP),slurm etcd kubernetes chromium axe wasm gpu-stand-in azurite seaweedfs qemu))
 setup-lint: set-up-libtorch set-up-lint set-up-lint-programs set-up-lint-js
 
 build: setup $(if $(filter 1,$(GPU)),set-up-cuda)
@@ -74,11 +74,18 @@ NEXTEST := .deps/nextest/cargo-nextest nextest run --workspace
 TESTS = $(NEXTEST) --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc)))) $(if $(ONLY),--no-tests=warn $(ONLY))
 # With test-all, both tiers run in one call, so that tests that wait overlap with tests that compute.
 ALL := $(filter test-all,$(MAKECMDGOALS))
-test: build-tests $(if $(ALL),setup-test-all)
-	$(TESTS) $(if $(ALL),--profile all)
+TIMES := target/test-times.txt
+TIMED := --config 'target."cfg(unix)".runner = ["$(CURDIR)/target/cpu-time", "$(CURDIR)/$(TIMES)"]'
+test: build-tests target/cpu-time $(if $(ALL),setup-test-all)
+	@: >$(TIMES)
+	$(TESTS) $(TIMED) $(if $(ALL),--profile all) $(if $(SKIP_TESTS),-E 'not test(/^($(SKIP_TESTS))/)')
 
 test-all: test
-	@python3 -B .ci/slowest.py target/nextest/all/junit.xml
+	@python3 -B .ci/slowest.py $(TIMES)
+
+target/cpu-time: .ci/cpu-time.c
+	@mkdir -p target
+	$(CC) -Wall -o $@ $<
 
 docs: build-tests
 	IMGCALC_WRITE_DOCS=1 $(NEXTEST) help::reference:: figures::the_tables

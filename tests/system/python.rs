@@ -120,6 +120,13 @@ fn packages(names: &[&str]) -> String {
 }
 
 #[test]
+fn the_scripts_of_ci_pass_their_tests() {
+    let mut unittest = Command::new("python3");
+    unittest.args(["-B", "-m", "unittest", "test_ci"]);
+    programs::run(unittest.current_dir(root().join(".ci"))).ok();
+}
+
+#[test]
 fn the_export_scripts_pass_their_tests() {
     let sandbox = Sandbox::new();
     let python = Command::new(root().join(".deps/pytorch-cpu/bin/python3"));

@@ -1,0 +1,94 @@
+"""Chooses the suites of rotation.toml that CI runs. Prints arguments for make, one a line, and the reasons to stderr.
+
+tests/README.md explains the rule, IMGCALC_CI_BASE and IMGCALC_CI_TURN.
+"""
+
+import os
+import subprocess
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import tomllib
+
+TURNS = 4
+# A checkout does not say which commits were submitted together, so those of this many hours count as one change.
+CHANGE_HOURS = 6
+
+
+@dataclass
+class Suite:
+    name: str
+    turn: int
+    tests: str
+    paths: list[str]
+    setup: list[str] = field(default_factory=list)
+
+
+def git(*arguments: str) -> str:
+    return subprocess.run(["git", *arguments], capture_output=True, errors="surrogateescape", check=True).stdout.rstrip("\n")
+
+
+def find_base() -> str:
+    """The commit before the change. Empty if the history does not reach it, as in a shallow clone or a source archive."""
+    named = os.environ.get("IMGCALC_CI_BASE")
+    try:
+        if named:
+            return git("rev-parse", "--verify", f"{named}^{{commit}}")
+        limit = int(git("log", "-1", "--format=%ct")) - CHANGE_HOURS * 3600
+        return git("rev-list", "-1", "--first-parent", f"--min-age={limit}", "HEAD")
+    except subprocess.CalledProcessError:
+        if named:
+            sys.exit(f"error: IMGCALC_CI_BASE={named} is no commit of this checkout; fetch it, or unset the variable")
+        return ""
+
+
+def find_turn() -> int:
+    named = os.environ.get("IMGCALC_CI_TURN")
+    if named and named not in map(str, range(TURNS)):
+        sys.exit(f"error: IMGCALC_CI_TURN={named}; give a number from 0 to {TURNS - 1}")
+    return int(named or git("rev-list", "--count", "HEAD")) % TURNS
+
+
+def version(manifest: str) -> str:
+    return str(tomllib.loads(manifest)["workspace"]["package"]["version"])
+
+
+def differs_only_in_version(base: str, file: str) -> bool:
+    old = version(git("show", f"{base}:Cargo.toml"))
+    new = version(Path("Cargo.toml").read_text())
+    if old == new or not git("diff", "--name-only", "--diff-filter=M", base, "--", file):
+        return False
+    return git("show", f"{base}:{file}").replace(old, new) == Path(file).read_text(errors="surrogateescape").rstrip("\n")
+
+
+def reason_to_run(suite: Suite, base: str, turn: int) -> str | None:
+    if suite.turn == turn:
+        return "it is its turn"
+    changed = git("diff", "-z", "--name-only", "--no-renames", base, "--", *suite.paths)
+    untracked = git("ls-files", "-z", "--others", "--exclude-standard", "--", *suite.paths)
+    files = (changed + untracked).split("\0")
+    return next((f"{file} changed" for file in files if file and not differs_only_in_version(base, file)), None)
+
+
+def main() -> None:
+    suites = [Suite(name, **fields) for name, fields in tomllib.loads(Path(".ci/rotation.toml").read_text()).items()]
+    if not (base := find_base()):
+        print("Every test runs, because the history does not show what changed", file=sys.stderr)
+        return
+    turn = find_turn()
+    print(f"Rotation: IMGCALC_CI_BASE={base[:8]} IMGCALC_CI_TURN={turn}; `make test-all` leaves nothing out", file=sys.stderr)
+    left_out = []
+    for suite in suites:
+        if reason := reason_to_run(suite, base, turn):
+            print(f"  included  {suite.name}: {reason}", file=sys.stderr)
+        else:
+            print(f"  LEFT OUT  {suite.name}: {suite.tests}", file=sys.stderr)
+            left_out.append(suite)
+    needed = {step for suite in suites if suite not in left_out for step in suite.setup}
+    print("SKIP_TESTS=" + "|".join(suite.tests for suite in left_out))
+    print("SKIP_SETUP=" + " ".join(sorted({step for suite in left_out for step in suite.setup} - needed)))
+
+
+if __name__ == "__main__":
+    main()
