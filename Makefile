@@ -61,6 +61,7 @@ demo: build set-up-fashion-mnist
 build-tests: setup-test
 	cargo build --workspace --lib --bins --tests
 	@cluster/setup/python-package.sh debug python-package
+	@cp -p .ci/sitecustomize.py .deps/pytorch-cpu/lib/python3.11/site-packages
 
 # The seed is fixed, so that a test that passed once also passes the next time. CI, `make faults` and `make simulate` try others.
 test test-all: export IMGCALC_TEST_SEED := $(or $(IMGCALC_TEST_SEED),2)
@@ -69,6 +70,8 @@ test test-all: export PROPTEST_RNG_SEED := $(or $(IMGCALC_TEST_SEED),2)
 test test-all faults: export CUDA_VISIBLE_DEVICES :=
 # Lets Python cache its bytecode. Otherwise, servers and scripts take twice as long to start.
 test test-all: export PYTHONDONTWRITEBYTECODE :=
+# The tests' wheel is unpacked right away.
+test test-all: export AUDITWHEEL_ZIP_COMPRESSION_LEVEL := 0
 NEXTEST := .deps/nextest/cargo-nextest nextest run --workspace
 # Many tests spend most of their time waiting, so run more of them in parallel than there are cores.
 TESTS = $(NEXTEST) --no-fail-fast --test-threads $(or $(JOBS),$$((2 * $$(nproc)))) $(if $(ONLY),--no-tests=warn $(ONLY))
