@@ -11,7 +11,7 @@ mod rules;
 mod settings;
 mod students;
 
-pub use classes::{outputs_of, short_name};
+pub use classes::{outputs_of, served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
 pub use rules::{Blank, DetectorLoss, Parts, Rules, Scores};
 pub use settings::{Settings, Source};

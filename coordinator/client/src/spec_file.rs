@@ -7,7 +7,7 @@ use imgcalc_planning::spec::{DatasetFacts, FasterFacts, Spec, StartSpec, Surroun
 use imgcalc_program::{arguments, note};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::field::FieldError;
-use imgcalc_shared::model::{outputs_of, short_name};
+use imgcalc_shared::model::outputs_of;
 use imgcalc_shared::task::Failure;
 use imgcalc_shared::training::Net;
 use std::path::Path;
@@ -50,7 +50,7 @@ pub fn parse(bytes: &[u8], folder: &Path) -> anyhow::Result<SpecFile> {
 }
 
 /// The text of a file, without the byte order mark that some editors put at the start.
-pub fn text(bytes: &[u8]) -> anyhow::Result<&str> {
+fn text(bytes: &[u8]) -> anyhow::Result<&str> {
     let start = &bytes[..bytes.len().min(2)];
     if [&b"\xff\xfe"[..], b"\xfe\xff"].contains(&start) || start.contains(&0) {
         bail!("it is encoded in UTF-16; save it as UTF-8");
@@ -111,7 +111,7 @@ pub fn surroundings(
     {
         note!(
             "the class {class:?} is not one of the net's, such as {:?}, so the net gets a new head",
-            short_name(&names[0])
+            names[0]
         );
     }
     let mut faster = FasterFacts::default();

@@ -1,5 +1,6 @@
 //! Works out each image's class, split and objects from folders, tables and COCO files, which gives a list of samples.
 
+pub mod class_names;
 mod coco;
 mod doubts;
 mod index;

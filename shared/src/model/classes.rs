@@ -2,9 +2,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A name without its synonyms.
+/// A name without its synonyms. Several classes may share it.
 pub fn short_name(name: &str) -> &str {
     name.split(',').next().unwrap_or(name)
+}
+
+/// The names that answers have: those that were given. Only for timm's models, which name no classes, are they WordNet's synonyms
+/// and its id. The first synonym then stands for a class, unless another class has it too.
+pub fn served_names(names: &[String]) -> Vec<String> {
+    let has_id = |name: &String| {
+        name.rsplit_once(", n")
+            .is_some_and(|(_, id)| id.len() == 8 && id.parse::<u32>().is_ok())
+    };
+    if !names.iter().all(has_id) {
+        return names.into();
+    }
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for name in names {
+        *counts.entry(short_name(name)).or_default() += 1;
+    }
+    let served = |name: &String| {
+        let short = short_name(name);
+        if counts[short] == 1 {
+            short.into()
+        } else {
+            name.clone()
+        }
+    };
+    names.iter().map(served).collect()
 }
 
 /// The output for each class, or else the first class that has none of its own. `T_Shirt` matches `jersey, T-shirt`, unless
@@ -35,6 +60,22 @@ pub fn outputs_of<'a>(names: &[String], classes: &'a [String]) -> Result<Vec<u16
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn given_names_are_served_whole_and_no_two_become_one() {
+        let given = ["Pepper,_bell___spot", "Pepper,_bell___healthy", "Corn, sweet"].map(String::from);
+        assert_eq!(served_names(&given), given);
+        let listed = [
+            "tench, Tinca tinca, n01440764",
+            "crane, n02012849",
+            "crane, n03126707",
+        ]
+        .map(String::from);
+        assert_eq!(
+            served_names(&listed),
+            ["tench", "crane, n02012849", "crane, n03126707"]
+        );
+    }
 
     #[test]
     fn classes_match_by_name_and_never_by_position_or_by_guess() {

@@ -122,10 +122,12 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
     let seconds = start.elapsed().as_secs_f64();
     ensure!(
         names.len() <= CLASSES_MAX && (names.is_empty() || [0, names.len()].contains(&width)),
-        "it has {width} outputs, but {} names for them{}",
+        "it has {width} outputs, but {} names for them, from {:?} to {:?}{}",
         names.len(),
+        format!("{:.60}", names[0]),
+        format!("{:.60}", names[names.len() - 1]),
         rules.blank.map_or(
-            "",
+            "; give one name for each output, and nothing else",
             |_| "; only the blank may be left out, and a space needs a JSON list"
         )
     );

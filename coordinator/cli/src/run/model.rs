@@ -3,17 +3,16 @@
 use crate::run::worker_program;
 use anyhow::{Context, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use imgcalc_client::spec_file;
-use imgcalc_data::local_files;
-use imgcalc_program::note;
+use imgcalc_data::class_names;
+use imgcalc_program::{note, printable_path};
 use imgcalc_shared::fit::{Filter, Frame};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Blank, DetectorLoss, Kind, ModelFacts, Parts, Settings, Source};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 const HEADING: &str =
     "How a model is run [default: as its files say; otherwise what is usual, with a warning]";
-const NAMES_BYTES_MAX: u64 = 4 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 pub(crate) struct ModelArgs {
@@ -45,7 +44,7 @@ pub(crate) struct ModelArgs {
     /// The output to read, if there are several.
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     model_output: Option<String>,
-    /// The classes in the order of the outputs: names with commas between them, or a file with one on each line.
+    /// The classes in the order of the outputs: names with commas between them, or a file of lines, JSON, YAML or CSV.
     #[arg(long, value_name = "NAMES", help_heading = HEADING)]
     model_classes: Option<String>,
     /// The score from which an object, a label or a classifier's answer counts [default: 0.5; for Ultralytics' detectors, 0.25; for a
@@ -128,6 +127,12 @@ impl ModelArgs {
             None => "",
         };
         note!("model: {}{parts}; {}", facts.model.kind.name(), facts.model);
+        let mut seen = BTreeSet::new();
+        if self.model_classes.is_some()
+            && let Some(name) = facts.names.iter().find(|name| !seen.insert(*name))
+        {
+            note!("warning: several classes are called {name:?}, so answers cannot tell them apart by name");
+        }
         if !facts.assumed.is_empty() {
             note!(
                 "warning: its files do not say how it is run. Assumed, unless you give other values: {}",
@@ -170,24 +175,14 @@ fn names(given: &str) -> anyhow::Result<Vec<String>> {
         .ok()
         .filter(|file| file.exists() || !given.contains(',') && given.contains(['.', '/']));
     let names = match file {
-        Some(file) => {
-            let bytes = local_files::read(&file, NAMES_BYTES_MAX)?;
-            let text = spec_file::text(&bytes)?;
-            match serde_json::from_str::<Vec<String>>(text) {
-                // An alphabet can have a space.
-                Ok(names) if names.iter().any(|name| name == " ") => return Ok(names),
-                Ok(names) => names,
-                Err(_) => text.split(['\r', '\n']).map(String::from).collect(),
-            }
-        }
-        None => Vec::from_iter(given.split(',').map(String::from)),
+        Some(file) => class_names::read(&file).with_context(|| printable_path(&file))?,
+        None => given
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+            .map(String::from)
+            .collect(),
     };
-    let names = Vec::from_iter(
-        names
-            .iter()
-            .map(|name| name.trim().to_string())
-            .filter(|name| !name.is_empty()),
-    );
     ensure!(!names.is_empty(), "there is no name in {given:?}");
     Ok(names)
 }

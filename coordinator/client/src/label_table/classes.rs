@@ -45,7 +45,12 @@ impl<'a> Classes<'a> {
             return Ok(if is_empty { Vec::new() } else { vec![u16::MAX] });
         }
         let mut classes = BTreeSet::new();
-        for part in text.split(SEPARATORS).map(str::trim) {
+        // A name may have separators of its own.
+        let parts = text.split('+').flat_map(|part| {
+            let is_name = self.find(part.trim()).is_some();
+            part.split(move |letter| !is_name && SEPARATORS.contains(&letter))
+        });
+        for part in parts.map(str::trim) {
             classes.insert(self.find(part).with_context(|| {
                 format!(
                     "{part:?} does not name one class of the model; write a class such as {:?} or `#0`, `{}` if none fits, or nothing",
@@ -77,10 +82,13 @@ impl<'a> Classes<'a> {
                 class.to_string()
             };
         };
-        let name = printable(short_name(name).trim().replace(SEPARATORS, " "));
-        if name.starts_with(char::is_alphanumeric) && self.only(|own| own == name) == Some(class) {
-            name
+        let is_readable = name.starts_with(char::is_alphanumeric)
+            && printable(name.trim()) == *name
+            && !(self.allows_several && name.contains('+'));
+        if is_readable && self.only(|own| own == name) == Some(class) {
+            name.clone()
         } else {
+            let name = printable(name.trim().replace(SEPARATORS, " "));
             format!("#{class} {name}").trim_end().into()
         }
     }
@@ -88,6 +96,7 @@ impl<'a> Classes<'a> {
     fn find(&self, text: &str) -> Option<u16> {
         let output = |digits: &str| number(digits).filter(|&class| usize::from(class) < self.count);
         self.only(|name| name == text)
+            .or_else(|| self.only(|name| short_name(name) == text))
             .or_else(|| outputs_of(self.names, &[text.to_string()]).ok()?.pop())
             .or_else(|| match text.strip_prefix('#') {
                 Some(rest) => output(rest.split(' ').next()?).filter(|_| !rest.contains(SEPARATORS)),
@@ -97,11 +106,9 @@ impl<'a> Classes<'a> {
             })
     }
 
-    /// The class whose short name fits, unless several do.
+    /// The class whose name fits, unless several do.
     fn only(&self, fits: impl Fn(&str) -> bool) -> Option<u16> {
-        let mut fitting = (0..=u16::MAX)
-            .zip(self.names)
-            .filter(|(_, name)| fits(short_name(name)));
+        let mut fitting = (0..=u16::MAX).zip(self.names).filter(|(_, name)| fits(name));
         let (class, _) = fitting.next()?;
         fitting.next().is_none().then_some(class)
     }

@@ -42,7 +42,7 @@ fn a_new_table_keeps_names_as_text_and_hides_whose_answer_is_whose() {
     let text = std::fs::read_to_string(&path).unwrap();
     assert_eq!(
         text,
-        "file,label,hint\n./0012,,perhaps cat or dog\n./=1.png,,perhaps cat or dog\n"
+        "file,label,hint\n./0012,,\"perhaps cat or dog, hound\"\n./=1.png,,\"perhaps cat or dog, hound\"\n"
     );
     assert_eq!(
         filled(saved(text.replace(",,", ",dog,")).path()),
@@ -106,6 +106,20 @@ fn every_answer_can_be_written() {
         }
         assert!(classes.parse("5").is_err());
     }
+}
+
+#[test]
+fn names_with_separators_are_written_whole() {
+    let names = ["Pepper,_bell___spot", "Pepper,_bell___healthy", "C++"].map(String::from);
+    let classes = Classes {
+        names: &names,
+        count: 3,
+        allows_several: true,
+        abstains: false,
+    };
+    assert_eq!(classes.words(&[0, 1]), names[..2].join(" + "));
+    assert_eq!(classes.parse(&classes.words(&[0, 1, 2])).unwrap(), [0, 1, 2]);
+    assert!(classes.parse("Pepper").is_err());
 }
 
 #[test]

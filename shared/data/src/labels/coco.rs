@@ -10,7 +10,7 @@ mod per_image;
 pub(super) mod rows;
 mod segmentation;
 mod voc;
-mod yaml;
+pub(super) mod yaml;
 mod yolo;
 
 pub(super) use others::{other_form, suspects};

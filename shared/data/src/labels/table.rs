@@ -5,7 +5,7 @@
 //! ```
 
 mod columns;
-mod delimited;
+pub(super) mod delimited;
 mod form;
 mod json;
 mod link;

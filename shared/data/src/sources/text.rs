@@ -35,6 +35,11 @@ pub(crate) fn read(
         );
         budget.take_memory(name, 2 * bytes.len() as u64)?;
     }
+    decoded(name, bytes)
+}
+
+/// The text in the bytes of the file with this name.
+pub(crate) fn decoded(name: &str, bytes: Vec<u8>) -> anyhow::Result<(String, &'static Encoding)> {
     ensure!(
         !bytes.starts_with(b"PK\x03\x04") && !bytes.starts_with(b"\xD0\xCF\x11\xE0"),
         "{name} is a spreadsheet or an archive, whatever its name says; save it as CSV"

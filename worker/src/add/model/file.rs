@@ -3,7 +3,7 @@
 use crate::python;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use imgcalc_data::{Base, hub, local_files, nets};
+use imgcalc_data::{Base, class_names, hub, local_files, nets};
 use imgcalc_host::model::ModelSession;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::digest::Digest;
@@ -163,7 +163,7 @@ pub(super) fn stated(session: &ModelSession, size: Option<Size>) -> anyhow::Resu
     }
     let names = session
         .metadata("names")
-        .map(|text| quoted(&text))
+        .map(|text| names_in(&text))
         .filter(|names| !names.is_empty());
     let settings = Settings {
         names,
@@ -243,14 +243,52 @@ pub(super) fn stated(session: &ModelSession, size: Option<Size>) -> anyhow::Resu
     })
 }
 
-/// The values in a list or a dictionary of strings as Python prints it, such as `{0: 'cat', 1: "lady's slipper"}`.
-fn quoted(mut text: &str) -> Vec<String> {
-    let mut names = Vec::new();
-    while let Some(start) = text.find(['\'', '"'])
-        && let Some((name, rest)) = text[start + 1..].split_once(&text[start..=start])
+/// The names in JSON, or in a list or a dictionary as Python prints it, such as `{0: 'cat', 1: "lady's slipper"}`.
+fn names_in(text: &str) -> Vec<String> {
+    if let Ok(value) = serde_json::from_str(text)
+        && let Ok(names) = class_names::of_json(&value)
     {
-        names.extend((!rest.starts_with(':')).then(|| name.into()));
-        text = rest;
+        return names;
+    }
+    let mut names = Vec::new();
+    let mut rest = text.chars();
+    while let Some(quote) = rest.find(|letter| ['\'', '"'].contains(letter)) {
+        let mut name = String::new();
+        while let Some(letter) = rest.next().filter(|letter| *letter != quote) {
+            name.extend(if letter == '\\' {
+                unescaped(&mut rest)
+            } else {
+                Some(letter)
+            });
+        }
+        names.extend((!rest.as_str().starts_with(':')).then_some(name));
     }
     names
+}
+
+/// Takes what follows a backslash in a string of Python.
+fn unescaped(rest: &mut std::str::Chars) -> Option<char> {
+    let digits = match rest.next()? {
+        'x' => 2,
+        'u' => 4,
+        'U' => 8,
+        'n' => return Some('\n'),
+        'r' => return Some('\r'),
+        't' => return Some('\t'),
+        other => return Some(other),
+    };
+    char::from_u32(u32::from_str_radix(&rest.take(digits).collect::<String>(), 16).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_in_metadata_keep_their_spelling() {
+        for text in [
+            r#"{0: '5\' 3"', 1: "a\xa0b\\"}"#,
+            r#"{"1": "a\u00a0b\\", "0": "5' 3\""}"#,
+        ] {
+            assert_eq!(super::names_in(text), ["5' 3\"", "a\u{a0}b\\"]);
+        }
+    }
 }

@@ -7,7 +7,7 @@ use crate::spec::{SpaceSpec, Spec, default_net};
 use imgcalc_shared::dataset::{SIDE_MAX, Subset, Truth, UNLABELLED};
 use imgcalc_shared::field::{FieldError, ensure};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Answer, Model, ModelFacts, outputs_of, short_name};
+use imgcalc_shared::model::{Answer, Model, ModelFacts, outputs_of, served_names};
 use imgcalc_shared::space::Keeps;
 
 /// With fewer images to choose on, an embedder has no neighbours to choose from.
@@ -150,8 +150,7 @@ pub fn match_labels(facts: &ModelFacts, classes: &[String]) -> Result<Vec<u16>, 
         None => Err("the model does not name its classes; --model-classes does".into()),
         Some(first) => outputs_of(&facts.names, classes).map_err(|class| {
             format!(
-                "{class:?} is not one of the model's classes, such as {:?}; --model-classes renames those",
-                short_name(first)
+                "{class:?} is not one of the model's classes, such as {first:?}; --model-classes renames those"
             )
         }),
     }
@@ -184,17 +183,7 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>, is_fo
         faster: None,
         title: None,
         unread: facts.unread.clone(),
-        names: facts
-            .names
-            .iter()
-            .map(|name| {
-                if facts.model.answer() == Answer::Text {
-                    name.clone()
-                } else {
-                    short_name(name).into()
-                }
-            })
-            .collect(),
+        names: served_names(&facts.names),
         width: facts.width,
         assumed: facts.assumed.clone(),
         unused_labels: outputs.clone().err(),

@@ -16,7 +16,7 @@ const SCAN_STEPS_MAX: usize = 1 << 27;
 /// Maximum length of a `- - -` at the start of a line. It exceeds [`DEPTH_MAX`], because the line may be part of a text.
 const INDICATORS_MAX: usize = 256;
 
-pub(super) fn parse<T: DeserializeOwned>(text: &str) -> anyhow::Result<T> {
+pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> anyhow::Result<T> {
     check_brackets(text)?;
     text.split(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}', '\u{feff}'])
         .try_for_each(check_line)?;
