@@ -13,7 +13,7 @@ mod students;
 
 pub use classes::{outputs_of, served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
-pub use rules::{Blank, DetectorLoss, Parts, Rules, Scores};
+pub use rules::{Blank, DetectorLoss, Parts, Rules, Scale, Scores};
 pub use settings::{Settings, Source};
 pub use students::AUDIT_SHARE;
 
@@ -109,6 +109,7 @@ impl Model {
             self.kind.facts().release,
             self.resize.frame.release(),
             Release::V0_3.when(has_options),
+            Release::V0_4.when(self.rules.scale.is_some()),
         ])
     }
 
@@ -213,6 +214,9 @@ impl Model {
             Some(Parts::Points(0, _) | Parts::Points(_, 0 | 1 | 4..))
         ) {
             return Err("its objects must have key points of 2 or 3 values each".into());
+        }
+        if self.rules.scale.is_some_and(|scale| scale.unit == 0) {
+            return Err("the unit of its scores must be above 0".into());
         }
         if !(self.threshold > 0.0 && self.threshold < 1.0) {
             return Err("--threshold must be above 0 and below 1".into());

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rules {
-    /// What the values of labels, of a segmenter or of text are.
+    /// What the values of labels, of a segmenter or of text are; also those of a classifier with a `scale`.
     pub scores: Option<Scores>,
     /// Whether the classes of a segmenter or of text are on the last axis, and not on the second.
     pub classes_last: bool,
@@ -25,6 +25,26 @@ pub struct Rules {
     /// Its input is scaled to about this percentage of its sides, as by OpenCV, just before it runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrink: Option<u8>,
+    /// That of quantised scores or of percentages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scale: Option<Scale>,
+}
+
+/// A probability or a logit is (value − zero) ÷ unit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Scale {
+    /// The value that stands for 0.
+    pub zero: i32,
+    /// What is added to it for 1.
+    pub unit: u32,
+}
+
+impl Scale {
+    /// What an output's value stands for.
+    pub fn read(self, value: f32) -> f32 {
+        (value - self.zero as f32) / self.unit as f32
+    }
 }
 
 /// What the values of an output are.

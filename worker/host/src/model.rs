@@ -5,7 +5,7 @@ mod outputs;
 mod parts;
 
 pub(crate) use outputs::sigmoid;
-pub use outputs::{Array, softmax};
+pub use outputs::{Array, Element, softmax};
 pub use parts::Part;
 
 use crate::prediction::Prediction;
@@ -48,7 +48,7 @@ pub struct ImageInput {
     is_interleaved: bool,
     /// Whether it takes levels as they are, instead of floats.
     pub takes_bytes: bool,
-    element: TensorElementType,
+    pub element: TensorElementType,
     takes_sizes: bool,
     /// Its type and shape, in words.
     pub described: String,
@@ -82,7 +82,7 @@ impl ImageInput {
             is_interleaved,
             takes_bytes: match input.dtype().tensor_type()? {
                 TensorElementType::Float32 | TensorElementType::Float16 => false,
-                TensorElementType::Uint8 | TensorElementType::Int32 => true,
+                TensorElementType::Uint8 | TensorElementType::Int8 | TensorElementType::Int32 => true,
                 _ => return None,
             },
             element: input.dtype().tensor_type()?,
@@ -132,7 +132,7 @@ impl ModelSession {
                     .map(|input| format!("{:?} {}", input.name(), input.dtype())),
             );
             bail!(
-                "its inputs are {}; export it with one input of float32, float16, uint8 or int32, such as images × 3 × height × width",
+                "its inputs are {}; export it with one input of float32, float16, uint8, int8 or int32, such as images × 3 × height × width",
                 inputs.join(", ")
             );
         };
@@ -149,6 +149,16 @@ impl ModelSession {
             .outputs()
             .iter()
             .map(|output| output.name().into())
+            .collect()
+    }
+
+    /// The names and types of the outputs that are not among these arrays.
+    pub fn other_outputs(&self, arrays: &[Array]) -> Vec<String> {
+        self.session
+            .outputs()
+            .iter()
+            .filter(|output| arrays.iter().all(|array| array.name != output.name()))
+            .map(|output| format!("{:?} ({})", output.name(), output.dtype()))
             .collect()
     }
 
@@ -291,6 +301,9 @@ impl ModelSession {
         } else if input.element == TensorElementType::Float16 {
             let halves: Vec<_> = values.into_iter().map(half::f16::from_f32).collect();
             Tensor::from_array((shape, halves))?.into_dyn()
+        } else if input.element == TensorElementType::Int8 {
+            let levels: Vec<_> = values.into_iter().map(|value| value.round() as i8).collect();
+            Tensor::from_array((shape, levels))?.into_dyn()
         } else if input.takes_bytes {
             Tensor::from_array((
                 shape,

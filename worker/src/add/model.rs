@@ -4,12 +4,13 @@ pub(crate) mod file;
 mod kind;
 mod pattern;
 mod rules;
+mod scale;
 
 use crate::onnx_runtime;
 use anyhow::{anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
-use imgcalc_host::model::ImageInput;
+use imgcalc_host::model::{Element, ImageInput};
 use imgcalc_program::{note, printable, printable_path};
 use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::digest::Digest;
@@ -79,6 +80,7 @@ fn examine(base: &Base, source: &Source) -> anyhow::Result<(ModelFacts, Bytes)> 
         batch: session.fixed_batch().unwrap_or(1),
         file: &bytes,
         is_rtdetr: stated.is_rtdetr,
+        others: session.other_outputs(&arrays),
     };
     let reading = kind::of(&arrays, &settings, &evidence)?;
     let (mut model, mut assumed) = completed(&settings, &session.input, digest, reading.kind)?;
@@ -170,9 +172,14 @@ fn completed(
         .range
         .unwrap_or(if input.takes_bytes { 255.0 } else { 1.0 });
     let is_plain = !facts.is_normalised || range > 1.0 || input.channels == 1;
+    let black = if input.element == Element::Int8 {
+        128.0
+    } else {
+        0.0
+    };
     let usual = if is_plain {
         Normalisation {
-            mean: [0.0; 3],
+            mean: [black; 3],
             std: [1.0; 3],
         }
     } else {
@@ -222,8 +229,8 @@ fn completed(
     };
     model.check().map_err(anyhow::Error::msg)?;
     ensure!(
-        !input.takes_bytes || (model.mean, model.std) == ([0.0; 3], [1.0; 3]),
-        "it takes levels as bytes, so it needs --range 255, --mean 0 and --std 1"
+        !input.takes_bytes || (model.mean, model.std) == ([black; 3], [1.0; 3]),
+        "it takes levels as bytes, so it needs --range 255, --mean {black} and --std 1"
     );
     Ok((
         model,

@@ -55,7 +55,7 @@ pub(crate) struct ModelArgs {
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, help_heading = HEADING)]
     tolerance: Option<f64>,
     /// What the outputs for labels, or for a single mask, are.
-    #[arg(long, value_name = "TYPE", value_parser = ["logits", "probabilities"], help_heading = HEADING)]
+    #[arg(long, value_name = "TYPE", value_parser = ["logits", "probabilities", "percentages"], help_heading = HEADING)]
     scores: Option<String>,
     /// The class that separates characters, if the model gives text.
     #[arg(long, value_name = "CLASS", value_parser = one_of::<Blank>(["first", "last", "none"]), help_heading = HEADING)]
@@ -98,6 +98,7 @@ impl ModelArgs {
             threshold: self.threshold,
             tolerance: self.tolerance,
             logits: self.scores.as_ref().map(|scores| scores == "logits"),
+            percentages: self.scores.as_deref() == Some("percentages"),
             blank: self.blank,
             loss: self.loss,
             parts: None,

@@ -8,7 +8,10 @@ use imgcalc_shared::detection::Edges;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Model, Scores};
 use ort::value::{DynValue, PrimitiveTensorElementType};
+use std::borrow::Cow;
 use std::fmt;
+
+pub use ort::value::TensorElementType as Element;
 
 pub(super) const SHAPES: &str = "their shapes do not fit";
 
@@ -18,25 +21,29 @@ pub struct Array {
     pub name: String,
     pub shape: Vec<usize>,
     pub values: Vec<f32>,
-    pub is_integer: bool,
+    pub element: Element,
 }
 
 impl Array {
     /// `None` unless it is a tensor of common numbers.
     pub(super) fn of(name: &str, value: &DynValue) -> Option<Array> {
-        Array::of_type::<f32>(name, value, false, |value| value)
-            .or_else(|| Array::of_type(name, value, false, half::f16::to_f32))
-            .or_else(|| Array::of_type::<u8>(name, value, true, f32::from))
-            .or_else(|| Array::of_type::<bool>(name, value, true, f32::from))
-            .or_else(|| Array::of_type::<f64>(name, value, false, |value| value as f32))
-            .or_else(|| Array::of_type::<i64>(name, value, true, |value| value as f32))
-            .or_else(|| Array::of_type::<i32>(name, value, true, |value| value as f32))
+        Array::of_type::<f32>(name, value, |value| value)
+            .or_else(|| Array::of_type(name, value, half::f16::to_f32))
+            .or_else(|| Array::of_type::<u8>(name, value, f32::from))
+            .or_else(|| Array::of_type::<i8>(name, value, f32::from))
+            .or_else(|| Array::of_type::<u16>(name, value, f32::from))
+            .or_else(|| Array::of_type::<i16>(name, value, f32::from))
+            .or_else(|| Array::of_type::<bool>(name, value, f32::from))
+            .or_else(|| Array::of_type::<f64>(name, value, |value| value as f32))
+            .or_else(|| Array::of_type::<i64>(name, value, |value| value as f32))
+            .or_else(|| Array::of_type::<i32>(name, value, |value| value as f32))
+            .or_else(|| Array::of_type::<u32>(name, value, |value| value as f32))
+            .or_else(|| Array::of_type::<u64>(name, value, |value| value as f32))
     }
 
     fn of_type<T: PrimitiveTensorElementType + Copy>(
         name: &str,
         value: &DynValue,
-        is_integer: bool,
         float: fn(T) -> f32,
     ) -> Option<Array> {
         let (shape, values) = value.try_extract_tensor::<T>().ok()?;
@@ -44,8 +51,21 @@ impl Array {
             name: name.into(),
             shape: shape.iter().map(|&side| side as usize).collect(),
             values: values.iter().copied().map(float).collect(),
-            is_integer,
+            element: value.dtype().tensor_type()?,
         })
+    }
+
+    pub fn is_integer(&self) -> bool {
+        !matches!(
+            self.element,
+            Element::Float16 | Element::Float32 | Element::Float64
+        )
+    }
+
+    /// Whether it has this many scores for each image, all on one axis.
+    pub fn has_scores(&self, count: usize) -> bool {
+        let own = &self.shape[usize::from(self.shape.len() > 1)..];
+        (2..=CLASSES_MAX).contains(&count) && own.iter().filter(|side| **side != 1).eq([&count])
     }
 
     /// The length of an image's vector, if there is just one for each image.
@@ -53,13 +73,17 @@ impl Array {
         let ([length] | [_, length] | [_, length, 1, 1]) = self.shape[..] else {
             return None;
         };
-        (!self.is_integer && (2..=CLASSES_MAX).contains(&length)).then_some(length)
+        (!self.is_integer() && (2..=CLASSES_MAX).contains(&length)).then_some(length)
     }
 }
 
 impl fmt::Display for Array {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {:?}", self.name, self.shape)
+        write!(f, "{:?} {:?}", self.name, self.shape)?;
+        if self.is_integer() {
+            write!(f, " of {}", format!("{:?}", self.element).to_lowercase())?;
+        }
+        Ok(())
     }
 }
 
@@ -86,7 +110,10 @@ pub(super) fn read(
                 .context(SHAPES)
         };
         Ok(match (model.answer(), &first.shape[..]) {
-            (Answer::Class, _) => Prediction::Probabilities(probabilities(vector()?)),
+            (Answer::Class, _) => {
+                ensure!(first.has_scores(own[0].len()), SHAPES);
+                Prediction::Probabilities(exclusive(model, own[0])?)
+            }
             (Answer::Neighbour, &[_, 1..=usize::MAX, length @ 2..=CLASSES_MAX]) => {
                 Prediction::Vector(own[0][..length].into())
             }
@@ -113,14 +140,39 @@ pub(super) fn read(
         })
 }
 
+fn unscaled<'a>(model: &Model, values: &'a [f32]) -> Cow<'a, [f32]> {
+    model.rules.scale.map_or(Cow::Borrowed(values), |scale| {
+        values.iter().map(|&value| scale.read(value)).collect()
+    })
+}
+
+/// The probabilities of a classifier's scores.
+fn exclusive(model: &Model, values: &[f32]) -> anyhow::Result<Vec<f32>> {
+    if model.rules.scale.is_none() {
+        return Ok(probabilities(values));
+    }
+    let mut shares = if model.rules.scores == Some(Scores::Logits) {
+        softmax(&unscaled(model, values))
+    } else {
+        independent(model, values)?
+    };
+    // Quantised scores are often equal, and the user's `argmax` then takes the first.
+    let best = usize::from(best_classes(values, values.len(), true)[0]);
+    if shares[best + 1..].contains(&shares[best]) {
+        shares[best] = shares[best].next_up();
+    }
+    Ok(shares)
+}
+
 /// The probabilities of scores that do not exclude each other.
 fn independent(model: &Model, values: &[f32]) -> anyhow::Result<Vec<f32>> {
+    let values = unscaled(model, values);
     if model.rules.scores == Some(Scores::Logits) {
         return Ok(values.iter().copied().map(sigmoid).collect());
     }
     if let Some(value) = values.iter().find(|value| !(-1e-3..=1.001).contains(*value)) {
         bail!(
-            "{value} is no probability; they may be logits (--scores logits) or plain numbers (--tolerance)"
+            "{value} is no probability; they may be logits (--scores logits), percentages (--scores percentages) or plain numbers (--tolerance)"
         );
     }
     Ok(values.iter().map(|value| value.clamp(0.0, 1.0)).collect())

@@ -1,8 +1,9 @@
 //! Tells from a model's outputs what they mean.
 
 use super::rules::{Evidence, are_shares};
-use anyhow::bail;
-use imgcalc_host::model::Array;
+use super::scale;
+use anyhow::{bail, ensure};
+use imgcalc_host::model::{Array, Element};
 use imgcalc_shared::model::{Kind, Parts, Settings};
 
 /// Common lengths of embeddings. An output of such a length may as well be a classifier's, so its name or the user has to decide.
@@ -28,6 +29,21 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> 
             .filter(|array| settings.output.as_ref().is_none_or(|name| array.name == *name)),
     );
     let all = Vec::from_iter(arrays.iter().map(Array::to_string)).join(", ");
+    let is_class =
+        |array: &Array| array.is_integer() && evidence.width(array) == 1 && scale::of_type(array).is_none();
+    ensure!(
+        evidence.others.is_empty()
+            || !chosen
+                .iter()
+                .all(|one| is_class(one) && settings.tolerance.is_none()),
+        "only tensors of numbers can be read, but it gives {}; export its scores as a tensor, as skl2onnx does with the option zipmap=False{}",
+        evidence.others.join(", "),
+        if arrays.iter().all(is_class) {
+            String::new()
+        } else {
+            format!(", or choose one of {all}")
+        }
+    );
     if let Some(name) = settings.output.as_ref().filter(|_| chosen.is_empty()) {
         bail!("it has no output {name:?}; its outputs are {all}");
     }
@@ -43,12 +59,29 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> 
             kind
         }
     });
+    if let [one] = chosen[..]
+        && is_class(one)
+        && matches!(named, None | Some(Kind::Labels))
+    {
+        let is_yes_or_no = are_shares(one) && settings.names.as_ref().is_none_or(|names| names.len() <= 2);
+        ensure!(
+            settings.percentages || is_yes_or_no,
+            "its output {one} is a single integer, not a score for each class; export it with its scores, or compare that integer with --kind numbers --tolerance 0.5"
+        );
+    }
     let kind = named
         .map(|kind| (kind, false))
         .or_else(|| recognised(&chosen, settings, evidence));
     if let Some((kind, is_guess)) = kind
         && let Some(outputs) = outputs(kind, &chosen, evidence)
     {
+        let is_ranking = |other: &Array| other.shape == outputs[0].shape && evidence.is_from(other, "TopK");
+        ensure!(
+            kind != Kind::Classifier && kind != Kind::Labels
+                || settings.output.is_some() && !outputs[0].is_integer()
+                || !arrays.iter().any(is_ranking),
+            "its outputs are {all}, which list the best classes by rank; export it with a score for each class"
+        );
         return Ok(Reading {
             kind,
             outputs: outputs.into_iter().map(|array| array.name.clone()).collect(),
@@ -68,8 +101,19 @@ pub(super) fn of(arrays: &[Array], settings: &Settings, evidence: &Evidence) -> 
                 || outputs(*kind, &chosen, evidence).is_some_and(|own| own.len() > 1 || chosen.len() == 1))
     };
     let kinds = Vec::from_iter(Kind::ALL.into_iter().filter(is_likely).map(Kind::name)).join(", ");
+    let as_floats: Vec<Array> = chosen
+        .iter()
+        .map(|&one| Array {
+            element: Element::Float32,
+            ..one.clone()
+        })
+        .collect();
     match named {
         Some(kind) if fits(&kind) => bail!("its outputs are {all}; choose one with --model-output NAME"),
+        Some(kind) if outputs(kind, &as_floats.iter().collect::<Vec<_>>(), evidence).is_some() => bail!(
+            "its outputs are {all}, but the kind {} cannot be read from these integers; export it with outputs of floats",
+            kind.name()
+        ),
         Some(kind) => bail!(
             "its outputs are {all}, which cannot be those of the kind {}; their shapes fit: {kinds}. {OTHER}",
             kind.name()
@@ -94,10 +138,19 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
     let boxes =
         only(&is_boxes).or_else(|| only(&|array| is_boxes(array) && is_named(array, &["box", "dets"])));
     let vector = only(&|array| array.vector_length() == Some(evidence.width(array)));
-    let table = only(&|array| array.shape.len() == 3 && !array.is_integer);
+    let table = only(&|array| array.shape.len() == 3 && !array.is_integer());
     let planes = only(&|array| array.shape.len() == 4);
+    let scores = vector.or_else(|| {
+        only(&|array| {
+            // Detectors have outputs of three axes, and wide integers are usually the numbers of classes.
+            let is_usual = array.shape.len() != 3 && (!array.is_integer() || scale::of_type(array).is_some());
+            array.has_scores(evidence.width(array))
+                && !is_named(array, &EMBEDDING_WORDS)
+                && (is_usual || arrays.len() == 1 && !is_named(array, &["output0", "ids", "indices"]))
+        })
+    });
     Some(match kind {
-        Kind::Classifier => vec![vector?],
+        Kind::Classifier => vec![scores?],
         Kind::Embedder => vec![vector.or(table.filter(|one| {
             arrays.len() == 1 && (!evidence.is_map(&one.shape[1..]) || is_named(one, &EMBEDDING_WORDS))
         }))?],
@@ -118,7 +171,7 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
         Kind::Torchvision => {
             let objects = boxes?.shape.split_last()?.1;
             let column =
-                |is_integer: bool| only(&|array| array.shape == objects && array.is_integer == is_integer);
+                |is_integer: bool| only(&|array| array.shape == objects && array.is_integer() == is_integer);
             let masks = planes.filter(|one| one.shape[..1] == *objects && one.shape[1] == 1);
             let points = table.filter(|one| one.shape[..1] == *objects && one.shape[2] == 3);
             [boxes?, column(true)?, column(false)?]
@@ -132,9 +185,14 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
         }
         Kind::Rtdetr => vec![table.filter(|one| one.shape[2] == 6)?],
         Kind::RtdetrScores => vec![table?],
-        Kind::Labels => vec![only(&|array| {
-            array.vector_length().is_some() || evidence.width(array) == 1
-        })?],
+        Kind::Labels => {
+            let is_single = |array: &Array| evidence.width(array) == 1;
+            let floats =
+                only(&|array| array.vector_length().is_some() || is_single(array) && !array.is_integer());
+            let has_no_rival = arrays.iter().all(|array| array.is_integer() || !is_single(array));
+            let single = only(&|array| array.vector_length().is_some() || is_single(array));
+            vec![floats.or(scores.filter(|_| has_no_rival)).or(single)?]
+        }
         Kind::Numbers => Some(arrays.to_vec()).filter(|all| !all.is_empty())?,
         Kind::Segmenter => {
             let is_map = |array: &Array| match array.shape[..] {
@@ -144,7 +202,7 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
             };
             vec![only(&is_map).or_else(|| only(&|array| is_map(array) && !is_named(array, &["aux"])))?]
         }
-        Kind::Text => vec![table.or_else(|| only(&|array| array.is_integer && array.shape.len() == 2))?],
+        Kind::Text => vec![table.or_else(|| only(&|array| array.is_integer() && array.shape.len() == 2))?],
     })
 }
 
@@ -176,9 +234,18 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
         let array = found[0];
         let length = evidence.width(array);
         let is_sure = classes.is_some() || is_named(array, &SCORE_WORDS);
-        // Positions also end in a sigmoid, and a regression's output may be called `logits`.
+        if !evidence.is_sigmoid(array) && scale::of_softmax(array, length).is_some() {
+            // Rounding leaves so much room that a few labels can seem to add up too.
+            let is_rough = array.is_integer() && !evidence.has_operator("Softmax");
+            return Some((Kind::Classifier, !is_sure || is_rough));
+        }
+        // Quantised logits look like quantised probabilities of labels.
+        if array.is_integer() && length > 1 {
+            return is_named(array, &["logit"]).then_some((Kind::Classifier, true));
+        }
+        // Positions also end in a sigmoid, similarities also lie between 0 and 1, and a regression's output may be called `logits`.
         if evidence.are_independent(array, length) {
-            return Some((Kind::Labels, !is_sure));
+            return Some((Kind::Labels, !(is_sure && evidence.is_sigmoid(array))));
         }
         if length == 1 {
             return is_named(array, &["logit"]).then_some((Kind::Labels, true));
@@ -190,7 +257,7 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
         if is_named(found[0], &["depth"]) {
             return Some((Kind::Numbers, false));
         }
-        if found[0].is_integer || found[0].name == "out" || is_named(found[0], &["logit", "seg", "mask"]) {
+        if found[0].is_integer() || found[0].name == "out" || is_named(found[0], &["logit", "seg", "mask"]) {
             return Some((Kind::Segmenter, true));
         }
     }
@@ -245,7 +312,11 @@ mod tests {
             name: name.into(),
             shape: shape.into(),
             values: vec![if name == "probs" { 0.25 } else { 2.0 }; 12],
-            is_integer: name == "labels",
+            element: match name {
+                "labels" => Element::Int64,
+                "bytes" => Element::Uint8,
+                _ => Element::Float32,
+            },
         };
         let found = of(
             &Vec::from_iter(outputs.iter().map(array)),
@@ -255,6 +326,7 @@ mod tests {
                 batch: 1,
                 file: b"",
                 is_rtdetr: false,
+                others: Vec::new(),
             },
         )
         .map_err(|why| why.to_string())?;
@@ -291,8 +363,8 @@ mod tests {
             "torchvision b labels s"
         );
         assert_eq!(kind(&[("probs", &[1, 4])]), "classifier probs");
-        assert_eq!(kind(&[("probs", &[1, 6])]), "labels probs");
-        assert_eq!(kind(&[("probs", &[1, 1])]), "labels probs");
+        assert_eq!(kind(&[("probs", &[1, 6])]), "labels? probs");
+        assert_eq!(kind(&[("probs", &[1, 1])]), "labels? probs");
         assert_eq!(
             kind(&[("out", &[1, 21, 640, 640]), ("aux", &[1, 21, 640, 640])]),
             "segmenter? out"
@@ -300,6 +372,40 @@ mod tests {
         assert_eq!(kind(&[("o", &[1, 84, 8400])]), "yolo o");
         assert_eq!(kind(&[("o", &[1, 25200, 6])]), "yolov5 o");
         assert_eq!(kind(&[("o", &[1, 300, 6])]), "yolo-nms o");
+    }
+
+    #[test]
+    fn scores_are_found_in_any_type_and_shape_and_beside_other_outputs() {
+        let as_kind = |kind, outputs: &[(&str, &[usize])]| {
+            read(
+                outputs,
+                &Settings {
+                    kind: Some(kind),
+                    ..Settings::default()
+                },
+            )
+        };
+        for kind in [Kind::Classifier, Kind::Labels] {
+            for outputs in [
+                &[("bytes", &[1_usize, 3][..])][..],
+                &[("bytes", &[1, 1, 1, 3]), ("labels", &[1])],
+                &[("y", &[1, 3, 1])],
+                &[("y", &[1, 3]), ("labels", &[1])],
+                &[("y", &[1, 3]), ("features", &[1, 64])],
+            ] {
+                assert_eq!(
+                    as_kind(kind, outputs),
+                    Ok(format!("{} {}", kind.name(), outputs[0].0))
+                );
+            }
+            assert!(
+                as_kind(kind, &[("labels", &[1])])
+                    .unwrap_err()
+                    .contains("single integer")
+            );
+        }
+        let why = as_kind(Kind::Embedder, &[("bytes", &[1, 64])]).unwrap_err();
+        assert!(why.contains("uint8") && why.contains("floats"), "{why}");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Decides how the outputs of a known kind are read, and refuses those that contradict it.
 
 use super::kind::is_named;
+use super::scale;
 use anyhow::{Context, ensure};
 use imgcalc_host::model::Array;
 use imgcalc_shared::format::Size;
@@ -20,6 +21,8 @@ pub(super) struct Evidence<'a> {
     pub(super) file: &'a [u8],
     /// Whether Ultralytics says so.
     pub(super) is_rtdetr: bool,
+    /// The outputs that are no tensors of numbers, in words.
+    pub(super) others: Vec<String>,
 }
 
 impl Evidence<'_> {
@@ -34,15 +37,23 @@ impl Evidence<'_> {
         sides[0] > 1 && (factor * f64::from(self.size.width) - sides[1] as f64).abs() < 2.0
     }
 
-    /// Whether a sigmoid gives this output. A node lists its output, perhaps its name, and then its operator.
-    fn is_sigmoid(&self, array: &Array) -> bool {
+    pub(super) fn is_sigmoid(&self, array: &Array) -> bool {
+        self.is_from(array, "Sigmoid")
+    }
+
+    pub(super) fn has_operator(&self, operator: &str) -> bool {
+        memchr::memmem::find(self.file, &operator_field(operator)).is_some()
+    }
+
+    /// Whether it is this operator's last output. A node lists its outputs, perhaps its name, and then its operator.
+    pub(super) fn is_from(&self, array: &Array, operator: &str) -> bool {
         let output = [&[0x12, array.name.len() as u8], array.name.as_bytes()].concat();
         memchr::memmem::find_iter(self.file, &output).any(|at| {
             let rest = match &self.file[at + output.len()..] {
                 [0x1a, length, rest @ ..] => rest.get(usize::from(*length)..).unwrap_or_default(),
                 rest => rest,
             };
-            rest.starts_with(b"\x22\x07Sigmoid")
+            rest.starts_with(&operator_field(operator))
         })
     }
 
@@ -69,7 +80,7 @@ impl Evidence<'_> {
             .unwrap_or(!are_shares(array) || is_named(array, &["logit"]));
         ensure!(
             are_logits || are_shares(array),
-            "its output {array} has values outside 0 to 1, so they are no probabilities"
+            "its output {array} has values outside 0 to 1, so they are no probabilities; --scores also takes logits and percentages"
         );
         let (name, words) = if are_logits {
             ("logits", &["logit"][..])
@@ -79,7 +90,7 @@ impl Evidence<'_> {
         if settings.logits.is_none() && !is_named(array, words) {
             ensure!(
                 array.values.iter().any(|value| *value < LOGIT_MAX),
-                "all values of its output {array} are above {LOGIT_MAX}, so its kind is probably `numbers`; if not, add --scores logits"
+                "all values of its output {array} are above {LOGIT_MAX}, so its kind is probably `numbers`; if not, add --scores logits or percentages"
             );
             assumed.push(format!("--scores {name}"));
         }
@@ -89,6 +100,10 @@ impl Evidence<'_> {
             Scores::Probabilities
         })
     }
+}
+
+fn operator_field(operator: &str) -> Vec<u8> {
+    [&[0x22, operator.len() as u8], operator.as_bytes()].concat()
 }
 
 pub(super) fn are_shares(array: &Array) -> bool {
@@ -115,6 +130,11 @@ pub(super) fn of(
             kind.name()
         );
     }
+    ensure!(
+        !settings.percentages || matches!(answer, Answer::Class | Answer::Labels),
+        "--scores percentages does not apply to its kind, {}",
+        kind.name()
+    );
     let array = arrays[0];
     let shape = &array.shape[..];
     let names = settings.names.as_ref().map(Vec::len);
@@ -126,11 +146,17 @@ pub(super) fn of(
                 "its output {array} comes from a sigmoid, so its classes do not exclude each other; its kind is `labels`"
             );
             rules.abstains = settings.threshold.is_some();
+            (rules.scores, rules.scale) = scale::of_classes(array, settings, evidence)?.unzip();
             evidence.width(array)
         }
         Answer::Neighbour => array.vector_length().unwrap_or(shape[shape.len() - 1]),
         Answer::Labels => {
-            rules.scores = Some(evidence.scores(array, settings, assumed)?);
+            rules.scale = scale::of_labels(array, settings, evidence, assumed)?;
+            rules.scores = Some(if rules.scale.is_some() {
+                Scores::Probabilities
+            } else {
+                evidence.scores(array, settings, assumed)?
+            });
             evidence.width(array)
         }
         Answer::Numbers => {
@@ -158,8 +184,8 @@ pub(super) fn of(
                 );
                 classes
             } else {
-                let are_classes =
-                    array.is_integer || are_whole && settings.logits.is_none() && !evidence.is_sigmoid(array);
+                let are_classes = array.is_integer()
+                    || are_whole && settings.logits.is_none() && !evidence.is_sigmoid(array);
                 rules.scores = Some(if are_classes {
                     Scores::Classes
                 } else {
@@ -169,16 +195,16 @@ pub(super) fn of(
             }
         }
         Answer::Text => {
-            rules.scores = array.is_integer.then_some(Scores::Classes);
+            rules.scores = array.is_integer().then_some(Scores::Classes);
             let has_names =
                 |axis: usize| names.is_some_and(|names| (names..=names + 1).contains(&shape[axis]));
-            rules.classes_last = array.is_integer || has_names(2) || !has_names(1);
-            let classes = if array.is_integer {
+            rules.classes_last = array.is_integer() || has_names(2) || !has_names(1);
+            let classes = if array.is_integer() {
                 names.unwrap_or(0)
             } else {
                 shape[1 + usize::from(rules.classes_last)]
             };
-            if names.is_none() && !array.is_integer {
+            if names.is_none() && !array.is_integer() {
                 assumed.push(format!("--model-classes ({classes} of them, on the last axis)"));
             }
             assumed.extend(settings.blank.is_none().then(|| "--blank first".into()));
