@@ -140,6 +140,7 @@ impl Build {
                 model: setup.model.like_formats(),
                 unread: Vec::new(),
                 title: None,
+                must_answer: false,
                 faster: setup.faster.map(|faster| Faster {
                     model_seconds: 0.0,
                     ..faster
@@ -177,7 +178,10 @@ impl Build {
         ];
         let baselines = self.baselines.iter().map(|files| files.input().release());
         let confirm = self.confirm.as_ref().map(Confirm::release);
-        let model = self.model.as_ref().map(|setup| setup.model.release());
+        let model = self
+            .model
+            .as_ref()
+            .map(|setup| setup.model.release().max(Release::V0_4.when(setup.must_answer)));
         Release::of_all(baselines.chain(own).chain(confirm).chain(model))
     }
 

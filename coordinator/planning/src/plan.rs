@@ -245,6 +245,7 @@ pub fn plan(build: &Build, results: &dyn Results) -> Plan {
         Some(_) => {}
     }
     let confirm = confirm::plan(&mut draft, profiled && has_recipe && refused.is_none());
+    let refused = refused.or(draft.refused.take());
     if refused.is_none() {
         columns::plan(&mut draft);
         complete &= deploy::repeat(&mut draft);

@@ -272,6 +272,9 @@ pub(crate) fn print_confirmation(
 ) -> anyhow::Result<()> {
     let id = &after.id;
     let plan = after.plan();
+    if let Some(reason) = &plan.refused {
+        bail!("the build cannot be done: {reason}");
+    }
     let answer = plan.answer(&after.build);
     if let Some(found) = &answer.faster {
         super::faster::print(

@@ -56,6 +56,9 @@ pub struct ModelSetup {
     /// What the user calls the model. Not part of a build's identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
+    /// Whether the build stops if the model gives no image a label. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub must_answer: bool,
     /// If it is set, the build searches for speed instead of a storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faster: Option<crate::confirm::faster::Faster>,

@@ -16,6 +16,8 @@ pub(super) struct Draft<'a> {
     pub(super) feasible: &'a [Format],
     pub(super) results: &'a dyn Results,
     pub(super) findings: Findings,
+    /// Why the results so far make the rest pointless.
+    pub(super) refused: Option<String>,
     planned: Vec<Planned>,
     index: BTreeMap<TaskId, usize>,
     columns: BTreeMap<Family, TaskId>,
@@ -61,6 +63,7 @@ impl<'a> Draft<'a> {
             columns: BTreeMap::new(),
             links_before: BTreeMap::new(),
             confirmed_before: None,
+            refused: None,
         }
     }
 

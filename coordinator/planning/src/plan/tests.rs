@@ -6,6 +6,7 @@ mod design;
 mod embedding;
 mod faster;
 mod model;
+mod model_setup;
 mod nets;
 mod recall;
 mod recall_simulation;

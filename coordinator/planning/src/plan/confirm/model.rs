@@ -3,6 +3,7 @@
 mod choice;
 mod faster;
 mod runs;
+mod silence;
 mod speedup;
 mod students;
 
@@ -47,6 +48,10 @@ pub(super) fn plan<'a>(confirming: &mut Confirming<'_, 'a>, setup: &'a ModelSetu
         Goal::Bytes => Avif::NotCompared,
     };
     let mut runner = Runner { confirming, setup };
+    if let Some(why) = silence::refusal(&mut runner)? {
+        runner.confirming.draft.refused = Some(why);
+        return Ok(());
+    }
     if let Some(settings) = &setup.faster {
         return faster::plan(&mut runner, settings);
     }

@@ -13,9 +13,18 @@ use imgcalc_shared::task::{Answers, Bits, Codec, Guess, ModelStep, Outcome, Stor
 use std::collections::BTreeMap;
 
 pub(super) fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Build, String> {
+    resolved_with(more, images, classes, |_| {})
+}
+
+pub(super) fn resolved_with(
+    more: &str,
+    images: u32,
+    classes: &[&str],
+    change: impl Fn(&mut Model),
+) -> Result<Build, String> {
     let size = Size::square(32);
     let digest = Digest::of(b"");
-    let model = Model {
+    let mut model = Model {
         digest,
         kind: Kind::Classifier,
         outputs: Vec::new(),
@@ -32,6 +41,7 @@ pub(super) fn resolved(more: &str, images: u32, classes: &[&str]) -> Result<Buil
         padded: None,
         rules: Default::default(),
     };
+    change(&mut model);
     let source = SourceFacts {
         class_names: classes.iter().map(|class| class.to_string()).collect(),
         has_originals: true,

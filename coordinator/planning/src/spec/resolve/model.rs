@@ -178,6 +178,7 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>, is_fo
     let are_whole_anyway = model.whole.is_some() && !model.resize.frame.stretches();
     model.whole_files = store != Some(Store::Input) && !are_whole_anyway;
     ModelSetup {
+        must_answer: model.answer() == Answer::Labels || model.rules.abstains,
         model,
         store,
         faster: None,
