@@ -25,7 +25,7 @@ pub enum Fit {
     Pad,
     /// The whole image is stretched to this size, and is centred on black. IDX images get their border in this way.
     Inset(Size),
-    /// What a model's own library does. Its frame is fixed.
+    /// What a model's own library does. Its frame is fixed, unless it has [`Resize::via`].
     Model(Resize),
     /// One of the others, after this level of a 16-bit image has become white. It is written `crop@4095`.
     WithWhite(Geometry, NonZeroU16),
@@ -182,7 +182,7 @@ impl FromStr for Fit {
             "crop" => Ok(Fit::Crop),
             "pad" => Ok(Fit::Pad),
             _ if let Ok(resize) = text.parse::<Resize>()
-                && resize.frame.is_fixed() =>
+                && (resize.frame.is_fixed() || resize.via.is_some()) =>
             {
                 Ok(Fit::Model(resize))
             }

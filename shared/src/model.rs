@@ -61,6 +61,10 @@ pub struct Model {
     pub threshold: f64,
     /// Usually, a format stores the model's input. If this is set, it stores the whole image instead, at this size.
     pub whole: Option<Size>,
+    /// Whether the picture of the size `whole` is made of the model's input, which is all that a drop-in file gets. Not part of a
+    /// build's identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub via_input: bool,
     /// Whether ordinary files keep the image's proportions and borders, whatever a format stores.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub whole_files: bool,
@@ -109,7 +113,7 @@ impl Model {
             self.kind.facts().release,
             self.resize.frame.release(),
             Release::V0_3.when(has_options),
-            Release::V0_4.when(self.rules.scale.is_some()),
+            Release::V0_4.when(self.via_input || self.rules.scale.is_some()),
         ])
     }
 
@@ -120,12 +124,26 @@ impl Model {
 
     /// How an image gets that size.
     pub fn storing(&self) -> Resize {
+        if self.via_input {
+            return Resize {
+                via: Some(self.size),
+                ..self.resize
+            };
+        }
         self.whole
             .map_or(self.resize, |_| Resize::stretch(Filter::Lanczos))
     }
 
     /// How a format's picture becomes the input.
     pub fn reading(&self) -> Resize {
+        if self.via_input {
+            // This puts each row and column of a fixed input back in its place.
+            return Resize::stretch(if self.resize.frame.is_fixed() {
+                Filter::Nearest
+            } else {
+                self.resize.filter
+            });
+        }
         self.whole
             .map_or(Resize::stretch(Filter::Bicubic), |_| self.resize)
     }
@@ -172,11 +190,21 @@ impl Model {
 
     /// How the picture of an ordinary file becomes the input.
     pub fn reading_files(&self) -> Resize {
-        if self.whole_files {
+        if self.whole_files || self.via_input {
             self.resize
         } else {
             self.reading()
         }
+    }
+
+    /// Why a drop-in file cannot give students the pictures on which they are tested.
+    pub fn drop_in_obstacle(&self) -> Option<&'static str> {
+        if self.padded.is_some() && !self.resize.frame.is_fixed() {
+            return Some("the model's input is padded, and does not show students where the image ends");
+        }
+        (self.whole.is_some() && !self.via_input).then_some(
+            "an earlier release trained these students on whole images, not on the model's input; search again with another --name",
+        )
     }
 
     /// Returns the reason if a setting is out of range.
@@ -214,6 +242,9 @@ impl Model {
             Some(Parts::Points(0, _) | Parts::Points(_, 0 | 1 | 4..))
         ) {
             return Err("its objects must have key points of 2 or 3 values each".into());
+        }
+        if self.resize.via.is_some() {
+            return Err("its resizing must end at its input".into());
         }
         if self.rules.scale.is_some_and(|scale| scale.unit == 0) {
             return Err("the unit of its scores must be above 0".into());

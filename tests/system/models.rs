@@ -133,6 +133,7 @@ fn the_printed_lines_give_the_very_pixels_that_were_tested() {
             threshold: 0.5,
             white: None,
             whole: None,
+            via_input: false,
             padded: None,
             rules: Default::default(),
             whole_files: case % 4 < 2,

@@ -1,10 +1,9 @@
-"""Joins students and their model in one ONNX file that has the model's own inputs and outputs.
+"""Joins students and their model in one ONNX file that has the model's own inputs, and the outputs that students can give.
 
 Each step is an `If` that runs only if images are left. It gets their numbers and a table of images × values for each output,
 overwrites their rows, and passes on the numbers of those that it is unsure of.
 """
 
-import dataclasses
 from typing import Any
 
 import graphs
@@ -12,73 +11,11 @@ import numpy as np
 import onnx
 from graphs import Builder, Run
 from model_input import ModelInput
-from numpy.typing import NDArray
-from onnx import helper
+from onnx import TensorProto, helper
+from scores import Output, outputs_of
 
-# The number of runs on which outputs are examined and the result is checked.
-RUNS = 8
-# How far a sum of probabilities may be from 1, as in worker/host/src/model/outputs.rs.
-TOLERANCE = 2e-3
-
-
-@dataclasses.dataclass
-class Output:
-    name: str
-    element: int
-    shape: list[int]
-    #: The number of values for each image.
-    width: int
-    #: The operator that makes it of a student's logits.
-    operator: str
-
-
-def read_scores(values: NDArray[Any], has_labels: bool, are_logits: bool) -> tuple[str, NDArray[Any]]:
-    """The operator that gives such scores, and their probabilities. A classifier's scores show what they are."""
-    if has_labels:
-        return ("Identity", (1 + np.tanh(values / 2)) / 2) if are_logits else ("Sigmoid", values)
-    if values.min() >= 0 and np.abs(values.sum(1) - 1).max() < TOLERANCE:
-        return "Softmax", values
-    total = np.logaddexp.reduce(values, 1, keepdims=True)
-    return "LogSoftmax" if np.abs(total).max() < TOLERANCE else "Identity", np.exp(values - total)
-
-
-def outputs_of(graph: onnx.GraphProto, image: ModelInput, runs: list[Run], results: list[list[Any]]) -> list[Output]:
-    """Students can give the scores that are read, the same scores in another form, and the best class."""
-    counts = [len(run[image.name]) if image.has_batch else 1 for run in runs]
-    tables = {}
-    for value, arrays in zip(graph.output, zip(*results, strict=True), strict=True):
-        if all(isinstance(array, np.ndarray) and array.dtype.kind in "fiu" for array in arrays):
-            widths = {array.size / count for array, count in zip(arrays, counts, strict=True)}
-            if len(widths) == 1 and min(widths) >= 1 and min(widths).is_integer():
-                tables[value.name] = np.concatenate(arrays, axis=None).reshape(sum(counts), -1).astype(float)
-    has_labels = image.settings["kind"] == "labels"
-    are_logits = image.settings.get("rules", {}).get("scores") == "logits"
-    read = tables[(image.settings["outputs"] or [graph.output[0].name])[0]]
-    _, probabilities = read_scores(read, has_labels, are_logits)
-    best = {node.output[0] for node in graph.node if node.op_type == "ArgMax"}
-
-    def operator_of(name: str) -> str:
-        if name in best and np.array_equal(tables[name].ravel(), read.argmax(1)):
-            return "ArgMax"
-        if name in tables and tables[name].shape == read.shape:
-            for as_logits in (are_logits, not are_logits):
-                operator, own = read_scores(tables[name], has_labels, as_logits)
-                if np.abs(own - probabilities).max() < TOLERANCE:
-                    return operator
-        return ""
-
-    if others := [f'"{value.name}"' for value in graph.output if value.name not in tables or not operator_of(value.name)]:
-        raise ValueError(f"students cannot give {', '.join(others)}; export the model with its scores as the only output")
-    return [
-        Output(
-            value.name,
-            value.type.tensor_type.elem_type,
-            [-1, *array.shape[1:]] if image.takes_any_batch else list(array.shape),
-            tables[value.name].shape[1],
-            operator_of(value.name),
-        )
-        for value, array in zip(graph.output, results[0], strict=True)
-    ]
+# The number of runs on which the result is checked.
+RUNS = 4
 
 
 def confidence(add: Builder, logits: str, settings: dict[str, Any]) -> str:
@@ -102,6 +39,26 @@ def confidence(add: Builder, logits: str, settings: dict[str, Any]) -> str:
     return add("Where", add("Less", first, threshold), own, add("Min", own, gap))
 
 
+def is_deferred(add: Builder, logits: str, settings: dict[str, Any], answers: list[list[int]], classes: int) -> str:
+    """Whether `Model::decision` is one of these answers, for each image."""
+    threshold = float(settings["threshold"])
+    if settings["kind"] == "labels":
+        # The labels that an image and an answer do not share are those of both, less twice the common ones.
+        given = add("Cast", add("GreaterOrEqual", add("Sigmoid", logits), threshold), to=TensorProto.FLOAT)
+        named = sorted(set().union(*answers)) or [0]
+        members = np.stack([np.isin(named, answer) for answer in answers], 1).astype(float)
+        common = add("MatMul", add("Gather", given, named, axis=1), 2 * members)
+        apart = add("Sub", add("Add", add("ReduceSum", given, [1]), members.sum(0)), common)
+        least, _ = add.several(2, "TopK", apart, [1], largest=0)
+        return add("Less", add("Reshape", least, [-1]), 0.5)
+    shares = add("Softmax", logits)
+    decision = add("ArgMax", shares, axis=1, select_last_index=1)
+    if settings.get("rules", {}).get("abstains"):
+        decision = add("Where", add("Less", add("GatherElements", shares, decision, axis=1), threshold), classes, decision)
+    listed = np.isin(np.arange(classes + 1), [answer[0] if answer else classes for answer in answers])
+    return add("Greater", add("Gather", listed.astype(float), add("Reshape", decision, [-1])), 0.5)
+
+
 class Steps:
     """Adds the steps of a chain to a graph, in order."""
 
@@ -121,13 +78,15 @@ class Steps:
         add = self.add.branch()
         images = self.images if self.left == self.all else add("Gather", self.images, self.left)
         logits = add.insert(graph, {"planes": self.image.planes(add, images, keep, self.chain)})["logits"]
-        rows = []
-        for output in self.outputs:
-            own = add("ArgMax", logits, axis=1) if output.operator == "ArgMax" else add(output.operator, logits)
-            rows.append(add("Cast", own, to=output.element))
+        rows = [output.of_student(add, logits, self.image.settings) for output in self.outputs]
         is_sure = add("GreaterOrEqual", confidence(add, logits, self.image.settings), float(self.chain["threshold"]))
-        # A model may take any size, but its students know only one.
-        runs = self.add("And", self.any_left(), self.image.has_usual_size(self.add))
+        if answers := self.chain.get("deferred"):
+            classes = max(output.width for output in self.outputs)
+            is_sure = add("And", is_sure, add("Not", is_deferred(add, logits, self.image.settings, answers, classes)))
+        runs = self.any_left()
+        if self.chain.get("has_one_size", True):
+            # The model may take other sizes too, but its students were tested on this one.
+            runs = self.add("And", runs, self.image.has_usual_size(self.add))
         self.finish_step(runs, add, rows, add("Compress", self.left, add("Not", is_sure), axis=0))
 
     def model(self, graph: onnx.GraphProto) -> dict[str, str]:
@@ -166,6 +125,7 @@ def joined(file: bytes, students: list[bytes], chain: dict[str, Any], outputs: l
     add = Builder(graph)
     image = ModelInput(graph, chain["model"])
     if students:
+        graphs.replace(graph.output, [value for value in graph.output if any(value.name == own.name for own in outputs)])
         steps = Steps(add, image, outputs, chain)
         for student, keep in zip(students, chain["keeps"], strict=True):
             steps.student(graphs.opened(student, graphs.opset(model)).graph, keep)
@@ -183,12 +143,15 @@ def results_of(file: bytes, runs: list[Run]) -> list[list[Any]]:
 
 
 def drop_in_file(file: bytes, students: list[bytes], chain: dict[str, Any], sample: list[Run]) -> bytes:
-    """`chain` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`."""
+    """`chain` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`.
+
+    It may list the answers that are `deferred` to the next step, and deny that the preprocessing `has_one_size`.
+    """
     settings = chain["model"]
-    if students and settings.get("whole"):
+    if students and settings.get("whole") and not settings.get("via_input"):
         raise ValueError("these students read the whole image, which the model's input does not hold; use the host instead")
     model = graphs.opened(file, opset_min=1)
-    runs = [graphs.typed(run, graphs.input_types(model)) for run in sample[:RUNS]]
+    runs = [graphs.typed(run, graphs.input_types(model)) for run in (sample if students else sample[:RUNS])]
     results = results_of(file, runs)
     if not students and not settings.get("rules", {}).get("shrink"):
         return file
@@ -198,5 +161,5 @@ def drop_in_file(file: bytes, students: list[bytes], chain: dict[str, Any], samp
         # No student reaches this threshold, so every step runs.
         results_of(joined(file, students, chain | {"threshold": 2}, outputs), runs[:1])
     result = joined(file, students, chain, outputs)
-    results_of(result, runs)
+    results_of(result, runs[:RUNS])
     return result

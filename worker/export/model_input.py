@@ -22,6 +22,12 @@ def sides(size: dict[str, int]) -> list[int]:
     return [size["height"], size["width"]]
 
 
+def picked(add: Builder, x: str, axis: int, count: int) -> str:
+    """`Picture::picked` of shared/codec/src/resample.rs, along one axis."""
+    centres = add("Mul", 2 * np.arange(count) + 1, add("Shape", x, start=axis, end=axis + 1))
+    return add("Gather", x, add("Div", centres, 2 * count), axis=axis)
+
+
 class ModelInput:
     """`settings` is a `Model` of shared/src/model.rs."""
 
@@ -62,11 +68,20 @@ class ModelInput:
 
         dct = np.sqrt(2 / block) * np.cos(np.outer(np.arange(keep), np.arange(block) + 0.5) * np.pi / block)
         dct[0] /= np.sqrt(2)
+        whole = self.settings.get("whole")
+        height, width = sides(whole or self.settings["size"])
         rows = height // block * keep
         columns = width // block * keep
-        x = add("MatMul", dct, add("Reshape", x, [-1, block, width * channels if self.is_interleaved else width]))
+        down = 2 - self.is_interleaved
+        own_width = add("Shape", x, start=down + 1, end=down + 2) if whole else add.constant([width])
+        if whole:
+            x = picked(add, x, down, height)
+        line = add("Mul", own_width, channels if self.is_interleaved else 1)
+        x = add("MatMul", dct, add("Reshape", x, add("Concat", [-1, block], line, axis=0)))
         if self.is_interleaved:
-            x = add("Transpose", add("Reshape", x, [-1, rows * width, channels]), perm=[0, 2, 1])
+            x = add("Transpose", add("Reshape", x, add("Concat", [-1, rows], own_width, [channels], axis=0)), perm=[0, 3, 1, 2])
+        if whole:
+            x = picked(add, x, 2 + self.is_interleaved, width)
         x = add("MatMul", add("Reshape", x, [-1, block]), dct.T)
 
         colours = np.eye(1) if channels == 1 else YCBCR[:, ::-1] if self.settings["bgr"] else YCBCR
@@ -100,8 +115,8 @@ class ModelInput:
             return x if has_batch else add("Squeeze", x, [0])
 
         image = resized(self.name, self.has_batch, self.is_interleaved, "linear")
-        if self.element in (TensorProto.UINT8, TensorProto.INT32):
-            image = add("Add", image, 0.5)
+        if self.element in (TensorProto.UINT8, TensorProto.INT8, TensorProto.INT32):
+            image = add("Floor", add("Add", image, 0.5))
         smaller = {self.name: add("Cast", image, to=self.element)}
         if MASK in inputs and not any(self.shapes[MASK][1:]):
             smaller[MASK] = add("Cast", resized(MASK, False, False, "nearest"), to=TensorProto.INT64)

@@ -33,7 +33,7 @@ def parsed(text, opset=17, **arrays):
 
 
 def classifier(end="y = Identity(logits)", outputs="float[n,4] y", inputs="float[n,3,16,24] x", opset=17, functions=""):
-    return parsed(f"({inputs}) => ({outputs}) {{ {BODY} {end} }} {functions}", opset, w=weights(3, 4))
+    return parsed(f"({inputs}) => ({outputs}) {{ {BODY} {end} }} {functions}", opset, w=20 * weights(3, 4))
 
 
 def student(keep, classes=4):
@@ -71,8 +71,8 @@ def call(verb, sample, **files):
         return verb()
 
 
-def drop_in(model, sample, keeps=(2, 3), classes=4, **settings):
-    chain = json.dumps(CHAIN | {"keeps": keeps, "model": SETTINGS | settings}).encode()
+def drop_in(model, sample, keeps=(2, 3), classes=4, chain=None, **settings):
+    chain = json.dumps(CHAIN | (chain or {}) | {"keeps": keeps, "model": SETTINGS | settings}).encode()
     students = {f"student-{nth}": student(keep, classes) for nth, keep in enumerate(keeps)}
     return call(run.drop_in, sample, model=model, chain=chain, **students)
 
@@ -107,11 +107,13 @@ X = normalised(LEVELS)
 
 
 class DropIn(unittest.TestCase):
-    def check(self, model, batches=(X,), form=lambda logits: logits, confidence=gap, output=0, classes=4, **settings):
+    def check(self, model, batches=(X,), form=None, confidence=gap, output=0, classes=4, **settings):
         file = drop_in(model, batches, classes=classes, **settings)
         onnx.checker.check_model(file, full_check=True)
         self.assertEqual(outside(file), outside(model))
         expected = answers(model, batches, output)
+        mean = expected.mean()
+        form = form or (lambda logits: logits - logits.mean(1, keepdims=True) + mean)
         steps = np.zeros(len(X))
         for keep in (3, 2):
             (logits,) = answers(student(keep, classes), [stored(LEVELS, keep)])
@@ -143,7 +145,7 @@ class DropIn(unittest.TestCase):
         for batch in (1, 4):
             self.check(classifier(inputs=f"float[{batch},3,16,24] x", outputs=f"float[{batch},4] y"), np.split(X, 24 // batch))
         text = "(float[3,16,24] x) => (float[4] y) { mean = ReduceMean<axes=[1,2], keepdims=0>(x) y = MatMul(mean, w) }"
-        self.check(parsed(text, w=weights(3, 4)), X)
+        self.check(parsed(text, w=20 * weights(3, 4)), X)
 
     def test_students_answer_in_the_form_of_each_output(self):
         self.check(classifier("y = LogSoftmax(logits)"), form=lambda logits: np.log(softmax(logits)))
@@ -159,7 +161,7 @@ class DropIn(unittest.TestCase):
             return np.minimum(distance(first), np.where(first < 0.6, 1, gap(logits)))
 
         labels = {"kind": "labels", "confidence": lambda logits: distance(sigmoid(logits)).min(1)}
-        self.check(classifier(), rules={"scores": "logits"}, **labels)
+        self.check(classifier(), form=np.array, rules={"scores": "logits"}, **labels)
         one = classifier("mean = ReduceMean<axes=[1], keepdims=0>(logits) y = Sigmoid(mean)", "float[n] y")
         self.check(one, form=sigmoid, classes=1, **labels)
         self.check(classifier(), confidence=abstaining, rules={"abstains": True})
@@ -187,9 +189,70 @@ class DropIn(unittest.TestCase):
             file = drop_in(parsed(f"({kind} x) => ({kind} y) {{ y = Identity(x) }}"), [whole], [], rules={"shrink": 45})
             np.testing.assert_array_equal(answers(file, [whole])[0], expected)
 
-    def test_what_students_cannot_do_is_refused(self):
-        model = classifier("y = Neg(logits)", "float[n,4] y, float[n,3] planes, float[n,4] logits")
-        self.assertRaisesRegex(ValueError, 'cannot give "planes", "logits";', drop_in, model, [X])
+    def test_inputs_of_any_size_give_students_the_pixels_under_the_centres(self):
+        for height, width in [(13, 23), (19, 29), (32, 17)]:
+            levels = np.random.default_rng(0).integers(0, 256, (4, 3, height, width))
+            picture = levels[:, :, np.int64((np.arange(16) + 0.5) * height / 16)][..., np.int64((np.arange(24) + 0.5) * width / 24)]
+            (logits,) = answers(student(2), [stored(picture, 2)])
+            for shape, axes, back in [("3,?,?", (0, 1, 2, 3), "0,1,2,3"), ("?,?,3", (0, 2, 3, 1), "0,3,1,2")]:
+                text = f"(float[n,{shape}] x) => (float[n,4] y) {{ t = Transpose<perm=[{back}]>(x) {BODY.replace('(x)', '(t)')} y = Softmax(logits) }}"
+                chain = {"threshold": 0, "has_one_size": False}
+                file = drop_in(parsed(text, w=weights(3, 4)), [X.transpose(axes)], chain=chain, whole=SETTINGS["size"], via_input=True)
+                np.testing.assert_allclose(answers(file, [normalised(levels).transpose(axes)])[0], softmax(logits), atol=1e-4)
+
+    def scaled(self, operator, kind, unit, zero, settings):
+        """The scores of a model, those of a file in which a student always answers, and that student's logits."""
+        element = getattr(onnx.TensorProto, kind.upper())
+        end = f"p = {operator}(logits) m = Mul(p, unit) s = Add(m, zero) y = Cast<to={element}>(s)"
+        text = f"(float[n,3,16,24] x) => ({kind}[n,4] y) {{ {BODY} {end} }}"
+        model = parsed(text, w=20 * weights(3, 4), unit=np.float32([unit]), zero=np.float32([zero]))
+        before, after = (answers(file, [X])[0] for file in (model, drop_in(model, [X], chain={"threshold": 0}, **settings)))
+        self.assertEqual(before.dtype, after.dtype)
+        return before, after, answers(student(2), [stored(LEVELS, 2)])[0]
+
+    def test_scaled_probabilities_keep_their_scale_and_their_answers(self):
+        for kind, unit, zero in [("uint8", 256, 0), ("int8", 256, -128), ("double", 100, 0), ("int64", 2, 0)]:
+            rules = {"scores": "probabilities", "scale": {"zero": zero, "unit": unit}}
+            _, after, logits = self.scaled("Softmax", kind, unit, zero, {"rules": rules})
+            np.testing.assert_allclose(after, zero + unit * softmax(logits), atol=1)
+            np.testing.assert_array_equal(after.argmax(1), logits.argmax(1))
+            _, after, logits = self.scaled("Sigmoid", kind, unit, zero, {"rules": rules, "kind": "labels"})
+            np.testing.assert_allclose(after, zero + unit * sigmoid(logits), atol=1)
+            np.testing.assert_array_equal(after >= zero + 0.6 * unit, sigmoid(logits) >= 0.6)
+
+    def test_logits_keep_their_offset_and_similarities_their_range(self):
+        quantised = {"rules": {"scores": "logits", "scale": {"zero": 0, "unit": 4}}}
+        for kind, unit, zero, settings in [("float", 1, 100, {}), ("uint8", 4, 128, quantised)]:
+            before, after, logits = self.scaled("Identity", kind, unit, zero, settings)
+            np.testing.assert_allclose(after, before.mean() + unit * (logits - logits.mean(1, keepdims=True)), atol=1.5)
+        _, after, logits = self.scaled("Sigmoid", "float", 0.15, 0.2, {})
+        self.assertTrue(0.199 < after.min() < 0.22 and 0.33 < after.max() < 0.351)
+        np.testing.assert_array_equal(after.argsort(1), logits.argsort(1))
+
+    def test_deferred_answers_go_on_to_the_next_step(self):
+        decisions = [
+            ({}, "Softmax", softmax, lambda shares: [int(shares.argmax())]),
+            ({"rules": {"abstains": True}}, "Softmax", softmax, lambda shares: np.flatnonzero(shares >= 0.6).tolist()),
+            ({"kind": "labels"}, "Sigmoid", sigmoid, lambda shares: np.flatnonzero(shares >= 0.6).tolist()),
+        ]
+        for settings, operator, form, decide in decisions:
+            for classes in (4, 1000):
+                model = parsed(f"(float[n,3,16,24] x) => (float[n,{classes}] y) {{ {BODY} y = {operator}(logits) }}", w=weights(3, classes))
+                first, second = (form(answers(student(keep, classes), [stored(LEVELS, keep)])[0]) for keep in (2, 3))
+                some = [*map(decide, first[:2]), decide(second[0])]
+                for deferred in [[], [[]], some, some + [[one] for one in range(1, classes)]]:
+                    steps = zip(first, second, answers(model, [X])[0], strict=True)
+                    expected = [next((own for own in early if decide(own) not in deferred), last) for *early, last in steps]
+                    file = drop_in(model, [X], classes=classes, chain={"threshold": 0, "deferred": deferred}, **settings)
+                    np.testing.assert_allclose(answers(file, [X])[0], expected, atol=1e-4)
+
+    def test_outputs_that_students_cannot_give_are_left_out(self):
+        model = classifier("y = Neg(logits)", "float[n,3] planes, float[n,4] y, float[n,4] logits")
+        file = drop_in(model, [X])
+        onnx.checker.check_model(file, full_check=True)
+        self.assertEqual(outside(file)[1], outside(model)[1][1:2])
+
+    def test_students_of_whole_images_are_refused(self):
         self.assertRaisesRegex(ValueError, "whole image", drop_in, classifier(), [X], whole={"height": 8, "width": 8})
 
 

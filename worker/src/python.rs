@@ -14,7 +14,7 @@ macro_rules! sources {
     ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../export/", $name)))),*] };
 }
 
-const SOURCES: [(&str, &[u8]); 12] = sources!(
+const SOURCES: [(&str, &[u8]); 13] = sources!(
     "drop_in.py",
     "export_net.py",
     "graphs.py",
@@ -24,6 +24,7 @@ const SOURCES: [(&str, &[u8]); 12] = sources!(
     "preprocessing.py",
     "quantise.py",
     "run.py",
+    "scores.py",
     "to_onnx.py",
     "traced_net.py",
     "unchanged.py"

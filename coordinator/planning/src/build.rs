@@ -22,6 +22,7 @@ use crate::versions::BuildVersions;
 use imgcalc_shared::dataset::{Subset, Truth};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{Format, Size};
+use imgcalc_shared::model::Model;
 use imgcalc_shared::net::check_shape;
 use imgcalc_shared::release::Release;
 use imgcalc_shared::space::Space;
@@ -137,7 +138,10 @@ impl Build {
                 ..design
             }),
             model: self.model.clone().map(|setup| ModelSetup {
-                model: setup.model.like_formats(),
+                model: Model {
+                    via_input: false,
+                    ..setup.model.like_formats()
+                },
                 unread: Vec::new(),
                 title: None,
                 must_answer: false,

@@ -29,6 +29,9 @@ impl Picture {
     /// # Panics
     /// If the picture is empty, or lacks samples.
     pub fn resized(&self, resize: Resize, input: Size) -> Picture {
+        if let Some(via) = resize.via {
+            return self.resized(Resize { via: None, ..resize }, via).picked(input);
+        }
         let Steps {
             scaled,
             copied,
@@ -76,6 +79,28 @@ impl Picture {
             convolve(self, &across, &down)
         };
         picture.padded(copied.target, result, Frame::GREY)
+    }
+
+    /// The pixel under each centre. Unlike [`Filter::Nearest`], it is found in integers, as `worker/export/model_input.py` does.
+    fn picked(&self, size: Size) -> Picture {
+        let places = |from: u32, to: u32| {
+            (0..u64::from(to)).map(move |at| ((2 * at + 1) * u64::from(from) / (2 * u64::from(to))) as usize)
+        };
+        let channels = usize::from(self.channels);
+        let columns: Vec<usize> = places(self.size.width, size.width).collect();
+        let runs: Vec<&[usize]> = columns.chunk_by(|a, b| a + 1 == *b).collect();
+        let mut samples = Vec::with_capacity(size.height as usize * columns.len() * channels);
+        for row in places(self.size.height, size.height) {
+            for run in &runs {
+                let first = row * self.size.width as usize + run[0];
+                samples.extend_from_slice(&self.samples[first * channels..][..run.len() * channels]);
+            }
+        }
+        Picture {
+            size,
+            channels: self.channels,
+            samples,
+        }
     }
 }
 

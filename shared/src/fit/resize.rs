@@ -2,6 +2,7 @@
 //! them, because a shift of one pixel changes more answers than a good JPEG file does.
 
 use super::{Placement, Window, centred};
+use crate::dataset::SIDE_MAX;
 use crate::format::Size;
 use crate::release::Release;
 use std::fmt;
@@ -56,13 +57,15 @@ pub enum Frame {
     Strided { height: u16, width: u16, stride: u16 },
 }
 
-/// A frame and a filter, written `crop-256:bicubic`.
+/// A frame and a filter, written `crop-256:bicubic`, or `crop-342:bicubic:299x299` with `via`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Resize {
     /// The sizes.
     pub frame: Frame,
     /// The interpolation.
     pub filter: Filter,
+    /// If set, they make an input of this size, whose rows and columns are then repeated or left out. ONNX can do that exactly.
+    pub via: Option<Size>,
 }
 
 /// What happens to one image.
@@ -245,12 +248,14 @@ impl Resize {
         Resize {
             frame: Frame::Stretch,
             filter,
+            via: None,
         }
     }
 
     /// See [`super::Fit::placement`]. The part of the image is rounded to whole pixels.
     pub(super) fn placement(self, from: Size, to: Size) -> Placement {
-        let Steps { scaled, copied, .. } = self.frame.steps(from, to);
+        let steps = self.frame.steps(from, self.via.unwrap_or(to));
+        let Steps { scaled, copied, .. } = steps;
         let used = |own: u32, part: u32, whole: u32| {
             (u64::from(own) * u64::from(part)).div_ceil(whole.into()) as u32
         };
@@ -258,9 +263,13 @@ impl Resize {
             height: used(from.height, copied.source.size.height, scaled.height),
             width: used(from.width, copied.source.size.width, scaled.width),
         };
+        let filled = Size {
+            height: used(to.height, copied.target.size.height, steps.result.height),
+            width: used(to.width, copied.target.size.width, steps.result.width),
+        };
         Placement {
             source: centred(size, from),
-            ..copied
+            target: self.via.map_or(copied.target, |_| centred(filled, to)),
         }
     }
 }
@@ -365,7 +374,9 @@ impl FromStr for Frame {
 
 impl fmt::Display for Resize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.frame, self.filter)
+        write!(f, "{}:{}", self.frame, self.filter)?;
+        self.via
+            .map_or(Ok(()), |Size { height, width }| write!(f, ":{height}x{width}"))
     }
 }
 
@@ -376,9 +387,25 @@ impl FromStr for Resize {
         let (frame, filter) = text
             .split_once(':')
             .ok_or("write a frame and a filter, such as crop-256:bicubic")?;
+        let size = |text: &str| {
+            let side = |text: &str| text.parse().ok().filter(|side| (1..=SIDE_MAX).contains(side));
+            let (height, width) = text.split_once('x')?;
+            Some(Size {
+                height: side(height)?,
+                width: side(width)?,
+            })
+        };
+        let (filter, via) = match filter.split_once(':') {
+            Some((filter, via)) => (
+                filter,
+                Some(size(via).ok_or("only a size such as 299x299 may follow the filter")?),
+            ),
+            None => (filter, None),
+        };
         Ok(Resize {
             frame: frame.parse()?,
             filter: filter.parse()?,
+            via,
         })
     }
 }

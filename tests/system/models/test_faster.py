@@ -50,9 +50,9 @@ def unseen():
     return sorted(Path("photos/test").glob("*/*"))
 
 
-def logits(model):
-    pictures = np.stack([ImageOps.exif_transpose(Image.open(file)).resize((32, 32), Image.BILINEAR) for file in unseen()])
-    return onnxruntime.InferenceSession(model).run(None, {"x": np.float32(pictures.transpose(0, 3, 1, 2)) / 255})[0]
+def logits(model, size=(32, 32)):
+    pictures = np.stack([ImageOps.exif_transpose(Image.open(file)).resize(size, Image.BILINEAR) for file in unseen()])
+    return onnxruntime.InferenceSession(model).run(None, {"x": np.float32(pictures.transpose(0, 3, 1, 2)) / 255})[-1]
 
 
 def served(use):
@@ -86,6 +86,26 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
     assert best["on_source"]["changed"] == pytest.approx(np.mean(before != after))
     assert best["on_source"]["loss"] == pytest.approx(np.mean(before == truth) - np.mean(after == truth))
     assert (after != [one.name for one in served(lambda host: host.classify(unseen()))]).sum() == 0
+
+
+class Quantised(Wasteful):
+    def forward(self, pictures):
+        return pictures.mean(3).flatten(1), (256 * super().forward(pictures).softmax(1)).round().clamp(max=255).to(torch.uint8)
+
+
+def test_names_and_quantised_scores_stay_as_they_are_at_a_size_that_no_block_tiles():
+    names = ["Pepper,_bell___spot", "Pepper,_bell___healthy", "Potato"]
+    Path("names.txt").write_text("\n".join(names), "utf-16")
+    named = {"input_names": ["x"], "output_names": ["features", "y"], "dynamic_axes": {"x": {0: "n"}}}
+    torch.onnx.export(Quantised(), (torch.zeros(2, 3, 37, 29),), "model.onnx", dynamo=False, **named)
+    best = ask(f"build {spec_with_one_student('--no-labels', MODEL.replace('blue,green,red', 'names.txt'))}")["faster"]["best"]
+    assert 'cannot give the outputs ["features"]' in run("deploy photos-model --drop-in fast.onnx").stderr
+    before, after = (logits(model, (29, 37)) for model in ["model.onnx", "fast.onnx"])
+    assert after.dtype == np.uint8 and (before != after).any()
+    assert best["on_source"]["changed"] == pytest.approx(np.mean(before.argmax(1) != after.argmax(1)))
+    answers = served(lambda host: host.classify(unseen()))
+    assert [one.name for one in answers] == [names[best] for best in after.argmax(1)]
+    assert [256 * one.confidence for one in answers] == pytest.approx(after.max(1).tolist(), abs=1.5)
 
 
 def test_a_wrong_order_of_classes_gets_a_warning():

@@ -107,7 +107,9 @@ impl Prediction {
 
     /// Moves objects and maps back to the image of the size `original`. Objects in the padding are dropped.
     pub fn undo(&mut self, fit: Fit, original: Size, mut fitted: Size) {
-        if let Fit::Model(resize) = fit.with_white(None) {
+        if let Fit::Model(resize) = fit.with_white(None)
+            && resize.via.is_none()
+        {
             fitted = resize.frame.steps(original, fitted).result;
         }
         let back = |x: f32, y: f32| fit.placement(original, fitted).before([x, y], original, fitted);

@@ -7,7 +7,7 @@ use imgcalc_data::class_names;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::fit::{Filter, Frame};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Blank, DetectorLoss, Kind, ModelFacts, Parts, Settings, Source};
+use imgcalc_shared::model::{Answer, Blank, DetectorLoss, Kind, ModelFacts, Parts, Settings, Source};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -141,6 +141,26 @@ impl ModelArgs {
             );
         }
         Ok(facts)
+    }
+}
+
+/// Says before a search for speed what `deploy --drop-in` will not be able to do.
+pub(crate) fn say_drop_in_limits(facts: &ModelFacts) {
+    let model = &facts.model;
+    if !model.takes_students() {
+        if model.answer() != Answer::Neighbour {
+            note!(
+                "a drop-in file of this kind of model can gain only from int8; smaller pictures need the host"
+            );
+        }
+    } else if let Some(why) = model.drop_in_obstacle() {
+        note!("warning: students will need the host, and get no drop-in file: {why}");
+    } else if !facts.unread.is_empty() {
+        note!(
+            "a drop-in file with students will have the output {:?}. Of {:?}, it keeps only other forms of these scores, and the best class",
+            model.outputs.concat(),
+            facts.unread
+        );
     }
 }
 

@@ -73,8 +73,10 @@ fn loader(build: &Build, arguments: [&str; 3]) -> String {
     let Some(setup) = &build.model else {
         return format!("To train on the format, replace your DataLoader:\n{start})");
     };
-    let Size { height, width } = setup.model.stored_size();
-    let rest = if setup.model.whole.is_some() {
+    let model = &setup.model;
+    let whole = model.whole.filter(|_| !model.via_input);
+    let Size { height, width } = whole.unwrap_or(model.size);
+    let rest = if whole.is_some() {
         "preprocess its pictures as before"
     } else {
         "normalise its pictures, but do not resize or crop"

@@ -198,10 +198,11 @@ impl Speedup {
         if has_positions && best.chain.last.shrink.is_some() {
             return self.at_full_size.as_ref().ok_or("the gain comes from smaller pictures, which change the size or the scale of this model's outputs");
         }
-        if model.whole.or(model.padded).is_some() && !best.chain.students.is_empty() {
-            return Err(
-                "the students read the whole image, because no block from 8 to 16 pixels tiles the model's input",
-            );
+        if let Some(why) = model
+            .drop_in_obstacle()
+            .filter(|_| !best.chain.students.is_empty())
+        {
+            return Err(why);
         }
         Ok(best)
     }

@@ -66,6 +66,7 @@ fn described(kind: Kind, takes_converted: bool) -> Package {
         std: [8.0; 3],
         threshold: 0.5,
         whole: None,
+        via_input: false,
         whole_files: true,
         white: None,
         padded: None,

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use imgcalc_data::Base;
+use imgcalc_program::note;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::Chain;
@@ -10,8 +11,8 @@ use std::path::PathBuf;
 use super::{Loaded, variants};
 use crate::python;
 
-/// The images on which the file is tried. Every dataset for a model has so many.
-const TRIED: u32 = 4;
+/// Maximum number of images that show the scale of the model's scores.
+const EXAMINED: u32 = 32;
 
 /// The arguments of `imgcalc-worker drop-in`.
 #[derive(Debug, clap::Args)]
@@ -29,7 +30,8 @@ pub struct Args {
 pub fn write(args: &Args) -> anyhow::Result<()> {
     let (dataset, model, chain): (Digest, Model, Chain) = serde_json::from_str(&args.build)?;
     let base = Base::open_existing(&args.base)?;
-    let sample = variants::sample(&Loaded::open(&base, &dataset, &model, 0, 1)?, &model, 0..TRIED)?;
+    let loaded = Loaded::open(&base, &dataset, &model, 0, 1)?;
+    let sample = variants::sample(&loaded, &model, 0..EXAMINED.min(loaded.manifest.splits.train))?;
     let students: Vec<_> = chain
         .students
         .iter()
@@ -37,6 +39,7 @@ pub fn write(args: &Args) -> anyhow::Result<()> {
         .collect::<Result<_, _>>()?;
     let described = serde_json::json!({
         "model": model.shrinking(chain.last.shrink),
+        "has_one_size": model.resize.frame.is_fixed(),
         "block": chain.format.block(),
         "factor": chain.format.quant().factor(),
         "dead_zone": chain.format.quant().dead_zone,
@@ -49,9 +52,13 @@ pub fn write(args: &Args) -> anyhow::Result<()> {
         &students,
         &described.to_string(),
         &sample,
-    );
-    Ok(std::fs::write(
-        &args.out,
-        file.context("no drop-in file can be made")?,
-    )?)
+    )
+    .context("no drop-in file can be made")?;
+    let kept = loaded.runtime.open_model(&file)?.output_names();
+    let mut lacking = loaded.session.output_names();
+    lacking.retain(|name| !kept.contains(name));
+    if !lacking.is_empty() {
+        note!("warning: students cannot give the outputs {lacking:?}, so the drop-in file has only {kept:?}");
+    }
+    Ok(std::fs::write(&args.out, file)?)
 }

@@ -37,6 +37,7 @@ pub(super) fn resolved_with(
         threshold: 0.5,
         white: None,
         whole: None,
+        via_input: false,
         whole_files: false,
         padded: None,
         rules: Default::default(),

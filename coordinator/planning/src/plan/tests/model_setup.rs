@@ -2,6 +2,8 @@
 
 use super::model::resolved_with;
 use crate::plan::testing::{outcome, run_with};
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Kind;
 use imgcalc_shared::task::{Outcome, Task};
 
@@ -41,5 +43,30 @@ fn a_model_that_labels_no_image_is_stopped_but_one_label_is_enough() {
                 stops
             );
         }
+    }
+}
+
+#[test]
+fn students_read_an_input_of_any_size_and_earlier_builds_keep_their_ids() {
+    for (side, resize) in [
+        (299, "crop-342:bicubic"),
+        (227, "stretch:bilinear"),
+        (224, "none:bilinear"),
+    ] {
+        let mut build = resolved_with(FASTER, 400, &["x"], |model| {
+            model.size = Size::square(side);
+            model.resize = resize.parse().unwrap();
+        })
+        .unwrap();
+        let id = build.id();
+        let model = &mut build.model.as_mut().unwrap().model;
+        assert_eq!(model.drop_in_obstacle(), None);
+        assert_eq!(
+            format!("{resize}:{side}x{side}").parse(),
+            Ok(Fit::Model(model.storing()))
+        );
+        model.via_input = false;
+        assert!(model.drop_in_obstacle().is_some());
+        assert_eq!(build.id(), id);
     }
 }

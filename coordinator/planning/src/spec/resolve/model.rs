@@ -175,6 +175,7 @@ fn setup(facts: &ModelFacts, dataset: &DatasetFacts, store: Option<Store>, is_fo
             .size
             .filter(|_| !(is_for_speed && facts.model.resize.frame.is_fixed())),
     );
+    model.via_input = is_for_speed && model.takes_students() && model.whole.is_some();
     let are_whole_anyway = model.whole.is_some() && !model.resize.frame.stretches();
     model.whole_files = store != Some(Store::Input) && !are_whole_anyway;
     ModelSetup {

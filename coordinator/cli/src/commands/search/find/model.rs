@@ -29,6 +29,7 @@ impl Args {
         let model = net::name_of("model", &place.to_string_lossy());
         let facts = self.running.add(place, self.size, base.url(), &model)?;
         if self.speed.faster {
+            crate::run::model::say_drop_in_limits(&facts);
             let table = self.faster_table(facts.model.takes_students(), data_dir)?;
             let dataset = self.import_for_proof(&base, &facts, data_dir)?;
             return self.save_for_model(&dataset, &model, &facts, &table, data_dir);

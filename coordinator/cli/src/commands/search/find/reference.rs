@@ -135,7 +135,7 @@ fn settings(manifest: &Manifest, representation: Representation) -> anyhow::Resu
             colours
         })
     });
-    let Resize { frame, filter } = resize(manifest.fit, manifest.size)?;
+    let Resize { frame, filter, .. } = resize(manifest.fit, manifest.size)?;
     Ok(Settings {
         kind: Some(Kind::Classifier),
         size: Some(manifest.size),
@@ -161,5 +161,6 @@ fn resize(fit: Fit, size: Size) -> anyhow::Result<Resize> {
     Ok(Resize {
         frame,
         filter: Filter::Bilinear,
+        via: None,
     })
 }
