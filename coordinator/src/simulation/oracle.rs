@@ -38,7 +38,7 @@ const UNFIT: &str = "leased to a worker of another release";
 #[derive(Clone, Debug)]
 enum Fact {
     Build(BuildId),
-    Amendment(BuildId, Amendment),
+    Amendment(BuildId, Box<Amendment>),
     /// A task, and the build for which it was leased.
     Result(TaskId, BuildId),
 }
@@ -155,7 +155,7 @@ impl Oracle {
             }
             (Ask::Amend(build, amendment), _) => {
                 self.acknowledged
-                    .push(Fact::Amendment(build.clone(), amendment.clone()));
+                    .push(Fact::Amendment(build.clone(), amendment.clone().into()));
             }
             (Ask::Direct(build, wanted), _) => self.sure(build.clone(), *wanted, open),
             (Ask::Complete(task, token, _), Answer::Verdict(verdict)) => match verdict {
