@@ -1,7 +1,7 @@
 """Joins students and their model in one ONNX file that has the model's own inputs, and the outputs that students can give.
 
 Each step is an `If` that runs only if images are left. It gets their numbers and a table of images × values for each output,
-overwrites their rows, and passes on the numbers of those that it is unsure of.
+overwrites their rows, and passes on the numbers of those that it is unsure of. Images with a deferred answer skip the later students.
 """
 
 from typing import Any
@@ -71,6 +71,7 @@ class Steps:
         count = add("Shape", self.images, end=1)
         self.all = add("Range", 0, add("Squeeze", count), 1)
         self.left = self.all
+        self.deferred = add("Range", 0, 0, 1)
         empty = (add("ConstantOfShape", add("Concat", count, [output.width], axis=0)) for output in outputs)
         self.tables = [add("Cast", table, to=output.element) for table, output in zip(empty, outputs, strict=True)]
 
@@ -80,16 +81,19 @@ class Steps:
         logits = add.insert(graph, {"planes": self.image.planes(add, images, keep, self.chain)})["logits"]
         rows = [output.of_student(add, logits, self.image.settings) for output in self.outputs]
         is_sure = add("GreaterOrEqual", confidence(add, logits, self.image.settings), float(self.chain["threshold"]))
+        deferred = self.deferred
         if answers := self.chain.get("deferred"):
             classes = max(output.width for output in self.outputs)
-            is_sure = add("And", is_sure, add("Not", is_deferred(add, logits, self.image.settings, answers, classes)))
+            is_passed = add("And", is_sure, is_deferred(add, logits, self.image.settings, answers, classes))
+            deferred = add("Concat", deferred, add("Compress", self.left, is_passed, axis=0), axis=0)
         runs = self.any_left()
         if self.chain.get("has_one_size", True):
             # The model may take other sizes too, but its students were tested on this one.
             runs = self.add("And", runs, self.image.has_usual_size(self.add))
-        self.finish_step(runs, add, rows, add("Compress", self.left, add("Not", is_sure), axis=0))
+        self.finish_step(runs, add, rows, add("Compress", self.left, add("Not", is_sure), axis=0), deferred)
 
     def model(self, graph: onnx.GraphProto) -> dict[str, str]:
+        self.left = self.add("Concat", self.left, self.deferred, axis=0)
         add = self.add.branch()
         takes_any = self.image.takes_any_batch
         inputs = {
@@ -98,7 +102,7 @@ class Steps:
         }
         results = add.insert(graph, self.image.shrunk(add, inputs))
         rows = [add("Reshape", results[output.name], [-1, output.width]) for output in self.outputs]
-        self.finish_step(self.any_left(), add, rows if takes_any else [add("Gather", own, self.left) for own in rows], self.left)
+        self.finish_step(self.any_left(), add, rows if takes_any else [add("Gather", own, self.left) for own in rows], self.left, self.deferred)
         return {
             output.name: self.add("Reshape", table, np.array(output.shape, np.int64))
             for output, table in zip(self.outputs, self.tables, strict=True)
@@ -107,15 +111,15 @@ class Steps:
     def any_left(self) -> str:
         return self.add("Greater", self.add("Size", self.left), 0)
 
-    def finish_step(self, runs: str, add: Builder, rows: list[str], left: str) -> None:
+    def finish_step(self, runs: str, add: Builder, rows: list[str], left: str, deferred: str) -> None:
         places = add("Unsqueeze", self.left, [1])
         tables = [add("ScatterND", table, places, own) for table, own in zip(self.tables, rows, strict=True)]
-        self.left, *self.tables = self.add.several(
-            1 + len(tables),
+        self.left, self.deferred, *self.tables = self.add.several(
+            2 + len(tables),
             "If",
             runs,
-            then_branch=add.returning([left, *tables]),
-            else_branch=self.add.branch().returning([self.left, *self.tables]),
+            then_branch=add.returning([left, deferred, *tables]),
+            else_branch=self.add.branch().returning([self.left, self.deferred, *self.tables]),
         )
 
 
@@ -145,7 +149,7 @@ def results_of(file: bytes, runs: list[Run]) -> list[list[Any]]:
 def drop_in_file(file: bytes, students: list[bytes], chain: dict[str, Any], sample: list[Run]) -> bytes:
     """`chain` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`.
 
-    It may list the answers that are `deferred` to the next step, and deny that the preprocessing `has_one_size`.
+    It may list the answers that are `deferred` to the model, and deny that the preprocessing `has_one_size`.
     """
     settings = chain["model"]
     if students and settings.get("whole") and not settings.get("via_input"):

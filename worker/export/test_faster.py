@@ -229,7 +229,7 @@ class DropIn(unittest.TestCase):
         self.assertTrue(0.199 < after.min() < 0.22 and 0.33 < after.max() < 0.351)
         np.testing.assert_array_equal(after.argsort(1), logits.argsort(1))
 
-    def test_deferred_answers_go_on_to_the_next_step(self):
+    def test_deferred_answers_go_straight_to_the_model(self):
         decisions = [
             ({}, "Softmax", softmax, lambda shares: [int(shares.argmax())]),
             ({"rules": {"abstains": True}}, "Softmax", softmax, lambda shares: np.flatnonzero(shares >= 0.6).tolist()),
@@ -241,8 +241,8 @@ class DropIn(unittest.TestCase):
                 first, second = (form(answers(student(keep, classes), [stored(LEVELS, keep)])[0]) for keep in (2, 3))
                 some = [*map(decide, first[:2]), decide(second[0])]
                 for deferred in [[], [[]], some, some + [[one] for one in range(1, classes)]]:
-                    steps = zip(first, second, answers(model, [X])[0], strict=True)
-                    expected = [next((own for own in early if decide(own) not in deferred), last) for *early, last in steps]
+                    steps = zip(first, answers(model, [X])[0], strict=True)
+                    expected = [last if decide(own) in deferred else own for own, last in steps]
                     file = drop_in(model, [X], classes=classes, chain={"threshold": 0, "deferred": deferred}, **settings)
                     np.testing.assert_allclose(answers(file, [X])[0], expected, atol=1e-4)
 
