@@ -90,7 +90,8 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
 
 class Quantised(Wasteful):
     def forward(self, pictures):
-        return pictures.mean(3).flatten(1), (256 * super().forward(pictures).softmax(1)).round().clamp(max=255).to(torch.uint8)
+        scores = 12 * pictures.mean((2, 3)) + 1e-3 * super().forward(pictures)
+        return pictures.mean(3).flatten(1), (256 * scores.softmax(1)).round().clamp(max=255).to(torch.uint8)
 
 
 def test_names_and_quantised_scores_stay_as_they_are_at_a_size_that_no_block_tiles():

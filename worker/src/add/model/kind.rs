@@ -140,7 +140,8 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
     let vector = only(&|array| array.vector_length() == Some(evidence.width(array)));
     let table = only(&|array| array.shape.len() == 3 && !array.is_integer());
     let planes = only(&|array| array.shape.len() == 4);
-    let scores = vector.or_else(|| {
+    let is_no_embedding = |array: &&Array| !is_named(array, &EMBEDDING_WORDS);
+    let scores = vector.filter(is_no_embedding).or_else(|| {
         only(&|array| {
             // Detectors have outputs of three axes, and wide integers are usually the numbers of classes.
             let is_usual = array.shape.len() != 3 && (!array.is_integer() || scale::of_type(array).is_some());
@@ -150,7 +151,7 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
         })
     });
     Some(match kind {
-        Kind::Classifier => vec![scores?],
+        Kind::Classifier => vec![scores.or(vector)?],
         Kind::Embedder => vec![vector.or(table.filter(|one| {
             arrays.len() == 1 && (!evidence.is_map(&one.shape[1..]) || is_named(one, &EMBEDDING_WORDS))
         }))?],
@@ -191,7 +192,8 @@ fn outputs<'a>(kind: Kind, arrays: &[&'a Array], evidence: &Evidence) -> Option<
                 only(&|array| array.vector_length().is_some() || is_single(array) && !array.is_integer());
             let has_no_rival = arrays.iter().all(|array| array.is_integer() || !is_single(array));
             let single = only(&|array| array.vector_length().is_some() || is_single(array));
-            vec![floats.or(scores.filter(|_| has_no_rival)).or(single)?]
+            let scores = floats.filter(is_no_embedding).or(scores.filter(|_| has_no_rival));
+            vec![scores.or(single)?]
         }
         Kind::Numbers => Some(arrays.to_vec()).filter(|all| !all.is_empty())?,
         Kind::Segmenter => {
@@ -227,6 +229,7 @@ fn recognised(arrays: &[&Array], settings: &Settings, evidence: &Evidence) -> Op
     }
     if let Some(found) = outputs(Kind::Embedder)
         && is_named(found[0], &EMBEDDING_WORDS)
+        && outputs(Kind::Classifier).is_none_or(|scores| scores[0].name == found[0].name)
     {
         return Some((Kind::Embedder, false));
     }
@@ -389,6 +392,7 @@ mod tests {
             for outputs in [
                 &[("bytes", &[1_usize, 3][..])][..],
                 &[("bytes", &[1, 1, 1, 3]), ("labels", &[1])],
+                &[("bytes", &[1, 3]), ("features", &[1, 64])],
                 &[("y", &[1, 3, 1])],
                 &[("y", &[1, 3]), ("labels", &[1])],
                 &[("y", &[1, 3]), ("features", &[1, 64])],

@@ -49,7 +49,7 @@ fn a_model_that_labels_no_image_is_stopped_but_one_label_is_enough() {
 #[test]
 fn students_read_an_input_of_any_size_and_earlier_builds_keep_their_ids() {
     for (side, resize) in [
-        (299, "crop-342:bicubic"),
+        (331, "crop-342:bicubic"),
         (227, "stretch:bilinear"),
         (224, "none:bilinear"),
     ] {
