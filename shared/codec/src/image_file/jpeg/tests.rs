@@ -30,7 +30,10 @@ fn a_fence_changes_no_pixel_and_spares_the_second_pass() {
 #[test]
 fn a_large_picture_with_little_data_reaches_a_decoder_only_if_it_is_whole() {
     for progressive in [false, true] {
-        let mut file = encoded(1040, 1, |encoder| encoder.set_progressive(progressive));
+        let mut file = encoded(1040, 1, |encoder| {
+            encoder.set_progressive(progressive);
+            encoder.set_optimized_huffman_tables(progressive);
+        });
         let decoder = |file: &[u8]| {
             Jpeg::open(file)
                 .unwrap()
