@@ -143,6 +143,12 @@ impl ClassCheck {
     }
 }
 
+impl Recall {
+    fn is_kept(&self) -> bool {
+        self.holds || self.lost.round() == 0.0
+    }
+}
+
 impl Loss {
     /// From the classes of an image before and after, which may repeat.
     pub(crate) fn between(image: usize, before: &[u16], after: &[u16]) -> Vec<Loss> {
@@ -281,7 +287,7 @@ impl ClassRule {
             let is_much = 2.0 * lost > (1.0 - own.recall) * own.images.len() as f64 + 1e-9;
             // A named class has to pass its proof, so its first loss on the images for choosing is a warning.
             let is_named = self.proofs[1..].iter().any(|named| named.classes == own.classes);
-            !rare.holds && rare.lost.round() > 0.0 && self.rare.classes.contains(&class)
+            !rare.is_kept() && self.rare.classes.contains(&class)
                 || is_much && (is_named || lost >= LOST_MIN) && !self.measured(own, losses, Z).holds
         };
         by_class(losses)
@@ -289,6 +295,25 @@ impl ClassRule {
             .filter(is_endangered)
             .map(|(class, _)| class)
             .collect()
+    }
+
+    /// The classes that lose more than is allowed, and not just by an image or two.
+    pub(crate) fn fragile(&self, losses: &[Loss]) -> Vec<u16> {
+        let is_fragile = |&(class, lost): &(u16, f64)| {
+            let own = &self.classes[usize::from(class)];
+            lost >= LOST_MIN && lost > (1.0 - own.recall) * own.images.len() as f64
+        };
+        by_class(losses)
+            .into_iter()
+            .filter(is_fragile)
+            .map(|(class, _)| class)
+            .collect()
+    }
+
+    /// Whether a class passes the stricter guard of the rare ones.
+    pub(crate) fn keeps(&self, class: u16, losses: &[Loss]) -> bool {
+        self.measured(&self.classes[usize::from(class)], losses, Z)
+            .is_kept()
     }
 
     pub(crate) fn check(&self, losses: &[Loss], z: f64) -> ClassCheck {

@@ -7,6 +7,8 @@
 //! Students leave to the model the answers behind which they hide a class. Those that the images for choosing show are part of the
 //! sequence. Those that only the unseen images show are added to a candidate that already holds, which must then hold again.
 
+use std::collections::BTreeSet;
+
 use super::sample::{Candidate, Path, Sample};
 use crate::confirm::Confirm;
 use crate::confirm::cascade::{NET_WORTHWHILE, WORTHWHILE};
@@ -156,9 +158,23 @@ impl<'a> Proof<'a> {
         };
         let on_source = &candidates[..holding(candidates, Path::Source)];
         let on_both = &on_source[..holding(on_source, Path::Converted)];
+        // Among so many thresholds, one just slips past the guard. So a class that any of them loses gets a stricter one.
+        let fragile: BTreeSet<u16> = on_source
+            .iter()
+            .filter_map(|chain| Some(sample.rule.as_ref()?.fragile(&sample.lost(chain, Path::Source))))
+            .flatten()
+            .collect();
+        let keeps_fragile = |chain: &Candidate, path: Path| {
+            let lost = sample.lost(chain, path);
+            sample
+                .rule
+                .iter()
+                .all(|rule| fragile.iter().all(|&class| rule.keeps(class, &lost)))
+        };
         let guarded = |all: &[Candidate], paths: &[Path]| {
             all.iter()
                 .filter_map(|chain| untested.guarded(chain, paths))
+                .filter(|chain| paths.iter().all(|&path| keeps_fragile(chain, path)))
                 .collect()
         };
         Proof {

@@ -84,7 +84,7 @@ pub(super) fn resolved_with(
     let spec = Spec::parse(&format!(
         "name = 'n'\nbase = 'b'\ndataset = 'd'\nmodel = 'm'\n{more}"
     ))
-    .unwrap();
+    .map_err(|error| error.to_string())?;
     spec.resolve(&surroundings).map_err(|error| error.to_string())
 }
 

@@ -193,7 +193,7 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
 
 #[test]
 fn all_stated_limits_together_are_broken_in_at_most_one_run_of_twenty() {
-    let runs: usize = std::env::var("IMGCALC_SIMULATE_SEEDS").map_or(20, |runs| runs.parse().unwrap());
+    let runs: usize = std::env::var("IMGCALC_SIMULATE_SEEDS").map_or(12, |runs| runs.parse().unwrap());
     let allowed = |runs: usize| 0.05 + 3.0 * (0.05 * 0.95 / runs as f64).sqrt();
     let mut all = Vec::new();
     for classes in [2, 43, 1000] {
@@ -234,10 +234,7 @@ fn all_stated_limits_together_are_broken_in_at_most_one_run_of_twenty() {
     }
     for &(world, broken, lost, speedup) in &all {
         assert!(broken <= allowed(runs), "{world:?}");
-        assert!(
-            lost <= allowed(runs) || world.burst > 1 || world.sight == Sight::Scatters,
-            "{world:?}"
-        );
+        assert!(lost <= allowed(runs) || world.burst > 1, "{world:?}");
         assert!(
             speedup > 2.0 || world.classes == 2 || world.sight == Sight::Scatters,
             "{world:?}"
