@@ -168,7 +168,7 @@ impl Confirm {
 
     /// This stored confirmation, when its spec is submitted again and gives `fresh`. It keeps its candidates, but gets the safeguards
     /// that its release lacked.
-    pub fn renewed(&self, fresh: &Confirm) -> Confirm {
+    pub(crate) fn renewed(&self, fresh: &Confirm) -> Confirm {
         Confirm {
             terms: self.terms.map(|terms| Reference {
                 protects_classes: terms.protects_classes || fresh.protects_classes(),

@@ -105,18 +105,9 @@ impl State {
         };
         let id = fresh.id();
         let stored = &self.builds().get(&id)?.build;
-        let asked = stored.confirm.as_ref().filter(|own| !own.is_implied);
-        let confirm = asked
-            .zip(fresh.confirm.as_ref())
-            .map(|(own, fresh)| own.renewed(fresh));
-        let is_replaced = |own: &Confirm| {
-            stored
-                .confirmation()
-                .is_none_or(|latest| !own.is_same_look(latest))
-        };
         (self.format() >= Release::V0_4.ledger_format()).then(|| Decision::Resubmit {
             build: id,
-            confirm: confirm.filter(is_replaced).map(Box::new),
+            confirm: stored.confirmation_again(fresh).map(Box::new),
         })
     }
 

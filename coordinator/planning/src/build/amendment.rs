@@ -204,6 +204,17 @@ impl Build {
         latest.or(self.confirm.as_ref())
     }
 
+    /// The confirmation to request when its spec is submitted again and gives `fresh`; `None` if the latest one stays.
+    pub fn confirmation_again(&self, fresh: &Build) -> Option<Confirm> {
+        let asked = self.confirm.as_ref().filter(|own| !own.is_implied)?;
+        let latest = self.confirmation()?;
+        let limits = |own: &Confirm| (own.lose, own.goal, own.measure, own.protect.clone(), own.recall);
+        // A build that earlier releases can read does no new work for the same limits, as they promised.
+        let stays = self.release() < Release::V0_4 && limits(latest) == limits(asked);
+        let wanted = if stays { latest } else { asked }.renewed(fresh.confirm.as_ref()?);
+        (!wanted.is_same_look(latest)).then_some(wanted)
+    }
+
     /// Whether its confirmations and final trainings wait for a [recipe](crate::confirm::recipe).
     pub fn compares_recipes(&self) -> bool {
         self.search_rules() >= Release::V0_3 && (self.search_nets.is_some() || self.search_hyper.is_some())
