@@ -142,6 +142,9 @@ pub struct Reference {
     /// Whether the groups are of near-duplicates, so that each proves no more than one image.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub groups_count_once: bool,
+    /// The mean size of those groups, for a trained detector. Its bootstrap does not know them, so its bounds are widened instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_size: Option<f64>,
 }
 
 impl Goal {
@@ -173,6 +176,7 @@ impl Confirm {
             terms: self.terms.map(|terms| Reference {
                 protects_classes: terms.protects_classes || fresh.protects_classes(),
                 groups_count_once: terms.groups_count_once || fresh.groups_count_once(),
+                group_size: terms.group_size.or(fresh.terms.and_then(|own| own.group_size)),
                 ..terms
             }),
             ..self.clone()

@@ -48,6 +48,16 @@ impl Clustering {
         }
     }
 
+    /// Groups of this size, whose images are always lost together.
+    pub(super) fn of_copies(images: u32, size: f64) -> Clustering {
+        let effective = f64::from(images) / size;
+        Clustering {
+            effect: size,
+            effective,
+            groups: effective as usize,
+        }
+    }
+
     /// The quantile of Student's t in place of the normal quantile `z`; `None` if there are too few groups, or if a few outweigh the rest.
     pub(super) fn quantile(self, z: f64) -> Option<f64> {
         // The expansion of Cornish and Fisher.

@@ -145,6 +145,9 @@ impl Confirm {
             }
         };
         let mut paired = of(own, reference, self.images.total(), groups);
+        if let Some(size) = self.terms.and_then(|terms| terms.group_size) {
+            paired.clustering = Some(Clustering::of_copies(self.images.total(), size));
+        }
         if self.groups_count_once() && !groups.is_empty() {
             let places = firsts(groups);
             let thinned = |seeds: &[&Answers]| -> Option<Vec<Answers>> {

@@ -86,6 +86,7 @@ fn confirm(world: World, dice: &mut Dice) -> Vec<(f64, Decision)> {
             are_frames: false,
             protects_classes: false,
             groups_count_once: false,
+            group_size: None,
             reference: Files::Source,
             source_size: None,
             is_scaled: false,

@@ -131,7 +131,12 @@ impl ConfirmSpec {
         }
         // The same request keeps its answer, also one from an earlier release.
         if build.confirmation() != Some(&request) {
-            let terms = terms(dataset, request.avif);
+            let mut terms = terms(dataset, request.avif);
+            if terms.groups_count_once && build.net.detector().is_some() {
+                let images = dataset.splits.total();
+                let groups = images.saturating_sub(dataset.source.near_duplicates).max(1);
+                terms.group_size = Some(f64::from(images) / f64::from(groups));
+            }
             request.terms = Some(build.model.as_ref().map_or(terms, |setup| Reference {
                 reference: Files::Source,
                 is_scaled: false,
@@ -271,6 +276,7 @@ fn terms(dataset: &DatasetFacts, avif: Option<bool>) -> Reference {
         has_details: false,
         are_frames: false,
         protects_classes: false,
+        group_size: None,
         groups_count_once: source.near_duplicates > 0
             && (!source.has_named_groups
                 || source.near_duplicates >= dataset.splits.total() / IMAGES_PER_COPY),

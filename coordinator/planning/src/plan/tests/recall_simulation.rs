@@ -259,13 +259,13 @@ fn copies_of_an_image_prove_no_more_than_it_does() {
             is_labelled,
             is_named: false,
         };
-        let bound = world
-            .build()
-            .confirm
-            .unwrap()
-            .paired(&[&same], &[&same], &groups)
-            .loss_proved(1);
-        // The rule of three.
-        assert!((0.029..0.036).contains(&bound), "{bound}");
+        let mut request = world.build().confirm.unwrap();
+        let of_groups = request.paired(&[&same], &[&same], &groups);
+        request.terms.as_mut().unwrap().group_size = Some(20.0);
+        for paired in [of_groups, request.paired(&[&same], &[&same], &[])] {
+            // The rule of three.
+            let bound = paired.loss_proved(1);
+            assert!((0.029..0.037).contains(&bound), "{bound}");
+        }
     }
 }
