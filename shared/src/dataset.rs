@@ -9,6 +9,7 @@ mod names;
 mod near_duplicates;
 mod subset;
 
+pub use crate::fit::SIDE_MAX;
 pub use annotations::{Annotations, INSTANCES_MAX, Truth, open_instances, seal_instances};
 pub use names::seal_image_names;
 pub use subset::{Subset, are_unequal, class_sizes, sample_start};
@@ -24,8 +25,6 @@ use std::ops::Range;
 
 /// Default number of images per row group.
 pub const ROW_GROUP_IMAGES: u32 = 1024;
-/// Maximum height and width of an image, in pixels.
-pub const SIDE_MAX: u32 = 4096;
 /// Maximum number of classes. Labels are 16 bits wide.
 pub const CLASSES_MAX: usize = 65_535;
 

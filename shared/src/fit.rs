@@ -11,6 +11,9 @@ use std::fmt;
 use std::num::NonZeroU16;
 use std::str::FromStr;
 
+/// Maximum height and width of an image, in pixels.
+pub const SIDE_MAX: u32 = 4096;
+
 /// What happens to an image whose proportions differ from the dataset's. One that has the dataset's size is changed only by
 /// [`Fit::Model`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

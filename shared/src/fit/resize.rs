@@ -1,8 +1,7 @@
 //! The ways in which timm, transformers, torchvision and YOLO bring an image to a model's input. Sizes are rounded as they round
 //! them, because a shift of one pixel changes more answers than a good JPEG file does.
 
-use super::{Placement, Window, centred};
-use crate::dataset::SIDE_MAX;
+use super::{Placement, SIDE_MAX, Window, centred};
 use crate::format::Size;
 use crate::release::Release;
 use std::fmt;
