@@ -90,6 +90,9 @@ def form_of(values: NDArray[Any], has_labels: bool, rules: dict[str, Any]) -> Fo
     least, mean, most = float(finite.min()), float(finite.mean()), float(finite.max())
     # Similarities lie so close together that a student's errors can exceed their whole range. A threshold needs the softmax unchanged.
     is_narrow = not scale and not rules.get("abstains") and least < mean < most <= least + 2
+    # Ordinary logits lie around zero, as a student's do.
+    if not scale and not is_narrow and 4 * abs(mean) < finite.std():
+        return Form("Identity")
     return Form("Identity", mean, scale.get("unit", 1), is_centred=True, reach=(least - mean, most - mean) if is_narrow else None)
 
 
