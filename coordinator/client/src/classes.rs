@@ -1,7 +1,8 @@
-//! Advice for datasets whose classes differ widely in size.
+//! Advice before a build, for datasets with unequal classes or too few images of a kind.
 
 use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::recall::images_needed;
+use imgcalc_planning::spec::DatasetFacts;
 use imgcalc_shared::dataset::{Truth, are_unequal, class_sizes};
 use imgcalc_shared::training::Measure;
 
@@ -16,15 +17,19 @@ pub fn advice(labels: &[u16], truth: Truth, measure: Measure) -> Option<String> 
     is_due.then(|| format!("{ADVICE}. Always answering with the largest class scores {guessing}."))
 }
 
-/// Warns of each named class for whose recall the test images will be too few. `labels` are those of the build's dataset.
-pub fn shortages(build: &Build, labels: &[u16]) -> Vec<String> {
+/// Warns if a model's test images will be too few for the recall of a named class, or too alike for any proof.
+pub fn shortages(build: &Build, dataset: &DatasetFacts) -> Vec<String> {
     let Some((setup, request)) = build.model.as_ref().zip(build.confirm.as_ref()) else {
         return Vec::new();
     };
     let images = request.images.total() as usize;
     let warning = |class: &u16| {
         let needed = images_needed(request.named_recall());
-        let tested = labels.iter().skip(setup.first_tested as usize).take(images);
+        let tested = dataset
+            .labels
+            .iter()
+            .skip(setup.first_tested as usize)
+            .take(images);
         let most = if setup.outputs.is_empty() || setup.model.needs_boxes() {
             images
         } else {
@@ -40,5 +45,14 @@ pub fn shortages(build: &Build, labels: &[u16]) -> Vec<String> {
             )
         })
     };
-    request.protect.iter().filter_map(warning).collect()
+    let groups = images
+        .saturating_sub(images * dataset.source.near_duplicates as usize / dataset.splits.total() as usize);
+    let needed = images_needed(1.0 - request.lose);
+    let copies = (request.groups_count_once() && groups < needed as usize).then(|| {
+        format!(
+            "warning: probably nothing will hold. Near-duplicates leave about {groups} independent test images, but a limit of {} needs {needed}",
+            crate::units::limit(request.lose)
+        )
+    });
+    request.protect.iter().filter_map(warning).chain(copies).collect()
 }

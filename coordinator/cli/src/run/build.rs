@@ -194,7 +194,7 @@ fn advise(build: &Build, dataset: &DatasetFacts) {
         .flat_map(|request| Forecast::of(build, request).lines().split_off(1));
     advice
         .into_iter()
-        .chain(classes::shortages(build, &dataset.labels))
+        .chain(classes::shortages(build, dataset))
         .chain(forecast)
         .for_each(|line| note!("{line}"));
 }

@@ -178,10 +178,13 @@ fn nothing_pays(found: &Speedup) -> String {
 
 /// What a table of labels might gain, or what it still lacks. `None` if no image needs a label.
 pub fn about_labels(found: &Speedup) -> Option<String> {
-    // Labels do not change what a class loses.
-    if found.best.is_none()
-        && (found.obstacle.is_some() || found.protection.iter().any(|own| !own.lacking.is_empty()))
-    {
+    // Labels change neither what a class loses, nor how many images are independent.
+    let is_hopeless = found.obstacle.is_some()
+        || found.protection.iter().any(|own| !own.lacking.is_empty())
+        || found
+            .groups
+            .is_some_and(|groups| groups < images_needed(1.0 - found.lose) as usize);
+    if found.best.is_none() && is_hopeless {
         return None;
     }
     let images = (!found.disputed.is_empty()).then(|| grouped(found.disputed.len() as u64))?;
@@ -191,7 +194,9 @@ pub fn about_labels(found: &Speedup) -> Option<String> {
         ));
     };
     let proved = found.best.as_ref().map_or(1.0, |best| best.on_source.speedup);
-    if hoped * WORTHWHILE < proved {
+    let is_held_by_a_class =
+        found.obstacle.is_some() && found.best.iter().all(|best| best.deferred.is_empty());
+    if hoped * WORTHWHILE < proved || is_held_by_a_class {
         return Some(format!(
             "Labels would probably not make it faster. {images} of them would prove its accuracy instead."
         ));
