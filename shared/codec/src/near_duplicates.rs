@@ -7,6 +7,7 @@
 //! Each image takes part in a bounded number of comparisons, however alike the images are. The result depends only on the
 //! thumbnails and their order. Groups decide a dataset's split, so a change to any number here changes digests.
 
+mod bars;
 mod compare;
 mod neighbours;
 mod sketch;

@@ -3,7 +3,7 @@
 //! A shift and a change of exposure are fitted and taken out. What remains must be small *at every pixel*, because a mean would hide
 //! a small object on a shared background. Levels are from 0 to 255, and lengths are in pixels of the thumbnail.
 
-use super::{SIDE, Thumbnail};
+use super::{SIDE, Thumbnail, bars};
 
 /// The difference that is always allowed, in levels: for huge images, and for those as small as a thumbnail.
 const LEVELS: [f32; 2] = [1.0, 5.0];
@@ -44,6 +44,8 @@ pub(super) struct Planes {
     pub(super) luma: Plane,
     /// The side of the thumbnail as a share of the image's, up to 1. Errors in single pixels have shrunk by this factor.
     scale: f32,
+    /// Whether its top and its bottom have [`bars`].
+    has_bars: [bool; 2],
 }
 
 impl Planes {
@@ -54,6 +56,7 @@ impl Planes {
             luma: luma(&colours),
             colours,
             scale: (SIDE as f32 / (thumbnail.source_pixels as f32).sqrt()).min(1.0),
+            has_bars: bars::find(thumbnail),
         }
     }
 
@@ -62,18 +65,32 @@ impl Planes {
         Planes {
             luma: luma(&colours),
             colours,
-            scale: self.scale,
+            ..*self
+        }
+    }
+
+    fn without_bars(&self, edges: [bool; 2]) -> Planes {
+        let mut colours = self.colours;
+        for is_bottom in [false, true].into_iter().filter(|&edge| edges[usize::from(edge)]) {
+            colours.iter_mut().for_each(|plane| bars::cover(plane, is_bottom));
+        }
+        Planes {
+            luma: luma(&colours),
+            colours,
+            ..*self
         }
     }
 }
 
 pub(super) fn are_near_duplicates(one: &Planes, other: &Planes) -> bool {
+    let edges = [0, 1].map(|edge| one.has_bars[edge] && other.has_bars[edge]);
     agree(one, other, 1, 0.0)
+        || edges.contains(&true) && agree(&one.without_bars(edges), &other.without_bars(edges), 1, 0.0)
         || half_shift(&one.luma, &other.luma).is_some_and(|[x, y]| {
             // Each goes half of the way, so that interpolation blurs both alike.
             let aligned = [one.shifted([x, y]), other.shifted([-x, -y])];
-            let before = minus(&one.luma, &other.luma);
-            let after = minus(&aligned[0].luma, &aligned[1].luma);
+            let before = minus_at_equal_contrast(&one.luma, &other.luma);
+            let after = minus_at_equal_contrast(&aligned[0].luma, &aligned[1].luma);
             moved_blocks(&before, &after) >= MOVED_BLOCKS_MIN
                 && agree(&aligned[0], &aligned[1], MARGIN, SHIFTED_EDGE_SHARE)
         })
@@ -199,7 +216,7 @@ fn half_shift(one: &Plane, other: &Plane) -> Option<[f32; 2]> {
         let one = shifted(one, half);
         let other = shifted(other, half.map(|length| -length));
         let difference = minus(&other, &one);
-        let now = deviation(&difference, inside(MARGIN));
+        let now = deviation(&minus_at_equal_contrast(&one, &other), inside(MARGIN));
         if now >= 0.9 * before {
             return (now < 2.0 * REMAINDER_MAX * deviation(&one, inside(MARGIN))).then_some(half);
         }
@@ -273,6 +290,12 @@ fn edge(plane: &Plane, at: usize) -> f32 {
 
 fn minus(one: &Plane, other: &Plane) -> Plane {
     std::array::from_fn(|at| one[at] - other[at])
+}
+
+/// Another exposure would otherwise hide what a shift gains.
+fn minus_at_equal_contrast(one: &Plane, other: &Plane) -> Plane {
+    let [own, theirs] = [one, other].map(|plane| deviation(plane, inside(MARGIN)).max(1.0));
+    minus(one, &other.map(|level| level * own / theirs))
 }
 
 fn luma([red, green, blue]: &[Plane; 3]) -> Plane {

@@ -48,7 +48,7 @@ fn any_mix_of_noise_exposure_and_shift_stays_with_its_scene() {
         let groups = grouped(200, |number| {
             let scene = scene(number % scenes);
             let [right, down, gain, offset, noise] =
-                [0.5, 0.5, 0.05, 5.0, 4.0].map(|most| random.symmetric(most));
+                [0.5, 0.5, 0.08, 5.0, 4.0].map(|most| random.symmetric(most));
             shot(number, 4.0 + noise, |x, y| {
                 scene(x + 1.0 + right, y + 1.0 + down) * (1.0 + gain) + offset
             })
@@ -71,6 +71,27 @@ fn a_small_object_tells_images_with_one_background_apart() {
         });
         let expected: Vec<usize> = (0..2 * 196).map(|number| number / 2 * 2).collect();
         assert_eq!(groups.firsts, expected);
+    }
+}
+
+#[test]
+fn a_clock_in_a_bar_does_not_tell_frames_apart() {
+    for (rows, ground) in [(30.0..32.0, 0.0), (0.0..3.0, 255.0)] {
+        let groups = grouped(40, |number| {
+            let scene = scene(number % 4);
+            shot(number, 2.0, |x, y| {
+                let is_ink = (number >> (x as usize / 2)) & 1 == 1;
+                if rows.contains(&y) {
+                    (ground - 120.0 * f64::from(is_ink)).abs()
+                } else {
+                    scene(x, y)
+                }
+            })
+        });
+        assert_eq!(
+            groups.firsts,
+            (0..40).map(|number| number % 4).collect::<Vec<_>>()
+        );
     }
 }
 
