@@ -13,7 +13,6 @@ pub mod recipe;
 
 use crate::names::{Name, Names};
 use imgcalc_planning::confirm::Goal;
-use imgcalc_planning::confirm::recall::ClassCheck;
 use imgcalc_planning::confirm::result::{Confirmation, Decision, Winner};
 use imgcalc_planning::explore::Answer;
 use serde::Serialize;
@@ -118,7 +117,10 @@ pub fn about_rows(found: &Confirmation) -> Vec<String> {
         .any(|own| {
             own.decision == Decision::Undecided
                 && own.difference_low > -found.lose
-                && own.classes.as_ref().is_none_or(ClassCheck::is_proved)
+                && own
+                    .classes
+                    .as_ref()
+                    .is_none_or(|check| check.obstacle().is_none())
         });
     let mut lines = Vec::new();
     // Without a winner, the headline explains it.

@@ -66,6 +66,10 @@ def test_a_class_that_students_cannot_see_is_left_to_the_model(tmp_path, monkeyp
     assert ask(f"build {spec}")["faster"]["best"] == first["faster"]["best"]
     other = run(f"{FIND} --spec-only")
     assert "is a search with --faster" in other.stderr and other.stdout.strip().endswith("photos-model-smaller.toml")
+    smaller = Path(other.stdout.strip())
+    smaller.write_text(smaller.read_text().replace("[confirm]", '[confirm]\ntrainings = 0\nformats = ["1x1-b16-square-k8-q12-z20"]'))
+    assert ask(f"build {smaller}")["confirmation"]["use"] == "reference"
+    assert "loses much of a class" in run("deploy photos-model-smaller", fails=True).stderr
     deployed = ask("deploy photos-model --drop-in fast.onnx")
     assert (deployed["build"], deployed["model"], deployed["lose"]) == (first["build"], "model.onnx", 0.1)
 

@@ -135,6 +135,13 @@ impl ClassCheck {
         self.proofs.iter().all(|proof| proof.holds)
     }
 
+    /// Whether a class was measured below its recall, and does not just lack the images to show it.
+    pub fn loses_a_class(&self) -> bool {
+        self.endangered
+            .iter()
+            .any(|own| own.lost > (1.0 - own.recall) * f64::from(own.images))
+    }
+
     /// The classes that keep the candidate from holding.
     pub fn obstacle(&self) -> Option<&Recall> {
         self.endangered

@@ -246,9 +246,9 @@ pub(crate) fn protect(comparisons: &mut [Comparison], checks: impl Iterator<Item
     let mut all_held = true;
     for (own, check) in comparisons.iter_mut().zip(checks) {
         all_held &= check.is_proved();
-        if check.endangered.is_some() {
+        if check.loses_a_class() {
             own.decision = Decision::Fails;
-        } else if !all_held && own.decision == Decision::Holds {
+        } else if (!all_held || check.endangered.is_some()) && own.decision == Decision::Holds {
             own.decision = Decision::Undecided;
         }
         own.classes = Some(check);
@@ -403,7 +403,10 @@ impl Confirmation {
             .filter_map(|one| Some((one, one.comparison.as_ref()?)));
         compared.filter(|(one, own)| {
             own.decision == Decision::Undecided
-                && own.classes.as_ref().is_none_or(ClassCheck::is_proved)
+                && own
+                    .classes
+                    .as_ref()
+                    .is_none_or(|check| check.obstacle().is_none())
                 && one.beats_guessing
                 && one.is_cheaper_than(self.used(), self.goal, !self.order.is_empty())
         })

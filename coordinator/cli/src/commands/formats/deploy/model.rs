@@ -50,6 +50,16 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         let names: Vec<_> = files.map(|one| one.name.to_string()).collect();
         format!("{storage} has not been tested; these have: {}", names.join(", "))
     })?;
+    // Its score would look fine, so a warning is not enough.
+    let hides_a_class = own
+        .comparison
+        .iter()
+        .any(|own| own.difference_low > -found.lose && own.classes.iter().any(|check| check.loses_a_class()));
+    ensure!(
+        !hides_a_class || arguments.format.is_some() || arguments.files.is_some(),
+        "the best format loses much of a class, so nothing was written. `--files {}` deploys what {id} recommends, and `--format {format}` deploys it all the same",
+        found.used().name
+    );
     if own.name != found.used().name {
         note!(
             "warning: deploying {storage}, although the confirmation does not recommend it. {}",
