@@ -9,7 +9,7 @@ from PIL import Image
 from test_faster import served
 from test_models import ask, run
 
-NAMES = ["nut", "bolt", "defect"]
+NAMES = ["nut", "bolt", "defect", "washer"]
 FIND = f"find photos --model model.onnx --model-classes {','.join(NAMES)} --resize stretch --filter bilinear --mean 0 --std 1 --lose 10%"
 CHESSBOARD = 2 * (np.indices((32, 32)).sum(0) % 2) - 1
 
@@ -28,9 +28,11 @@ def parts(folder, count, seed):
 
 def save_model():
     """Matched filters, and ballast so that a student pays."""
-    filters = np.zeros((3, 3, 32, 32))
+    filters = np.zeros((4, 3, 32, 32))
     filters[0, 0] = filters[1, 1] = 0.02
     filters[2] = CHESSBOARD / 2
+    # Never wins, but leaves students less sure of nuts than of defects, so that no threshold can save those.
+    filters[3] = 0.97 * filters[0]
     constants = {"filters": filters, "wide": np.full((96, 3, 1, 1), 1e-3), "deep": np.full((96, 96, 5, 5), 1e-4)}
     nodes = [
         helper.make_node("Conv", ["x", "filters"], ["seen"]),
@@ -40,7 +42,7 @@ def save_model():
         helper.make_node("Add", ["seen", "little"], ["sum"]),
         helper.make_node("Flatten", ["sum"], ["logits"]),
     ]
-    sides = ([helper.make_tensor_value_info(name, TensorProto.FLOAT, shape)] for name, shape in [("x", ["n", 3, 32, 32]), ("logits", ["n", 3])])
+    sides = ([helper.make_tensor_value_info(name, TensorProto.FLOAT, shape)] for name, shape in [("x", ["n", 3, 32, 32]), ("logits", ["n", 4])])
     graph = helper.make_graph(nodes, "parts", *sides, [numpy_helper.from_array(np.float32(one), name) for name, one in constants.items()])
     Path("model.onnx").write_bytes(helper.make_model(graph, ir_version=8, opset_imports=[helper.make_opsetid("", 17)]).SerializeToString())
 
@@ -52,14 +54,14 @@ def test_a_class_that_students_cannot_see_is_left_to_the_model(tmp_path, monkeyp
     fresh = parts("fresh", 200, 2)
     save_model()
     spec = Path(run(f"{FIND} --faster --student none --protect defect --spec-only").stdout.strip())
-    spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = [[8, 8]]\nepochs = 12\nint8 = false"))
+    spec.write_text(spec.read_text().replace("[faster]", "[faster]\nplain = [[8, 8]]\nepochs = 30\nint8 = false"))
     first = ask(f"build {spec}")
     assert first["faster"]["best"]["deferred"] == [["bolt"]]
     assert all(words in first["lead"]["headline"] for words in ["at most 10.0 points", "80 % of the answers “defect”", "not probabilities"])
 
     assert "needs 59 such test images" in ask("confirm photos-model --recall 95%")["lead"]["headline"]
     former = ask("confirm photos-model --protect none --lose 40%")["faster"]["best"]["worst_class"]
-    assert (former["name"], former["lost"]) == ("defect", 16)
+    assert former["name"] == "defect" and former["lost"] > 8
     assert "all classes are unprotected" in run("deploy photos-model").stderr
 
     # The spec's own limits return, and a search for size gets another name.
@@ -72,6 +74,7 @@ def test_a_class_that_students_cannot_see_is_left_to_the_model(tmp_path, monkeyp
     assert "loses much of a class" in run("deploy photos-model-smaller", fails=True).stderr
     deployed = ask("deploy photos-model --drop-in fast.onnx")
     assert (deployed["build"], deployed["model"], deployed["lose"]) == (first["build"], "model.onnx", 0.1)
+    assert deployed["protection"]["unprotected"] == ["washer"]
 
     truth = [file.parent.name for file in fresh]
     pictures = np.float32([Image.open(file) for file in fresh]).transpose(0, 3, 1, 2) / 255

@@ -207,7 +207,7 @@ def test_detr_gets_each_image_at_its_own_size():
 def test_exported_detectors_are_recognised_and_lose_and_gain_objects(kind):
     detector = tiny.Detector(kind)
     detector.save("detector.onnx")
-    answer = one_format("--model detector.onnx --filter bilinear --threshold 0.25", kind)
+    answer = one_format("--model detector.onnx --filter bilinear --threshold 0.25 --recall 20%", kind)
     assert answer["model"]["kind"] == kind
     assert assert_reproduced(detector, answer) > 0
     with host(answer) as post:
