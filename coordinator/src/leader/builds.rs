@@ -76,7 +76,7 @@ impl Core {
         let words = format!("asked for {amendment}");
         let command = Command::Amend {
             build: build.clone(),
-            amendment,
+            amendment: amendment.into(),
             at_ms: now_ms,
         };
         match self.propose(command) {

@@ -32,7 +32,7 @@ pub enum Command {
     /// Extends a build beyond its spec, for example with a larger budget. A build that has ended runs again.
     Amend {
         build: BuildId,
-        amendment: Amendment,
+        amendment: Box<Amendment>,
         at_ms: u64,
     },
     /// Gives quarantined tasks a new failure budget, and lets builds that have ended run again.

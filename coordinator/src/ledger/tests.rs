@@ -122,7 +122,7 @@ fn fail(task: &Task, token: u64, failure: Failure, at_ms: u64) -> Command {
 fn amend(build: &Build, bucket: u16, formats: Option<u16>) -> Command {
     Command::Amend {
         build: build.id(),
-        amendment: Amendment::Refine { bucket, formats },
+        amendment: Amendment::Refine { bucket, formats }.into(),
         at_ms: 1,
     }
 }

@@ -69,7 +69,7 @@ fn a_build_that_is_submitted_again_becomes_the_latest_and_gets_its_own_limit_bac
     looser.lose = 0.4;
     state.apply(&Command::Amend {
         build: build.id(),
-        amendment: Amendment::Confirm(looser),
+        amendment: Amendment::Confirm(looser).into(),
         at_ms: 1,
     });
     // An entry of an earlier release keeps its meaning.
@@ -112,7 +112,7 @@ fn a_confirmation_waits_for_the_upgrade_and_a_plain_build_does_not() {
     let request = testing::confirmation(&plain);
     let amend = Command::Amend {
         build: plain.id(),
-        amendment: Amendment::Confirm(request.clone()),
+        amendment: Amendment::Confirm(request.clone()).into(),
         at_ms: 1,
     };
     let confirmed = submit(&Build {
