@@ -61,6 +61,11 @@ def deploy_finds_its_finished_trainings(programs: Programs) -> None:
     format = programs.json("imgcalc inspect plain.onnx")["format"]
     command = f"imgcalc deploy chain --format {format} --incremental --lose 30% --out again.onnx"
     ensure(finish(programs, "chain", command) == 0, "it trained again")
+    # Among several trained early steps, measured times decide.
+    early = programs.json("imgcalc inspect steps.first.onnx")["format"]
+    if programs.json("imgcalc inspect again.first.onnx")["format"] != early:
+        (keep,) = re.findall(r"-k(\d+)", early)
+        ensure(finish(programs, "chain", f"{command} --steps {keep}") == 0, "it trained the early step again")
     for old, new in (("steps.onnx", "again.onnx"), ("steps.first.onnx", "again.first.onnx")):
         old_facts, new_facts = (programs.json(f"imgcalc inspect {file}") for file in (old, new))
         ensure_kept({field: old_facts[field] for field in ("format", "classes", "dataset", "training")}, new_facts)
