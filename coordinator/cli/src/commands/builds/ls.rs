@@ -12,7 +12,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(arguments: Args, target: &Target) -> anyhow::Result<()> {
-    let overview = target.source().await?.overview().await?;
+    let mut overview = target.source().await?.overview().await?;
+    overview.builds.sort_by_key(|build| build.submitted_at_ms);
     arguments.output.print(&overview.builds, |builds| {
         let row = |build: &BuildSummary| {
             [
