@@ -97,14 +97,22 @@ def main(verb: str, *arguments: str) -> None:
     warnings.simplefilter("ignore")
     logging.disable(logging.WARNING)
     verbs: list[Callable[..., bytes]] = [as_onnx, convert, describe, drop_in, export, inline, need, quantise, quantise_model]
+    needs_torch = verb in ("as_onnx", "convert", "describe", "export") or (verb == "need" and "torch" in arguments)
+    if not needs_torch:
+        # Some versions of ONNX Runtime's quantiser import any torch that they find. This hides it.
+        sys.modules["torch"] = None  # type: ignore[assignment]
     try:
-        if verb in ("convert", "export") or (verb == "need" and "torch" in arguments):
+        # Importing torch takes seconds, so missing packages are noticed first.
+        if verb == "need":
+            need(*arguments)
+        if needs_torch and verb in ("convert", "export", "need"):
             import export_net
 
             export_net.check_torch()
         (FOLDER / "result").write_bytes({one.__name__: one for one in verbs}[verb](*arguments))
     except ModuleNotFoundError as missing:
-        advice = "install imgcalc with the extra `nets`, or set IMGCALC_PYTHON to a Python that has it"
+        extra = "nets" if needs_torch else "onnx"
+        advice = f"install imgcalc with the extra `{extra}`, or set IMGCALC_PYTHON to a Python that has it"
         (FOLDER / "error").write_text(f"{sys.executable} lacks the package {missing.name}; {advice}", "utf-8")
     except Exception as error:  # noqa: BLE001
         # TorchScript puts the reason below a listing of the code.

@@ -138,7 +138,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
     let here = arguments.pools.as_ref().map(|_| target.for_pools()).transpose()?;
     let target = here.as_ref().unwrap_or(target);
     let data_dir = &target.data_dir.0;
-    arguments.speed.check(arguments.goal)?;
+    block_in_place(|| arguments.speed.check(arguments.goal))?;
     arguments.choose_site(target).await?;
     // A data directory that is in use is refused before anything in it is changed.
     if arguments.site.is_here() && !arguments.spec_only && target.data_dir.holder()?.is_some() {

@@ -5,7 +5,7 @@ use super::net::{CHEAP, add_script, name_of};
 use crate::run::build::Cost;
 use crate::run::worker_program::ask_with;
 use crate::show::output::Exit;
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use imgcalc_client::label_table;
 use imgcalc_data::Base;
 use imgcalc_program::note;
@@ -53,6 +53,9 @@ impl FasterArgs {
             self.student_time != Some(Duration::ZERO),
             "--student-time must be above 0, such as 4m"
         );
+        if !self.named().is_empty() {
+            can_package("export").context("--student")?;
+        }
         Ok(())
     }
 
@@ -66,29 +69,36 @@ impl FasterArgs {
 
     /// Adds the pretrained students to the base, and returns their names there.
     fn add_students(&self, base: &Base) -> anyhow::Result<Vec<String>> {
-        let add = |source: &str, stderr: fn() -> Stdio| -> anyhow::Result<String> {
-            ask_with::<()>(stderr(), "can-package", [], Path::new("export"))?;
+        let add = |source: &str, stderr: Stdio| -> anyhow::Result<String> {
             // As --net, the same net has other sides, and one must not replace the other.
             let name = name_of("student", source);
-            add_script(base, source, name.clone(), STUDENT_SIZE, stderr())?;
+            add_script(base, source, name.clone(), STUDENT_SIZE, stderr)?;
             Ok(name)
         };
         if !self.student.is_empty() {
             return self
                 .named()
                 .into_iter()
-                .map(|source| add(source, Stdio::inherit))
+                .map(|source| add(source, Stdio::inherit()))
                 .collect();
         }
-        note!("pretrained student: {CHEAP}; --student names others, or none");
-        match add(CHEAP, Stdio::piped) {
+        let added = can_package("export").and_then(|()| {
+            note!("pretrained student: {CHEAP}; --student names others, or none");
+            add(CHEAP, Stdio::piped())
+        });
+        match added {
             Err(why) if !why.is::<Exit>() => {
-                note!("warning: going on without it, so all students start from random weights: {why:#}");
+                note!("going on with the small students, and without the pretrained one: {why:#}");
                 Ok(Vec::new())
             }
             added => Ok(vec![added?]),
         }
     }
+}
+
+/// Fails with advice unless this machine has the Python packages for that work.
+fn can_package(work: &str) -> anyhow::Result<()> {
+    ask_with(Stdio::piped(), "can-package", [], Path::new(work))
 }
 
 impl Args {
@@ -118,9 +128,9 @@ impl Args {
         if let Some(time) = speed.student_time {
             table.insert("seconds".into(), Value::from(time.as_secs_f64()));
         }
-        match ask_with::<()>(Stdio::piped(), "can-package", [], Path::new("quantise")) {
+        match can_package("quantise") {
             Err(why) if !why.is::<Exit>() => {
-                note!("the model will not be tried in int8, which needs `pip install onnx onnxruntime`");
+                note!("the model will not be tried in int8, which needs imgcalc with the extra `onnx`");
                 table.insert("int8".into(), Value::from(false));
             }
             checked => checked?,

@@ -97,7 +97,7 @@ impl Args {
         }
         if seconds > PATIENCE {
             note!(
-                "if time is short, use a GPU with onnxruntime-gpu, or a lower --limit; proving {} % takes at least {:.0} images",
+                "if time is short, use a GPU with the extra `gpu`, or a lower --limit; proving {} % takes at least {:.0} images",
                 100.0 * self.lose,
                 4.0 / self.lose
             );
