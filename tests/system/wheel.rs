@@ -40,7 +40,7 @@ fn one_installation_imports_builds_deploys_hosts_and_classifies() {
     let built = programs.parent().expect("the programs are in a folder");
     let mut wheel = Command::new(root().join("shared/bindings/python/wheel/wheel.sh"));
     let wheel = programs::run(wheel.arg(sandbox.path("wheel")).env("IMGCALC_BUILT", built));
-    let wheel = format!("{}[host]", wheel.ok().stdout.trim());
+    let wheel = format!("{}[onnx]", wheel.ok().stdout.trim());
 
     // Debian's Python does not add pip to new environments, but the system pip can install into them.
     let python3 = |arguments: &[&str]| {
@@ -49,7 +49,15 @@ fn one_installation_imports_builds_deploys_hosts_and_classifies() {
     };
     python3(&["-m", "venv", "--without-pip", "env"]);
     let versions = root().join("cluster/setup/python.txt").display().to_string();
-    let install = ["-m", "pip", "--python", "env/bin/python", "install", "--quiet"];
+    let install = [
+        "-m",
+        "pip",
+        "--python",
+        "env/bin/python",
+        "install",
+        "--quiet",
+        "--no-compile",
+    ];
     python3(&[&install[..], &["--constraint", &versions, &wheel]].concat());
     let imgcalc = sandbox.path("env/bin/imgcalc");
     run(
@@ -60,43 +68,38 @@ fn one_installation_imports_builds_deploys_hosts_and_classifies() {
         ],
     );
 
-    // Without PyTorch, the worker says how to install it.
-    let worker = sandbox.path("env/bin/imgcalc-worker");
-    let refused = programs::run(&mut sandbox.marked(Command::new(&worker), &["hardware"]));
-    assert!(
-        refused.code == Some(1) && refused.stderr.contains("pip install torch=="),
-        "{refused:?}"
-    );
+    let python = sandbox.path("env/bin/python");
+    let job = root().join("tests/system/wheel/without_torch.py");
+    run(&python, &[&job.display().to_string()]);
+
     // Installing all of PyTorch takes gigabytes, so this uses what `make setup` has installed from PyTorch's wheel.
-    let packages = programs::run(
-        Command::new(sandbox.path("env/bin/python"))
-            .args(["-c", "import sysconfig; print(sysconfig.get_path('platlib'))"]),
+    let packages = run(
+        &python,
+        &["-c", "import sysconfig; print(sysconfig.get_path('platlib'))"],
     );
-    let packages = packages.ok().stdout;
+    let installed = Path::new(packages.trim()).join("imgcalc/bin");
     let torch = std::fs::read_dir(root().join(".deps/torch")).expect("run `make setup`");
     for entry in torch.filter_map(Result::ok) {
         symlink(entry.path(), Path::new(packages.trim()).join(entry.file_name()))
             .expect("a link can be made");
     }
+    // From here on, only the installed torch can work.
+    std::fs::remove_dir_all(installed.join("libtorch")).expect("the wheel has a libtorch");
     std::fs::write(sandbox.path("first.py"), PROGRAM).expect("a program can be written");
-    let best = run(&sandbox.path("env/bin/python"), &["first.py"]);
+    let best = run(&python, &["first.py"]);
     assert!(best.starts_with("1x1-b8-k"), "{best}");
 
-    // The extra `worker` asks for the version that the worker accepts.
-    let wanted = refused
-        .stderr
-        .split("pip install ")
-        .nth(1)
-        .and_then(|rest| rest.split('`').next());
+    // The extra `worker` asks for the version that has just worked.
+    let version = "import importlib.metadata; print(importlib.metadata.version('torch'))";
+    let wanted = run(&python, &["-c", version]);
     let listed = "import importlib.metadata; print(importlib.metadata.requires('imgcalc'))";
-    let required = run(&sandbox.path("env/bin/python"), &["-c", listed]);
+    let required = run(&python, &["-c", listed]);
     assert!(
-        required.contains(&format!("{}; extra == 'worker'", wanted.unwrap())),
+        required.contains(&format!("torch=={}; extra == 'worker'", wanted.trim())),
         "{required}"
     );
     // No program looks for a library in the checkout.
-    for name in ["imgcalc", "imgcalc-worker", "imgcalc-host"] {
-        let program = Path::new(packages.trim()).join("imgcalc/bin").join(name);
+    for program in files(&installed) {
         let dynamic = programs::run(Command::new("readelf").arg("--dynamic").arg(program)).ok();
         assert!(!dynamic.stdout.contains(".deps"), "{}", dynamic.stdout);
     }

@@ -1,33 +1,28 @@
-"""Adds the native module and the programs to the wheel that `pyproject.toml` in the root describes.
+"""Adds the native module, the programs and libtorch to the wheel that `pyproject.toml` in the root describes.
 
-With IMGCALC_BUILT=FOLDER, they are taken from that folder, such as target/debug, instead of being compiled.
+With IMGCALC_BUILT=FOLDER, the first two are taken from that folder, such as target/debug, instead of being compiled.
+With IMGCALC_DRAFT=1, libtorch and the compression are left to `wheel.sh`.
 """
 
 import json
 import os
 import re
 import shutil
-import subprocess
 import sys
 import sysconfig
 import tempfile
+import zlib
 from pathlib import Path
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-ROOT = Path(__file__).resolve().parents[4]
+# Hatchling loads this file by its path.
+sys.path.insert(0, str(Path(__file__).parent))
+import bundle
+from bundle import LIBTORCH_SCRIPT, ROOT, VERSIONS, run
+
 PROGRAMS = ("imgcalc", "imgcalc-worker", "imgcalc-host")
-LIBTORCH_SCRIPT = ROOT / "cluster/setup/libtorch.sh"
-
-
-def run(*command: str | Path) -> str:
-    """Returns the output of a command. Its errors and progress go to the installer's log."""
-    variables = {**os.environ, "IMGCALC_PYTHON": sys.executable}
-    done = subprocess.run(command, cwd=ROOT, env=variables, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode != 0:
-        sys.exit(f"error: {Path(command[0]).name} failed; see above")
-    return done.stdout
 
 
 def compiled() -> Path:
@@ -57,22 +52,30 @@ class Hook(BuildHookInterface[Any]):
         self.staging = tempfile.TemporaryDirectory()
 
         def add(source: str, place: str) -> Path:
-            copy = Path(self.staging.name, source)
+            copy = Path(self.staging.name, Path(place).name)
             run("strip", "-o", copy, built / source)
             build_data["force_include"][str(copy)] = f"imgcalc/{place}"
             return copy
 
         add("lib_imgcalc.so", "_imgcalc.abi3.so")
-        (torch,) = re.findall(r"(?m)^torch_version=([\d.]+)", LIBTORCH_SCRIPT.read_text())
-        launcher = Path(__file__).with_name("launcher.py").read_text().replace("@TORCH@", torch)
+        # The search paths of the build lead into the checkout. The torch package is installed next to this one.
+        run("patchelf", "--set-rpath", "$ORIGIN/../../torch/lib", add("imgcalc-trainer", "bin/imgcalc-trainer"))
+        if bundle.packages():
+            # A second copy finds the bundle without LD_LIBRARY_PATH, which its Python children would inherit. Unlike a RUNPATH,
+            # an RPATH also wins against another libtorch in that variable.
+            run("patchelf", "--force-rpath", "--set-rpath", "$ORIGIN/libtorch", add("imgcalc-trainer", "bin/imgcalc-trainer-cpu"))
+        launcher = Path(__file__).with_name("launcher.py").read_text().replace("@TORCH@", VERSIONS["torch"])
         for name in PROGRAMS:
-            # The search paths of the build lead into the checkout. The torch package is installed next to this one.
-            search = ["--set-rpath", "$ORIGIN/../../torch/lib"] if name == "imgcalc-worker" else ["--remove-rpath"]
-            run("patchelf", *search, add(name, f"bin/{name}"))
+            run("patchelf", "--remove-rpath", add(name, f"bin/{name}"))
             script = Path(self.staging.name, f"{name}.py")
             script.write_text(launcher)
             script.chmod(0o755)
             build_data["shared_scripts"][str(script)] = name
+        if os.environ.get("IMGCALC_DRAFT"):
+            # Hatchling has no setting for the level.
+            vars(zlib)["Z_DEFAULT_COMPRESSION"] = zlib.Z_NO_COMPRESSION
+        else:
+            build_data["force_include"].update(bundle.files(Path(self.staging.name)))
         build_data["pure_python"] = False
         build_data["tag"] = "cp310-abi3-" + re.sub(r"\W", "_", sysconfig.get_platform())
 

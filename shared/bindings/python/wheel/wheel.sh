@@ -22,10 +22,13 @@ fi
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
+# libtorch is added last, because auditwheel would be slow to read it, and must not patch it.
+export IMGCALC_DRAFT=1
 python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir "$folder" "$root"
 export PYTHONPATH="$tools" PATH="$tools/bin:$PATH"
 # Tags the wheel with the oldest platform that it runs on.
-rm -f "$out"/imgcalc-*.whl
-python3 -m auditwheel repair --exclude 'libtorch*' --exclude libc10.so --wheel-dir "$out" "$folder"/imgcalc-*.whl \
+python3 -m auditwheel repair -z 0 --exclude 'libtorch*' --exclude libc10.so --wheel-dir "$folder/tagged" "$folder"/imgcalc-*.whl \
     >"$folder/log" 2>&1 || fail "auditwheel rejected the package: $(cat "$folder/log")"
+rm -f "$out"/imgcalc-*.whl
+python3 "$here/bundle.py" "$folder"/tagged/imgcalc-*.whl "$out"
 echo "$out"/imgcalc-*.whl
