@@ -3,7 +3,7 @@
 use image::{Rgb, RgbImage};
 use imgcalc_client::lead::python::lines;
 use imgcalc_data::files::for_model::{Coder, Original, ordinary_file, placement};
-use imgcalc_host::model::normalise;
+use imgcalc_infer::model::normalise;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Kind, Model};

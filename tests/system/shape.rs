@@ -8,15 +8,16 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 21] = [
+const ARROWS: [(&str, &str); 22] = [
     ("shared", ""),
     ("shared/codec", "shared"),
     ("shared/native", "shared codec"),
+    ("shared/infer", "shared codec native"),
     ("shared/program", "shared"),
     ("shared/version", ""),
     ("shared/data", "shared codec native program"),
     ("shared/bindings/c", "shared codec"),
-    ("shared/bindings/python", "shared codec data"),
+    ("shared/bindings/python", "shared codec data infer"),
     ("shared/bindings/wasm", "shared codec"),
     ("proto", "shared"),
     ("cluster", "shared program"),
@@ -32,11 +33,11 @@ const ARROWS: [(&str, &str); 21] = [
     ),
     (
         "coordinator/cli",
-        "shared codec program data proto cluster planning coordinator client web version",
+        "shared codec program data infer proto cluster planning coordinator client web version",
     ),
     ("worker/engine", "shared codec"),
-    ("worker", "shared codec program data proto engine host version"),
-    ("worker/host", "shared codec native program proto version"),
+    ("worker", "shared codec program data proto engine infer version"),
+    ("worker/host", "shared codec native infer program proto version"),
     ("tests", "shared codec proto planning cluster"),
     ("tests/bench", ""),
 ];
@@ -50,7 +51,7 @@ const TEST_ARROWS: [(&str, &str); 10] = [
     ("tests", "bench"),
     ("tests", "client"),
     ("tests", "data"),
-    ("tests", "host"),
+    ("tests", "infer"),
     ("worker", "bench"),
     ("worker/engine", "planning"),
 ];
@@ -189,8 +190,9 @@ fn the_programs_are_compiled_with_the_same_features_as_their_tests() {
 #[test]
 fn the_host_and_the_coordinator_link_nothing_of_the_others() {
     for (package, names) in [
-        ("imgcalc-host", ["object_store", "tch"]),
-        ("imgcalc-coordinator", ["comfy-table", "tch"]),
+        ("imgcalc-host", &["object_store", "tch"][..]),
+        ("imgcalc-infer", &["object_store", "tch", "tokio"]),
+        ("imgcalc-coordinator", &["comfy-table", "tch"]),
     ] {
         for line in compiled(&format!("--edges=normal -p {package}")) {
             let name = line.split(' ').next().unwrap_or_default();

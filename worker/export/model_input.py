@@ -7,7 +7,7 @@ import onnx
 from graphs import Builder
 from onnx import TensorProto
 
-# The other inputs that worker/host/src/model.rs knows.
+# The other inputs that shared/infer/src/model.rs knows.
 MASK = "pixel_mask"
 SIZES = "orig_target_sizes"
 # The same as in shared/src/model/students.rs.

@@ -11,7 +11,7 @@ from model_input import ModelInput
 from numpy.typing import NDArray
 from onnx import TensorProto, helper
 
-# How far a sum of probabilities may be from 1, as in worker/host/src/model/outputs.rs.
+# How far a sum of probabilities may be from 1, as in shared/infer/src/model/outputs.rs.
 TOLERANCE = 2e-3
 KEEPING_VALUES = ("Cast", "Flatten", "Identity", "Reshape", "Squeeze", "Unsqueeze")
 

@@ -1,7 +1,7 @@
 //! Finds ONNX Runtime for this program.
 
 use anyhow::{Context, ensure};
-use imgcalc_host::runtime::{Device, Runtime};
+use imgcalc_infer::runtime::{Device, Runtime};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{LazyLock, OnceLock};

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
-use imgcalc_host::model::Array;
+use imgcalc_infer::model::Array;
 use imgcalc_program::printable;
 use imgcalc_shared::training::InputShape;
 use std::ffi::OsStr;

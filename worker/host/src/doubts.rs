@@ -1,7 +1,7 @@
 //! Images about which an early step was unsure. Their values are kept for a short time, so that clients need to send
 //! only the missing components. If the values have been discarded, clients send everything.
 
-use crate::audit::Sample;
+use imgcalc_infer::audit::Sample;
 use imgcalc_proto::security::Token;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};

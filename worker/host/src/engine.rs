@@ -5,13 +5,13 @@
 //! serve connections, because handing the images to another thread would take about as long as classifying them.
 
 use crate::admission::{Admission, ServingError, Ticket};
-use crate::audit::Audit;
 use crate::doubts::Doubts;
-use crate::net::{BATCH_MAX, Net};
-use crate::prediction::Prediction;
-use crate::runtime::Runtime;
 use anyhow::Context;
 use imgcalc_codec::{Layout, PixelDecoder};
+use imgcalc_infer::audit::Audit;
+use imgcalc_infer::net::{BATCH_MAX, Net};
+use imgcalc_infer::prediction::Prediction;
+use imgcalc_infer::runtime::Runtime;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package, Students};
 use std::path::Path;
@@ -136,7 +136,7 @@ impl Served {
     }
 
     fn start(mut net: Net, teacher: Option<Model>, capacity: usize) -> anyhow::Result<Served> {
-        let image = crate::planes::blank(&net.package);
+        let image = imgcalc_infer::planes::blank(&net.package);
         let mut alone = Duration::MAX;
         for _ in 0..WARM_UPS {
             let begin = Instant::now();
@@ -204,7 +204,8 @@ impl Served {
 
 /// Maximum number of images that wait for the net of a package.
 fn capacity(package: &Package) -> usize {
-    (WAITING_BYTES_MAX / size_of_val(&crate::planes::blank(package)[..])).clamp(BATCH_MAX, WAITING_MAX)
+    (WAITING_BYTES_MAX / size_of_val(&imgcalc_infer::planes::blank(package)[..]))
+        .clamp(BATCH_MAX, WAITING_MAX)
 }
 
 fn predict(net: &mut Net, teacher: Option<&Model>, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {

@@ -7,10 +7,11 @@ use axum_server::Handle;
 use axum_server::tls_rustls::RustlsConfig;
 use clap::Parser;
 use imgcalc_host::arrival::Stamping;
-use imgcalc_host::net::BATCH_MAX;
 use imgcalc_host::nets::{File, Nets};
-use imgcalc_host::runtime::{Device, Runtime};
-use imgcalc_host::{audit, limits, server};
+use imgcalc_host::{limits, server};
+use imgcalc_infer::audit;
+use imgcalc_infer::net::BATCH_MAX;
+use imgcalc_infer::runtime::{Device, Runtime};
 use imgcalc_program::logging;
 use imgcalc_proto::security::AcceptedTokens;
 use imgcalc_shared::model::AUDIT_SHARE;
@@ -69,7 +70,7 @@ struct Cli {
 
 fn main() -> ExitCode {
     let cli: Cli = imgcalc_program::arguments::parse();
-    logging::init("warn,imgcalc_host=info");
+    logging::init("warn,imgcalc_host=info,imgcalc_infer=info");
     let Err(error) = run(cli) else {
         return ExitCode::SUCCESS;
     };

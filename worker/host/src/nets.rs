@@ -1,8 +1,8 @@
 //! The nets being served. A package that is replaced on disk is loaded and tested before it takes over.
 
 use crate::engine::Served;
-use crate::runtime::Runtime;
 use anyhow::ensure;
+use imgcalc_infer::runtime::Runtime;
 use imgcalc_shared::package::First;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

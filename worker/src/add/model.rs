@@ -10,7 +10,7 @@ use crate::onnx_runtime;
 use anyhow::{anyhow, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
-use imgcalc_host::model::{Element, ImageInput};
+use imgcalc_infer::model::{Element, ImageInput};
 use imgcalc_program::{note, printable, printable_path};
 use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::digest::Digest;

@@ -3,8 +3,8 @@
 use imgcalc_codec::batch::Batch;
 use imgcalc_codec::{Picture, Transform, prepare};
 
-use imgcalc_host::net::{BATCH_MAX, Net};
-use imgcalc_host::planes;
+use imgcalc_infer::net::{BATCH_MAX, Net};
+use imgcalc_infer::planes;
 use imgcalc_shared::package::Package;
 use imgcalc_shared::package::order::Cost;
 

@@ -1,8 +1,6 @@
 //! Runs a model on original files and on stored ones. Its tasks are short, so they write no checkpoints.
 
-mod answers;
 mod chain;
-mod classes;
 pub mod drop_in;
 mod loaded;
 pub mod pairs;
@@ -18,7 +16,8 @@ use super::{Context, Observer, stop_if_asked};
 use imgcalc_data::attempts;
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::Coder;
-use imgcalc_host::prediction::Prediction;
+use imgcalc_infer::loss::{self, classes};
+use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::detection::rules::SCORE_MIN;
 use imgcalc_shared::detection::{self, DETECTIONS_MAX, Instance};
@@ -141,7 +140,7 @@ fn compare(
 ) -> anyhow::Result<Compared> {
     let model = &*task.model;
     let (originals, references) = loaded.answered(task.images.clone())?;
-    let reader = answers::Reader::new(model, &loaded.gallery()?);
+    let reader = loss::Reader::new(model, &loaded.gallery()?);
     let before = Vec::from_iter(
         task.images
             .clone()
@@ -154,9 +153,7 @@ fn compare(
         let truth = truth.get(at)?.clone();
         let mut own = prediction.clone();
         own.undo(Fit::Model(model.resize), originals[at].size, model.size);
-        let found = answers::counted(&own, SCORE_MIN.into())
-            .iter()
-            .take(DETECTIONS_MAX);
+        let found = loss::counted(&own, SCORE_MIN.into()).iter().take(DETECTIONS_MAX);
         Some(detection::hits(truth, found.cloned().collect()))
     };
     let mut rows = Vec::new();
@@ -175,7 +172,7 @@ fn compare(
             row.hits.extend(hits(at, &own));
             row.lost += change.lost;
             row.gained += change.gained;
-            row.distance += answers::distance(&references[at], &own, model);
+            row.distance += loss::distance(&references[at], &own, model);
         }
         rows.push(row);
     };
@@ -220,7 +217,7 @@ fn compare(
         bytes: originals.iter().map(|original| original.bytes).sum(),
         objects: references
             .iter()
-            .map(|own| answers::counted(own, model.threshold).len() as u32)
+            .map(|own| loss::counted(own, model.threshold).len() as u32)
             .sum(),
         rows,
     })

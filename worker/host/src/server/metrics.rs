@@ -1,11 +1,11 @@
 //! Metrics for Prometheus. Names and units follow its conventions.
 
-use crate::audit::Tally;
 use crate::engine::{Chain, Served};
 use crate::nets::Nets;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
+use imgcalc_infer::audit::Tally;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

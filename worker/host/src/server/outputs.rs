@@ -2,7 +2,7 @@
 
 use super::answer::Answer;
 use super::tensor::{self, Request, Requested};
-use crate::prediction::Prediction;
+use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, MASK_SIDE};
 use imgcalc_shared::format::Size;

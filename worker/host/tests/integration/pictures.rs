@@ -5,7 +5,7 @@ use crate::support::{Host, SIZE, infer, output, package, post};
 use image::{ImageFormat, Rgb, RgbImage};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture, encoded, image_file};
-use imgcalc_host::planes;
+use imgcalc_infer::planes;
 use imgcalc_native::avif::Chroma;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::{Hex, InputType, Package};

@@ -3,7 +3,7 @@
 use crate::support::{Host, SIZE, eventually, infer, output, package, post};
 use image::{GrayImage, ImageFormat, Luma};
 use imgcalc_codec::{Layout, Picture, batch, encoded, prepare};
-use imgcalc_host::runtime::{Device, Runtime};
+use imgcalc_infer::runtime::{Device, Runtime};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;

@@ -4,7 +4,7 @@ use crate::python;
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use imgcalc_data::{Base, class_names, hub, local_files, nets};
-use imgcalc_host::model::ModelSession;
+use imgcalc_infer::model::ModelSession;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::{Filter, Frame};

@@ -3,7 +3,7 @@
 use super::rules::{Evidence, are_shares};
 use super::scale;
 use anyhow::{bail, ensure};
-use imgcalc_host::model::{Array, Element};
+use imgcalc_infer::model::{Array, Element};
 use imgcalc_shared::model::{Kind, Parts, Settings};
 
 /// Common lengths of embeddings. An output of such a length may as well be a classifier's, so its name or the user has to decide.

@@ -1,7 +1,7 @@
 //! A test picture with sharp edges. `worker/export/preprocessing.py` gives the same one to the model's own library.
 
 use imgcalc_codec::Picture;
-use imgcalc_host::model::{Array, ModelSession, normalise};
+use imgcalc_infer::model::{Array, ModelSession, normalise};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 

@@ -3,7 +3,7 @@
 use super::kind::is_named;
 use super::scale;
 use anyhow::{Context, ensure};
-use imgcalc_host::model::Array;
+use imgcalc_infer::model::Array;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Blank, Kind, Parts, Rules, Scores, Settings};
 

@@ -3,7 +3,7 @@
 use super::kind::is_named;
 use super::rules::{Evidence, are_shares};
 use anyhow::ensure;
-use imgcalc_host::model::{Array, Element};
+use imgcalc_infer::model::{Array, Element};
 use imgcalc_program::note;
 use imgcalc_shared::model::{Scale, Scores, Settings};
 

@@ -2,7 +2,7 @@
 
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::{Coder, Original};
-use imgcalc_host::runtime::Device;
+use imgcalc_infer::runtime::Device;
 use imgcalc_shared::format::Format;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::Instant;
 use anyhow::Error;
 use imgcalc_codec::encoded::{self, Head};
 use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
-use imgcalc_host::planes;
+use imgcalc_infer::planes;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
 use imgcalc_shared::task::{ChainStep, ModelTask, StepTime};

@@ -1,9 +1,9 @@
 //! Compares a model's answers to pairs of inputs, as a build does. It only reads the base.
 
 use super::Loaded;
-use super::answers::Reader;
 use imgcalc_data::Base;
 use imgcalc_data::files::image_file;
+use imgcalc_infer::loss::Reader;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Model;
 use std::path::PathBuf;

@@ -1,12 +1,12 @@
 //! A model's sensitivity without gradients: how far its outputs move when one band of frequencies, or one region, is rounded.
 
 use super::Loaded;
-use super::answers::distance;
 use crate::stages::ahead::ahead;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::codec_like;
+use imgcalc_infer::loss::distance;
 use imgcalc_shared::format::{Family, Positions, Table};
 use imgcalc_shared::task::{Encoding, ModelTask, Probed};
 use rayon::prelude::*;

@@ -1,8 +1,8 @@
 //! Draws a model's answers for the report, which cannot run the model itself.
 
 use super::Loaded;
-use super::answers::{counted, pairs};
-use imgcalc_host::prediction::Prediction;
+use imgcalc_infer::loss::{counted, pairs};
+use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::detection::{Edges, Instance};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Answer, Model, Parts};

@@ -3,7 +3,7 @@
 use imgcalc_codec::{Picture, Transform, batch};
 use imgcalc_data::Base;
 use imgcalc_engine::{Planes, Predictor};
-use imgcalc_host::prediction::Prediction;
+use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use imgcalc_data::{Base, nets};
-use imgcalc_host::model::Array;
+use imgcalc_infer::model::Array;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Failure, FailureClass, LastStep, Lightened, ModelTask};
 use std::ops::Range;

@@ -39,7 +39,7 @@ pub fn of_file(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), Strin
 }
 
 /// [`of_file`] for a model on ordinary files.
-pub(crate) fn for_model(file: &[u8], model: &Model) -> Result<(Vec<i16>, Size), String> {
+pub fn for_model(file: &[u8], model: &Model) -> Result<(Vec<i16>, Size), String> {
     let fit = Fit::Stretch.with_white(model.white);
     let picture = decode_for_model(file, None, fit, Some(model.channels))?.picture;
     let resize = model.reading_files();
@@ -53,7 +53,7 @@ pub(crate) fn for_model(file: &[u8], model: &Model) -> Result<(Vec<i16>, Size), 
 }
 
 /// The height, width and samples of such a model's input.
-pub(crate) fn of_input(input: &Picture) -> Vec<i16> {
+pub fn of_input(input: &Picture) -> Vec<i16> {
     let sides = [input.size.height as i16, input.size.width as i16];
     sides
         .into_iter()
@@ -109,7 +109,7 @@ pub(crate) fn pictures(mut values: &[i16], channels: u16) -> anyhow::Result<Vec<
 }
 
 /// The planes of an image of one colour.
-pub(crate) fn blank(package: &Package) -> Vec<i16> {
+pub fn blank(package: &Package) -> Vec<i16> {
     let mut values = vec![0; package.shape().values()];
     if package.reads_pixels() && package.model.is_some() {
         values.splice(..0, [package.size.height as i16, package.size.width as i16]);

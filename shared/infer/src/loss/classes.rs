@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use imgcalc_host::prediction::{ClassMap, Prediction};
+use crate::prediction::{ClassMap, Prediction};
 
-use super::answers::{counted, pairs};
+use super::{counted, pairs};
 
 /// For each class of the first prediction, the percentage of its objects or pixels that the second lacks, rounded up.
-pub(super) fn lost([before, after]: [&Prediction; 2], threshold: f64) -> BTreeMap<u16, u8> {
+pub fn lost([before, after]: [&Prediction; 2], threshold: f64) -> BTreeMap<u16, u8> {
     // For each class, all that it had, and what stays of that.
     let mut counts: BTreeMap<u16, [u64; 2]> = BTreeMap::new();
     let objects = counted(before, threshold);

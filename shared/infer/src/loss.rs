@@ -1,6 +1,8 @@
 //! What counts as a model's answer, and what an image loses if two of its predictions differ.
 
-use imgcalc_host::prediction::{ClassMap, Prediction};
+pub mod classes;
+
+use crate::prediction::{ClassMap, Prediction};
 use imgcalc_shared::detection::Detection;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::task::{Compared, ModelAnswer};
@@ -10,7 +12,7 @@ const SIMILARITY_MIN: f32 = 0.5;
 /// Numbers that move by this many tolerances have a distance of a half.
 const FAR: f64 = 10.0;
 
-pub(super) struct Reader<'a> {
+pub struct Reader<'a> {
     model: &'a Model,
     /// Vectors of length 1.
     gallery: Vec<Vec<f64>>,
@@ -18,15 +20,15 @@ pub(super) struct Reader<'a> {
 
 /// How one image's answer changes.
 #[derive(Default)]
-pub(super) struct Change {
+pub struct Change {
     /// From 0 to 1. For a detector it is the share of the objects, whatever `--loss` says.
-    pub(super) share: f64,
-    pub(super) lost: u32,
-    pub(super) gained: u32,
+    pub share: f64,
+    pub lost: u32,
+    pub gained: u32,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(model: &'a Model, gallery: &[Prediction]) -> Reader<'a> {
+    pub fn new(model: &'a Model, gallery: &[Prediction]) -> Reader<'a> {
         Reader {
             model,
             gallery: gallery.iter().map(direction).collect(),
@@ -34,7 +36,7 @@ impl<'a> Reader<'a> {
     }
 
     /// An image of the gallery is never its own neighbour.
-    pub(super) fn answer(&self, image: u32, prediction: &Prediction) -> ModelAnswer {
+    pub fn answer(&self, image: u32, prediction: &Prediction) -> ModelAnswer {
         let model = self.model;
         match model.answer() {
             Answer::Class | Answer::Labels => model.decision(prediction.probabilities()),
@@ -67,7 +69,7 @@ impl<'a> Reader<'a> {
     }
 
     /// From the predictions before and after, and their answers.
-    pub(super) fn change(&self, both: [&Prediction; 2], [before, after]: [&ModelAnswer; 2]) -> Change {
+    pub fn change(&self, both: [&Prediction; 2], [before, after]: [&ModelAnswer; 2]) -> Change {
         let share = match self.model.answer() {
             Answer::Class | Answer::Neighbour | Answer::Labels | Answer::Text => f64::from(before != after),
             Answer::Numbers => f64::from(tolerances(both, self.model) > 1.0),
@@ -87,14 +89,14 @@ impl<'a> Reader<'a> {
 }
 
 /// The objects that reach a score.
-pub(super) fn counted(prediction: &Prediction, least: f64) -> &[Detection] {
+pub fn counted(prediction: &Prediction, least: f64) -> &[Detection] {
     let all = prediction.objects();
     &all[..all.partition_point(|one| f64::from(one.score) >= least)]
 }
 
 /// From 0 to 1: Hellinger's distance for probabilities, the same for the directions of vectors, and for objects the share of
 /// their scores and boxes that is not common to both. Unlike most losses, it grows smoothly.
-pub(super) fn distance(before: &Prediction, after: &Prediction, model: &Model) -> f64 {
+pub fn distance(before: &Prediction, after: &Prediction, model: &Model) -> f64 {
     let both = [before, after];
     let between = |[a, b]: [Vec<f64>; 2]| (squares(&a, &b) / 2.0).sqrt().min(1.0);
     match model.answer() {
@@ -180,7 +182,7 @@ fn region_loss(both: [&Prediction; 2]) -> f64 {
 
 /// Each object that reaches a score, the most confident first, takes the most similar remaining one of its class. Returns their
 /// places and their similarity.
-pub(super) fn pairs([before, after]: [&Prediction; 2], least: f64) -> Vec<([usize; 2], f32)> {
+pub fn pairs([before, after]: [&Prediction; 2], least: f64) -> Vec<([usize; 2], f32)> {
     let mut left: Vec<_> = counted(after, least).iter().enumerate().collect();
     let pair = |(at, one): (usize, &Detection)| {
         let similarity = |place: usize, other: &Detection| match (before.part(at), after.part(place)) {

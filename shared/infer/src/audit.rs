@@ -7,10 +7,10 @@ mod evidence;
 
 pub use evidence::Evidence;
 
-use imgcalc_proto::security::Token;
 use imgcalc_shared::random::Random;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The rate is logged after this many audited images, and then whenever that many more have come.
@@ -78,7 +78,11 @@ impl Audit {
         Audit {
             package,
             share,
-            coin: Mutex::new(Random::new(0, Token::random().expose())),
+            // The system seeds these keys, but forked processes inherit them.
+            coin: Mutex::new(Random::new(
+                RandomState::new().hash_one(std::process::id()),
+                "audit",
+            )),
             tally: Mutex::new(Tally {
                 evidence: Evidence::new(limit),
                 abandoned: 0,
