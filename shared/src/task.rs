@@ -38,7 +38,7 @@ pub use design::{ScoreTask, Scores, SharedNet, TableTask};
 pub use embed::{AgreementPoint, EmbedTask, Embedded, FormatVector};
 pub use evaluate::{Answers, Bits, EvaluateTask, Evaluated};
 pub use failure::{Failure, FailureClass};
-pub use faster::{Chain, ChainStep, FasterStep, LastStep, Lesson, Lessons, Lightened, StepTime};
+pub use faster::{Cascade, CascadeStep, FasterStep, LastStep, Lesson, Lessons, Lightened, StepTime};
 pub use files::{BadFiles, Encoding, Files};
 pub use guess::Guess;
 pub use input::{Input, Start};

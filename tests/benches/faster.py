@@ -118,15 +118,15 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
         def served(package: Path) -> Served:
             return hosts.enter_context(serving(given.host, package))
 
-        chain = served(given.package)
-        package = chain.client.package
+        cascade = served(given.package)
+        package = cascade.client.package
         if unknown := {file.parent.name for file in files} - set(package["classes"]):
             raise SystemExit(f"the model has no classes {sorted(unknown)}")
         model = Plain(given.model, package, files[-WARM_UP:])
         rows = [Row("the model, host", served(given.model), files), Row("the model, Pillow", model, files)]
         if given.int8:
             rows.append(Row("the model in int8, Pillow", Plain(given.int8, package, files[-WARM_UP:]), files))
-        rows.append(Row("with students, host", chain, files))
+        rows.append(Row("with students, host", cascade, files))
         if given.converted:
             converted = [given.converted / file.relative_to(given.images).with_suffix(".ic") for file in files]
             rows.append(Row("with students on converted files, host", served(given.package), converted))

@@ -60,13 +60,13 @@ def is_deferred(add: Builder, logits: str, settings: dict[str, Any], answers: li
 
 
 class Steps:
-    """Adds the steps of a chain to a graph, in order."""
+    """Adds the steps of a cascade to a graph, in order."""
 
-    def __init__(self, add: Builder, image: ModelInput, outputs: list[Output], chain: dict[str, Any]) -> None:
+    def __init__(self, add: Builder, image: ModelInput, outputs: list[Output], cascade: dict[str, Any]) -> None:
         self.add = add
         self.image = image
         self.outputs = outputs
-        self.chain = chain
+        self.cascade = cascade
         self.images = image.name if image.has_batch else add("Unsqueeze", image.name, [0])
         count = add("Shape", self.images, end=1)
         self.all = add("Range", 0, add("Squeeze", count), 1)
@@ -78,16 +78,16 @@ class Steps:
     def student(self, graph: onnx.GraphProto, keep: int) -> None:
         add = self.add.branch()
         images = self.images if self.left == self.all else add("Gather", self.images, self.left)
-        logits = add.insert(graph, {"planes": self.image.planes(add, images, keep, self.chain)})["logits"]
+        logits = add.insert(graph, {"planes": self.image.planes(add, images, keep, self.cascade)})["logits"]
         rows = [output.of_student(add, logits, self.image.settings) for output in self.outputs]
-        is_sure = add("GreaterOrEqual", confidence(add, logits, self.image.settings), float(self.chain["threshold"]))
+        is_sure = add("GreaterOrEqual", confidence(add, logits, self.image.settings), float(self.cascade["threshold"]))
         deferred = self.deferred
-        if answers := self.chain.get("deferred"):
+        if answers := self.cascade.get("deferred"):
             classes = max(output.width for output in self.outputs)
             is_passed = add("And", is_sure, is_deferred(add, logits, self.image.settings, answers, classes))
             deferred = add("Concat", deferred, add("Compress", self.left, is_passed, axis=0), axis=0)
         runs = self.any_left()
-        if self.chain.get("has_one_size", True):
+        if self.cascade.get("has_one_size", True):
             # The model may take other sizes too, but its students were tested on this one.
             runs = self.add("And", runs, self.image.has_usual_size(self.add))
         self.finish_step(runs, add, rows, add("Compress", self.left, add("Not", is_sure), axis=0), deferred)
@@ -123,15 +123,15 @@ class Steps:
         )
 
 
-def joined(file: bytes, students: list[bytes], chain: dict[str, Any], outputs: list[Output]) -> bytes:
+def joined(file: bytes, students: list[bytes], cascade: dict[str, Any], outputs: list[Output]) -> bytes:
     model = graphs.opened(file)
     graph = helper.make_graph([], model.graph.name, model.graph.input, model.graph.output, doc_string=model.graph.doc_string)
     add = Builder(graph)
-    image = ModelInput(graph, chain["model"])
+    image = ModelInput(graph, cascade["model"])
     if students:
         graphs.replace(graph.output, [value for value in graph.output if any(value.name == own.name for own in outputs)])
-        steps = Steps(add, image, outputs, chain)
-        for student, keep in zip(students, chain["keeps"], strict=True):
+        steps = Steps(add, image, outputs, cascade)
+        for student, keep in zip(students, cascade["keeps"], strict=True):
             steps.student(graphs.opened(student, graphs.opset(model)).graph, keep)
         results = steps.model(model.graph)
     else:
@@ -146,12 +146,12 @@ def results_of(file: bytes, runs: list[Run]) -> list[list[Any]]:
     return [session.run(None, run) for run in runs]
 
 
-def drop_in_file(file: bytes, students: list[bytes], chain: dict[str, Any], sample: list[Run]) -> bytes:
-    """`chain` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`.
+def drop_in_file(file: bytes, students: list[bytes], cascade: dict[str, Any], sample: list[Run]) -> bytes:
+    """`cascade` has the `model`'s settings, the format's `block`, `factor` and `dead_zone`, the `keeps` and the `threshold`.
 
     It may list the answers that are `deferred` to the model, and deny that the preprocessing `has_one_size`.
     """
-    settings = chain["model"]
+    settings = cascade["model"]
     if students and settings.get("whole") and not settings.get("via_input"):
         raise ValueError("these students read the whole image, which the model's input does not hold; use the host instead")
     model = graphs.opened(file, opset_min=1)
@@ -163,7 +163,7 @@ def drop_in_file(file: bytes, students: list[bytes], chain: dict[str, Any], samp
     del model
     if students:
         # No student reaches this threshold, so every step runs.
-        results_of(joined(file, students, chain | {"threshold": 2}, outputs), runs[:1])
-    result = joined(file, students, chain, outputs)
+        results_of(joined(file, students, cascade | {"threshold": 2}, outputs), runs[:1])
+    result = joined(file, students, cascade, outputs)
     results_of(result, runs[:RUNS])
     return result

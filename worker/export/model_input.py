@@ -50,9 +50,9 @@ class ModelInput:
         equal = add("Equal", self.size(add), sides(self.settings.get("padded") or self.settings["size"]))
         return add("And", add("Gather", equal, 0), add("Gather", equal, 1))
 
-    def planes(self, add: Builder, images: str, keep: int, chain: dict[str, Any]) -> str:
+    def planes(self, add: Builder, images: str, keep: int, cascade: dict[str, Any]) -> str:
         """Section 1 of shared/codec/FORMAT.md. All steps before the rounding are linear, so the one that drops most goes first."""
-        block = chain["block"]
+        block = cascade["block"]
         channels = self.settings["channels"]
         height, width = sides(self.settings["size"])
         mean, std = (np.array(self.settings[name][:channels], float) for name in ("mean", "std"))
@@ -89,8 +89,8 @@ class ModelInput:
         x = add("MatMul", colours * std, add("Reshape", x, [-1, channels, rows * columns]))
         x = add("Add", x, np.outer(block * (colours @ mean - [128, 0, 0][:channels]), is_mean))
 
-        factor = chain["factor"]
-        offsets = 0.5 + np.where(is_mean, factor // 2 + block * TIE_MARGIN, (100 - chain["dead_zone"]) * factor // 200)
+        factor = cascade["factor"]
+        offsets = 0.5 + np.where(is_mean, factor // 2 + block * TIE_MARGIN, (100 - cascade["dead_zone"]) * factor // 200)
         x = add("Div", add("Add", x, add("Mul", add("Sign", x), offsets)), float(factor))
         # The cast rounds towards zero.
         return add("Cast", add("Reshape", x, [-1, channels, rows, columns]), to=TensorProto.INT16)

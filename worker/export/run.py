@@ -73,9 +73,9 @@ def drop_in() -> bytes:
     from drop_in import drop_in_file
     from graphs import read_runs
 
-    chain = json.loads((FOLDER / "chain").read_bytes())
-    students = [(FOLDER / f"student-{nth}").read_bytes() for nth in range(len(chain["keeps"]))]
-    return drop_in_file((FOLDER / "model").read_bytes(), students, chain, read_runs(FOLDER / "shapes", FOLDER / "values"))
+    cascade = json.loads((FOLDER / "cascade").read_bytes())
+    students = [(FOLDER / f"student-{nth}").read_bytes() for nth in range(len(cascade["keeps"]))]
+    return drop_in_file((FOLDER / "model").read_bytes(), students, cascade, read_runs(FOLDER / "shapes", FOLDER / "values"))
 
 
 def need(*packages: str) -> bytes:

@@ -14,7 +14,7 @@ from model_input import ModelInput
 
 SETTINGS = {"kind": "classifier", "outputs": ["y"], "size": {"height": 16, "width": 24}, "channels": 3, "bgr": False}
 SETTINGS |= {"mean": [120, 110, 100], "std": [50, 60, 70], "threshold": 0.6, "whole": None}
-CHAIN = {"block": 8, "factor": 12, "dead_zone": 20, "keeps": [2, 3], "threshold": 0.4}
+CASCADE = {"block": 8, "factor": 12, "dead_zone": 20, "keeps": [2, 3], "threshold": 0.4}
 # None of their coefficients is so near a tie that float32 could round it differently.
 LEVELS = np.random.default_rng(1).integers(0, 256, (24, 3, 16, 24))
 # The names are also those of students, and of new values.
@@ -71,10 +71,10 @@ def call(verb, sample, **files):
         return verb()
 
 
-def drop_in(model, sample, keeps=(2, 3), classes=4, chain=None, **settings):
-    chain = json.dumps(CHAIN | (chain or {}) | {"keeps": keeps, "model": SETTINGS | settings}).encode()
+def drop_in(model, sample, keeps=(2, 3), classes=4, cascade=None, **settings):
+    cascade = json.dumps(CASCADE | (cascade or {}) | {"keeps": keeps, "model": SETTINGS | settings}).encode()
     students = {f"student-{nth}": student(keep, classes) for nth, keep in enumerate(keeps)}
-    return call(run.drop_in, sample, model=model, chain=chain, **students)
+    return call(run.drop_in, sample, model=model, cascade=cascade, **students)
 
 
 def answers(file, batches, output=0):
@@ -117,7 +117,7 @@ class DropIn(unittest.TestCase):
         steps = np.zeros(len(X))
         for keep in (3, 2):
             (logits,) = answers(student(keep, classes), [stored(LEVELS, keep)])
-            is_sure = confidence(logits) >= CHAIN["threshold"]
+            is_sure = confidence(logits) >= CASCADE["threshold"]
             expected.reshape(len(X), -1)[is_sure] = form(logits)[is_sure]
             steps[is_sure] = keep
         self.assertEqual(set(steps), {0, 2, 3})
@@ -135,7 +135,7 @@ class DropIn(unittest.TestCase):
                     x = np.pad(normalised(levels, settings), [(0, 0)] * 2 + [(0, 4 * (own == padded))] * 2).transpose(axes)
                     model = onnx.load_from_string(parsed(f"({kind}{list(x.shape)} x) => () {{}}"))
                     add = graphs.Builder(model.graph)
-                    add.returning([ModelInput(model.graph, settings).planes(add, "x", 3, CHAIN)])
+                    add.returning([ModelInput(model.graph, settings).planes(add, "x", 3, CASCADE)])
                     (planes,) = answers(model.SerializeToString(), [x.astype(graphs.input_types(model)["x"])])
                     np.testing.assert_array_equal(planes, stored(levels, 3))
 
@@ -196,8 +196,8 @@ class DropIn(unittest.TestCase):
             (logits,) = answers(student(2), [stored(picture, 2)])
             for shape, axes, back in [("3,?,?", (0, 1, 2, 3), "0,1,2,3"), ("?,?,3", (0, 2, 3, 1), "0,3,1,2")]:
                 text = f"(float[n,{shape}] x) => (float[n,4] y) {{ t = Transpose<perm=[{back}]>(x) {BODY.replace('(x)', '(t)')} y = Softmax(logits) }}"
-                chain = {"threshold": 0, "has_one_size": False}
-                file = drop_in(parsed(text, w=weights(3, 4)), [X.transpose(axes)], chain=chain, whole=SETTINGS["size"], via_input=True)
+                cascade = {"threshold": 0, "has_one_size": False}
+                file = drop_in(parsed(text, w=weights(3, 4)), [X.transpose(axes)], cascade=cascade, whole=SETTINGS["size"], via_input=True)
                 np.testing.assert_allclose(answers(file, [normalised(levels).transpose(axes)])[0], softmax(logits), atol=1e-4)
 
     def scaled(self, operator, kind, unit, zero, settings):
@@ -206,7 +206,7 @@ class DropIn(unittest.TestCase):
         end = f"p = {operator}(logits) m = Mul(p, unit) s = Add(m, zero) y = Cast<to={element}>(s)"
         text = f"(float[n,3,16,24] x) => ({kind}[n,4] y) {{ {BODY} {end} }}"
         model = parsed(text, w=20 * weights(3, 4), unit=np.float32([unit]), zero=np.float32([zero]))
-        before, after = (answers(file, [X])[0] for file in (model, drop_in(model, [X], chain={"threshold": 0}, **settings)))
+        before, after = (answers(file, [X])[0] for file in (model, drop_in(model, [X], cascade={"threshold": 0}, **settings)))
         self.assertEqual(before.dtype, after.dtype)
         return before, after, answers(student(2), [stored(LEVELS, 2)])[0]
 
@@ -243,7 +243,7 @@ class DropIn(unittest.TestCase):
                 for deferred in [[], [[]], some, some + [[one] for one in range(1, classes)]]:
                     steps = zip(first, answers(model, [X])[0], strict=True)
                     expected = [last if decide(own) in deferred else own for own, last in steps]
-                    file = drop_in(model, [X], classes=classes, chain={"threshold": 0, "deferred": deferred}, **settings)
+                    file = drop_in(model, [X], classes=classes, cascade={"threshold": 0, "deferred": deferred}, **settings)
                     np.testing.assert_allclose(answers(file, [X])[0], expected, atol=1e-4)
 
     def test_outputs_that_students_cannot_give_are_left_out(self):

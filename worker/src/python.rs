@@ -81,15 +81,15 @@ pub(crate) fn quantise_model(model: &[u8], sample: &[Vec<Array>]) -> anyhow::Res
     on_sample("quantise_model", sample, &[("model", model)])
 }
 
-/// One file with the inputs and outputs of a model, and these students before it. `drop_in.py` describes `chain`.
+/// One file with the inputs and outputs of a model, and these students before it. `drop_in.py` describes `cascade`.
 pub(crate) fn drop_in(
     model: &[u8],
     students: &[Bytes],
-    chain: &str,
+    cascade: &str,
     sample: &[Vec<Array>],
 ) -> anyhow::Result<Vec<u8>> {
     let names: Vec<_> = (0..students.len()).map(|at| format!("student-{at}")).collect();
-    let mut inputs = vec![("model", model), ("chain", chain.as_bytes())];
+    let mut inputs = vec![("model", model), ("cascade", cascade.as_bytes())];
     inputs.extend(
         names
             .iter()

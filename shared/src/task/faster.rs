@@ -36,7 +36,7 @@ pub enum FasterStep {
     /// Like [`super::ModelStep::Compare`], with a row for each of these.
     Compare {
         /// What answers in place of the model.
-        steps: Vec<ChainStep>,
+        steps: Vec<CascadeStep>,
         /// The dataset's groups, if the outcome is to list them.
         groups: Option<ObjectRef>,
         /// For mAP, the model's class for each of the dataset's.
@@ -48,7 +48,7 @@ pub enum FasterStep {
     /// Times steps in alternation, on one thread.
     Time {
         /// What is timed.
-        steps: Vec<ChainStep>,
+        steps: Vec<CascadeStep>,
         /// That of converted files, if there are students.
         format: Option<Format>,
         /// Hardware class that the times are valid for.
@@ -59,7 +59,7 @@ pub enum FasterStep {
 /// One way to get an answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ChainStep {
+pub enum CascadeStep {
     /// The package of a student.
     Student(ObjectRef),
     /// The model, on the original or on what is left of it in a format.
@@ -79,7 +79,7 @@ pub struct LastStep {
 /// Students that answer if they are confident, and the step that answers otherwise.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Chain {
+pub struct Cascade {
     /// Their packages, in the order in which they run.
     pub students: Vec<ObjectRef>,
     /// They read prefixes of this.
@@ -154,7 +154,7 @@ pub struct StepTime {
 impl FasterStep {
     /// How often the model runs on each image.
     pub(super) fn passes(&self) -> usize {
-        let is_variant = |step: &&ChainStep| matches!(step, ChainStep::Last(last, format) if format.is_some() || *last != LastStep::default());
+        let is_variant = |step: &&CascadeStep| matches!(step, CascadeStep::Last(last, format) if format.is_some() || *last != LastStep::default());
         match self {
             FasterStep::Teach(_) | FasterStep::Lighten { .. } => 1,
             FasterStep::Compare { steps, .. } => 1 + steps.iter().filter(is_variant).count(),
@@ -208,17 +208,17 @@ impl FasterStep {
                 ..Lightened::default()
             }),
             FasterStep::Compare { steps, groups, .. } => {
-                let row = |step: &ChainStep| Changes {
+                let row = |step: &CascadeStep| Changes {
                     confidences: vec![1.0; step.confidences(images)],
                     ..Changes::default()
                 };
                 Outcome::Compared(compared(groups, steps.iter().map(row).collect()))
             }
             FasterStep::Time { steps, .. } => {
-                let time = |step: &ChainStep| StepTime {
+                let time = |step: &CascadeStep| StepTime {
                     net_us: match step {
-                        ChainStep::Student(_) => 1.0,
-                        ChainStep::Last(last, _) => {
+                        CascadeStep::Student(_) => 1.0,
+                        CascadeStep::Last(last, _) => {
                             if last.int8.is_some() {
                                 50.0
                             } else {
@@ -236,9 +236,9 @@ impl FasterStep {
     }
 }
 
-impl ChainStep {
+impl CascadeStep {
     fn confidences(&self, images: usize) -> usize {
-        if matches!(self, ChainStep::Student(_)) {
+        if matches!(self, CascadeStep::Student(_)) {
             images
         } else {
             0

@@ -41,12 +41,12 @@ pub struct Served {
     pub admission: Arc<Admission>,
     pub counts: Arc<Counts>,
     pub doubts: Doubts,
-    pub chain: Option<Arc<Chain>>,
+    pub cascade: Option<Arc<Cascade>>,
 }
 
 /// The students that answer before a model, and what they share with it.
 #[derive(Debug)]
-pub struct Chain {
+pub struct Cascade {
     pub students: Vec<Served>,
     pub threshold: f32,
     /// See [`Students::deferred`].
@@ -63,7 +63,7 @@ pub struct Counts {
     pub images: AtomicU64,
     pub batches: AtomicU64,
     pub busy_ns: AtomicU64,
-    /// Its final answers as a step of a [`Chain`].
+    /// Its final answers as a step of a [`Cascade`].
     pub answers: AtomicU64,
 }
 
@@ -113,7 +113,7 @@ impl Served {
             Served::start(student, Some(model.clone()), capacity)
         };
         let layout = Layout::new(package.format.family(), package.size, package.channels)?;
-        let chain = Chain {
+        let cascade = Cascade {
             students: Students::files(file)?
                 .iter()
                 .map(start)
@@ -130,7 +130,7 @@ impl Served {
         };
         Ok(Served {
             package,
-            chain: Some(Arc::new(chain)),
+            cascade: Some(Arc::new(cascade)),
             ..Served::start(net, None, capacity)?
         })
     }
@@ -150,7 +150,7 @@ impl Served {
             admission: Arc::new(Admission::new(capacity, alone)),
             counts: Arc::default(),
             doubts: Doubts::default(),
-            chain: None,
+            cascade: None,
         };
         let batcher = Batcher {
             net,

@@ -13,7 +13,7 @@
 //! values (status 410), the client sends everything.
 
 mod answer;
-mod chain;
+mod cascade;
 mod grpc;
 mod http;
 pub mod message;

@@ -1,6 +1,6 @@
 //! Runs a model on original files and on stored ones. Its tasks are short, so they write no checkpoints.
 
-mod chain;
+mod cascade;
 pub mod drop_in;
 mod loaded;
 pub mod pairs;
@@ -93,7 +93,7 @@ pub(super) fn run(
                     .map(Outcome::Compared)
             }
             ModelStep::Faster(FasterStep::Time { steps, format, .. }) => {
-                chain::time(loaded, task, steps, *format, observer).map(|rows| Outcome::StepTimes { rows })
+                cascade::time(loaded, task, steps, *format, observer).map(|rows| Outcome::StepTimes { rows })
             }
             ModelStep::Probe(family) => probe::run(loaded, task, *family, observer).map(Outcome::Probed),
             ModelStep::Sketch { storage, images } => {

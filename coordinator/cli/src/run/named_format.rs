@@ -57,7 +57,7 @@ pub(crate) fn confirmed(build: &str, view: &BuildView) -> anyhow::Result<Format>
             .with_context(|| {
                 format!("{build} has not shown that converted files hold its margin, so keep your files")
             })?
-            .chain
+            .cascade
             .format);
     }
     let unconfirmed = || {

@@ -121,7 +121,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
     lines.join("\n")
 }
 
-/// The sequence of tests proves the limit, and not the lower bound of the chain that was picked.
+/// The sequence of tests proves the limit, and not the lower bound of the cascade that was picked.
 fn at_most(found: &Speedup) -> String {
     super::at_most(found.lose, found.labelled, &found.measure)
 }

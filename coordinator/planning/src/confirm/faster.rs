@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! images for learning ─▶ lessons ─▶ students by time ─▶ the best of each bucket ─┐
-//!                                   the model in int8, and on smaller pictures ──┼▶ one chain ─▶ falling thresholds
+//!                                   the model in int8, and on smaller pictures ──┼▶ one cascade ─▶ falling thresholds
 //!                                   a format for converted files ────────────────┘  choosing     unseen images
 //! ```
 
@@ -12,7 +12,7 @@ pub(crate) mod sample;
 use super::recall::{ClassCheck, Protection, Recall};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::{Answer, Model};
-use imgcalc_shared::task::{Chain, LastStep, ModelAnswer};
+use imgcalc_shared::task::{Cascade, LastStep, ModelAnswer};
 use imgcalc_shared::training::{Net, Normalisation};
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,7 @@ pub struct Student {
 /// The answer. The field names are part of the public interface.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Speedup {
-    /// The fastest chain that holds; `None` if none pays.
+    /// The fastest cascade that holds; `None` if none pays.
     pub best: Option<Proved>,
     /// The same without smaller pictures, if `best` has them.
     pub at_full_size: Option<Proved>,
@@ -94,15 +94,17 @@ pub struct Speedup {
     /// `None` unless its classes are protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection: Option<Protection>,
-    /// What a clearly faster chain would lose of a class, although it is within `lose`.
+    /// What a clearly faster cascade would lose of a class, although it is within `lose`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Recall>,
 }
 
-/// A chain that holds.
+/// A cascade that holds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Proved {
-    pub chain: Chain,
+    /// Released programs read this field as `chain`.
+    #[serde(rename = "chain")]
+    pub cascade: Cascade,
     /// The students, and then the last step.
     pub steps: Vec<StepFacts>,
     pub on_source: PathFacts,
@@ -112,7 +114,7 @@ pub struct Proved {
     /// On source files; `None` unless classes are protected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub classes: Option<ClassCheck>,
-    /// The names of the classes in each of [`Chain::deferred`].
+    /// The names of the classes in each of [`Cascade::deferred`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deferred: Vec<Vec<String>>,
     /// The limit of the audit: a share of all images that students answer otherwise than the last step would.
@@ -127,7 +129,7 @@ pub struct StepFacts {
     pub answers: f64,
 }
 
-/// A chain on one kind of files. All values are means over the tested images.
+/// A cascade on one kind of files. All values are means over the tested images.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PathFacts {
     /// Decoding, nets and the audit.
@@ -137,7 +139,7 @@ pub struct PathFacts {
     /// The share of the answers that change.
     pub changed: f64,
     pub loss: f64,
-    /// Its bound in the test. The chain was picked afterwards, so only [`Speedup::lose`] is proved.
+    /// Its bound in the test. The cascade was picked afterwards, so only [`Speedup::lose`] is proved.
     pub loss_max: f64,
 }
 
@@ -191,16 +193,16 @@ impl Student {
 }
 
 impl Speedup {
-    /// The fastest chain that can have the model's own inputs and outputs, or why there is none.
+    /// The fastest cascade that can have the model's own inputs and outputs, or why there is none.
     pub fn for_drop_in(&self, model: &Model) -> Result<&Proved, &'static str> {
         let best = self.best.as_ref().ok_or("nothing was shown to be faster")?;
         let has_positions = !model.takes_students() && model.answer() != Answer::Neighbour;
-        if has_positions && best.chain.last.shrink.is_some() {
+        if has_positions && best.cascade.last.shrink.is_some() {
             return self.at_full_size.as_ref().ok_or("the gain comes from smaller pictures, which change the size or the scale of this model's outputs");
         }
         if let Some(why) = model
             .drop_in_obstacle()
-            .filter(|_| !best.chain.students.is_empty())
+            .filter(|_| !best.cascade.students.is_empty())
         {
             return Err(why);
         }

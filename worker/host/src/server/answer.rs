@@ -1,6 +1,6 @@
 //! Turns the images in a request into answers from the nets.
 
-use super::chain::Steps;
+use super::cascade::Steps;
 use super::outputs;
 use super::tensor::{self, Request};
 use crate::admission::{Deadline, Ticket};
@@ -57,8 +57,11 @@ pub(super) async fn answer(
     outputs::check(&served.package, &request.outputs).map_err(bad)?;
     let due = request.timeout.and_then(|timeout| arrived.checked_add(timeout));
     let (deadline, files) = (due.map(|due| Deadline { arrived, due }), request.files.clone());
-    if let Some(chain) = served.chain.clone() {
-        let steps = Steps { last: served, chain };
+    if let Some(cascade) = served.cascade.clone() {
+        let steps = Steps {
+            last: served,
+            cascade,
+        };
         return steps.answer(request, deadline).await;
     }
     let (mut answer, mut sizes) = match &files[..] {

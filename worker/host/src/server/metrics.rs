@@ -1,6 +1,6 @@
 //! Metrics for Prometheus. Names and units follow its conventions.
 
-use crate::engine::{Chain, Served};
+use crate::engine::{Cascade, Served};
 use crate::nets::Nets;
 use axum::extract::State;
 use axum::http::header;
@@ -18,11 +18,11 @@ type Labels = [(&'static str, String); 1];
 
 pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     let all = nets.all();
-    let chains: Vec<(&Served, &Chain)> = all
+    let cascades: Vec<(&Served, &Cascade)> = all
         .iter()
-        .filter_map(|last| Some((&**last, last.chain.as_deref()?)))
+        .filter_map(|last| Some((&**last, last.cascade.as_deref()?)))
         .collect();
-    let students = chains.iter().flat_map(|(_, chain)| &chain.students);
+    let students = cascades.iter().flat_map(|(_, cascade)| &cascade.students);
     let nets: Vec<&Served> = all.iter().map(Arc::as_ref).chain(students).collect();
     let mut registry = Registry::with_prefix("imgcalc_host");
     let mut counter = |name: &str, help: &str, value: fn(&Served) -> f64| {
@@ -55,10 +55,10 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
         waiting.get_or_create(&labels).set(images);
     }
     registry.register("images_waiting", "Images waiting for the net", waiting);
-    if !chains.is_empty() {
-        register_answers(&mut registry, &chains);
-        register_audits(registry.sub_registry_with_prefix("audit"), &chains);
-        register_classes(registry.sub_registry_with_prefix("audit_class"), &chains);
+    if !cascades.is_empty() {
+        register_answers(&mut registry, &cascades);
+        register_audits(registry.sub_registry_with_prefix("audit"), &cascades);
+        register_classes(registry.sub_registry_with_prefix("audit_class"), &cascades);
     }
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -67,10 +67,10 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, kind)], text)
 }
 
-fn register_answers(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
+fn register_answers(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
     let family = Family::<[(&'static str, String); 2], Counter>::default();
-    for &(last, chain) in chains {
-        let students = chain
+    for &(last, cascade) in cascades {
+        let students = cascade
             .students
             .iter()
             .map(|own| (format!("keep-{}", own.package.format.keep()), own));
@@ -84,10 +84,10 @@ fn register_answers(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
     registry.register("answers", "Final answers of a student or its model", family);
 }
 
-fn register_audits(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
-    let tallies: Vec<(Labels, Tally)> = chains
+fn register_audits(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
+    let tallies: Vec<(Labels, Tally)> = cascades
         .iter()
-        .map(|(last, chain)| ([("model", last.package.name.clone())], chain.audit.tally()))
+        .map(|(last, cascade)| ([("model", last.package.name.clone())], cascade.audit.tally()))
         .collect();
     let mut counter = |name: &str, help: &str, value: fn(&Tally) -> u64| {
         let family = Family::<Labels, Counter>::default();
@@ -125,12 +125,12 @@ fn register_audits(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
     });
 }
 
-fn register_classes(registry: &mut Registry, chains: &[(&Served, &Chain)]) {
+fn register_classes(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
     let images = Family::<_, Counter>::default();
     let changes = Family::<_, Counter>::default();
     let limits = Family::<_, Gauge<f64, AtomicU64>>::default();
-    for (last, chain) in chains {
-        for class in chain.audit.classes() {
+    for (last, cascade) in cascades {
+        for class in cascade.audit.classes() {
             let labels = [("model", last.package.name.clone()), ("class", class.name)];
             images.get_or_create(&labels).inc_by(class.images);
             changes.get_or_create(&labels).inc_by(class.changes);

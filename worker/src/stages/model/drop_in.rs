@@ -1,11 +1,11 @@
-//! Joins a chain into one ONNX file. It only reads the base.
+//! Joins a cascade into one ONNX file. It only reads the base.
 
 use anyhow::Context;
 use imgcalc_data::Base;
 use imgcalc_program::note;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::model::Model;
-use imgcalc_shared::task::Chain;
+use imgcalc_shared::task::Cascade;
 use std::path::PathBuf;
 
 use super::{Loaded, variants};
@@ -20,7 +20,7 @@ pub struct Args {
     /// URL of the build's base.
     #[arg(long)]
     base: String,
-    /// The build's dataset, model and chain, as a JSON array.
+    /// The build's dataset, model and cascade, as a JSON array.
     #[arg(long)]
     build: String,
     /// The file to write.
@@ -28,27 +28,27 @@ pub struct Args {
 }
 
 pub fn write(args: &Args) -> anyhow::Result<()> {
-    let (dataset, model, chain): (Digest, Model, Chain) = serde_json::from_str(&args.build)?;
+    let (dataset, model, cascade): (Digest, Model, Cascade) = serde_json::from_str(&args.build)?;
     let base = Base::open_existing(&args.base)?;
     let loaded = Loaded::open(&base, &dataset, &model, 0, 1)?;
     let sample = variants::sample(&loaded, &model, 0..EXAMINED.min(loaded.manifest.splits.train))?;
-    let students: Vec<_> = chain
+    let students: Vec<_> = cascade
         .students
         .iter()
         .map(|file| base.get_verified(file))
         .collect::<Result<_, _>>()?;
     let described = serde_json::json!({
-        "model": model.shrinking(chain.last.shrink),
+        "model": model.shrinking(cascade.last.shrink),
         "has_one_size": model.resize.frame.is_fixed(),
-        "block": chain.format.block(),
-        "factor": chain.format.quant().factor(),
-        "dead_zone": chain.format.quant().dead_zone,
-        "keeps": chain.keeps,
-        "threshold": chain.threshold,
-        "deferred": chain.deferred,
+        "block": cascade.format.block(),
+        "factor": cascade.format.quant().factor(),
+        "dead_zone": cascade.format.quant().dead_zone,
+        "keeps": cascade.keeps,
+        "threshold": cascade.threshold,
+        "deferred": cascade.deferred,
     });
     let file = python::drop_in(
-        &variants::file(&base, &model, &chain.last)?,
+        &variants::file(&base, &model, &cascade.last)?,
         &students,
         &described.to_string(),
         &sample,

@@ -1,6 +1,6 @@
 //! Runs the candidates of a comparison. Encoding needs only the CPU, so it can go on while a GPU runs the previous part.
 
-use super::{Loaded, chain, variants};
+use super::{Loaded, cascade, variants};
 use crate::stages::ahead::ahead;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_codec::Picture;
@@ -12,7 +12,7 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
-use imgcalc_shared::task::{ChainStep, Changes, LastStep, Storage};
+use imgcalc_shared::task::{CascadeStep, Changes, LastStep, Storage};
 use rayon::prelude::*;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const PER_TRANSFORM: usize = 4;
 /// What is compared with the model's answers to the originals.
 pub(super) enum Row<'a> {
     Stored(Storage),
-    Step(&'a ChainStep),
+    Step(&'a CascadeStep),
 }
 
 /// How the net of a row gets its input from originals.
@@ -56,7 +56,7 @@ pub(super) fn each(
     let mut encoders = Vec::new();
     for row in rows {
         stop_if_asked(observer)?;
-        let at_once = if matches!(row, Row::Step(ChainStep::Student(_))) {
+        let at_once = if matches!(row, Row::Step(CascadeStep::Student(_))) {
             originals.len().max(1)
         } else {
             loaded.at_once(originals.len())
@@ -80,10 +80,10 @@ pub(super) fn each(
                 changes.file_bytes += input.file_bytes;
                 predictions.extend(match row {
                     Row::Stored(_) => loaded.predict(&input.pictures)?,
-                    Row::Step(ChainStep::Last(last, None)) if *last == LastStep::default() => {
+                    Row::Step(CascadeStep::Last(last, None)) if *last == LastStep::default() => {
                         references.to_vec()
                     }
-                    Row::Step(ChainStep::Last(last, format)) => {
+                    Row::Step(CascadeStep::Last(last, format)) => {
                         let pictures: Vec<&Picture> = if format.is_some() {
                             input.pictures.iter().collect()
                         } else {
@@ -91,7 +91,7 @@ pub(super) fn each(
                         };
                         variant(loaded, model, last)?.predict(&model.shrinking(last.shrink), &pictures)?
                     }
-                    Row::Step(ChainStep::Student(file)) => {
+                    Row::Step(CascadeStep::Student(file)) => {
                         let all = student(loaded, file)?.predict_for(model, &input.planes)?;
                         changes.confidences.extend(
                             all.iter()
@@ -111,8 +111,8 @@ impl Encoder {
     fn of(loaded: &mut Loaded, row: &Row) -> anyhow::Result<Encoder> {
         Ok(match row {
             Row::Stored(storage) => Encoder::Stored(loaded.coder(*storage)?),
-            Row::Step(ChainStep::Last(_, format)) => format.map_or(Encoder::Unchanged, Encoder::Converted),
-            Row::Step(ChainStep::Student(file)) => {
+            Row::Step(CascadeStep::Last(_, format)) => format.map_or(Encoder::Unchanged, Encoder::Converted),
+            Row::Step(CascadeStep::Student(file)) => {
                 Encoder::Student(Box::new(student(loaded, file)?.package.clone()))
             }
         })
@@ -155,12 +155,12 @@ impl Encoder {
                 }
             }
             Encoder::Converted(format) => {
-                let files = chain::converted(originals, Some(*format))?;
+                let files = cascade::converted(originals, Some(*format))?;
                 piece.bytes = files.iter().map(|file| file.len() as u64).sum();
                 piece.file_bytes = piece.bytes;
-                piece.pictures = chain::decoded(&files, Some(*format), model)?;
+                piece.pictures = cascade::decoded(&files, Some(*format), model)?;
             }
-            Encoder::Student(package) => piece.planes = chain::transformed(originals, package)?,
+            Encoder::Student(package) => piece.planes = cascade::transformed(originals, package)?,
             Encoder::Unchanged => {}
         }
         Ok(piece)

@@ -1,4 +1,4 @@
-//! Chooses a chain, and proves how far it can go.
+//! Chooses a cascade, and proves how far it can go.
 //!
 //! The images for choosing fix a sequence of candidates, the safest first. The unseen images test them in that order, and stop at the
 //! first that does not hold. Source files and converted files each get such a test, and share the 5 % between them. So with 95 %
@@ -67,9 +67,9 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
             )
         })
     });
-    let cost = |chain: &Candidate| {
-        sample.time_us(chain, path)
-            / NET_WORTHWHILE.powi(chain.students.len() as i32 + i32::from(chain.last > 0))
+    let cost = |cascade: &Candidate| {
+        sample.time_us(cascade, path)
+            / NET_WORTHWHILE.powi(cascade.students.len() as i32 + i32::from(cascade.last > 0))
     };
     let expected = boldest
         .min_by(|a, b| cost(a).total_cmp(&cost(b)))
@@ -93,7 +93,7 @@ pub(crate) fn sequence(sample: &Sample, risk: f64, path: Path) -> Sequence {
 
 /// These steps at the lowest threshold that is within the risk and spares the classes: as they are, and with deferred answers.
 fn boldest(sample: &Sample, mut steps: Candidate, risk: f64) -> Vec<Candidate> {
-    let spares = |chain: &Candidate| sample.spares_classes(chain, Path::Source);
+    let spares = |cascade: &Candidate| sample.spares_classes(cascade, Path::Source);
     let mut found = Vec::new();
     for _ in 0..=DEFERRALS_MAX {
         let all = within(sample, &steps, risk);
@@ -121,7 +121,7 @@ fn within(sample: &Sample, steps: &Candidate, risk: f64) -> Vec<Candidate> {
         threshold,
         ..steps.clone()
     };
-    let mut thresholds: Vec<f32> = sample.cascade(&at(0.0), Path::Source).thresholds().collect();
+    let mut thresholds: Vec<f32> = sample.judged_steps(&at(0.0), Path::Source).thresholds().collect();
     thresholds.dedup();
     thresholds.truncate(thresholds.partition_point(|&threshold| sample.risk(&at(threshold)) <= risk));
     [alone]
@@ -154,18 +154,20 @@ impl<'a> Proof<'a> {
             on_both: Vec::new(),
         };
         let holding = |all: &[Candidate], path: Path| {
-            all.iter().take_while(|chain| untested.holds(chain, path)).count()
+            all.iter()
+                .take_while(|cascade| untested.holds(cascade, path))
+                .count()
         };
         let on_source = &candidates[..holding(candidates, Path::Source)];
         let on_both = &on_source[..holding(on_source, Path::Converted)];
         // Among so many thresholds, one just slips past the guard. So a class that any of them loses gets a stricter one.
         let fragile: BTreeSet<u16> = on_source
             .iter()
-            .filter_map(|chain| Some(sample.rule.as_ref()?.fragile(&sample.lost(chain, Path::Source))))
+            .filter_map(|cascade| Some(sample.rule.as_ref()?.fragile(&sample.lost(cascade, Path::Source))))
             .flatten()
             .collect();
-        let keeps_fragile = |chain: &Candidate, path: Path| {
-            let lost = sample.lost(chain, path);
+        let keeps_fragile = |cascade: &Candidate, path: Path| {
+            let lost = sample.lost(cascade, path);
             sample
                 .rule
                 .iter()
@@ -173,8 +175,8 @@ impl<'a> Proof<'a> {
         };
         let guarded = |all: &[Candidate], paths: &[Path]| {
             all.iter()
-                .filter_map(|chain| untested.guarded(chain, paths))
-                .filter(|chain| paths.iter().all(|&path| keeps_fragile(chain, path)))
+                .filter_map(|cascade| untested.guarded(cascade, paths))
+                .filter(|cascade| paths.iter().all(|&path| keeps_fragile(cascade, path)))
                 .collect()
         };
         Proof {
@@ -184,23 +186,23 @@ impl<'a> Proof<'a> {
         }
     }
 
-    fn holds(&self, chain: &Candidate, path: Path) -> bool {
+    fn holds(&self, cascade: &Candidate, path: Path) -> bool {
         let sample = self.sample;
         sample.paths().contains(&path)
-            && self.loss_max(chain, path) < self.request.lose
+            && self.loss_max(cascade, path) < self.request.lose
             && sample.rule.as_ref().is_none_or(|rule| {
-                rule.proofs(&sample.lost(chain, path), self.z())
+                rule.proofs(&sample.lost(cascade, path), self.z())
                     .all(|own| own.holds)
             })
     }
 
-    /// A chain that holds, with the deferred answers that the guard needs; `None` if none suffice.
-    fn guarded(&self, chain: &Candidate, paths: &[Path]) -> Option<Candidate> {
+    /// A cascade that holds, with the deferred answers that the guard needs; `None` if none suffice.
+    fn guarded(&self, cascade: &Candidate, paths: &[Path]) -> Option<Candidate> {
         let sample = self.sample;
-        if paths.iter().all(|&path| sample.spares_classes(chain, path)) {
-            return Some(chain.clone());
+        if paths.iter().all(|&path| sample.spares_classes(cascade, path)) {
+            return Some(cascade.clone());
         }
-        let wider = paths.iter().fold(chain.clone(), |own, &path| {
+        let wider = paths.iter().fold(cascade.clone(), |own, &path| {
             sample.deferring(&own, path, HIDDEN_MIN)
         });
         let passes = |&path: &Path| sample.spares_classes(&wider, path) && self.holds(&wider, path);
@@ -212,22 +214,22 @@ impl<'a> Proof<'a> {
     }
 
     /// On source files.
-    pub(crate) fn classes(&self, chain: &Candidate) -> Option<ClassCheck> {
+    pub(crate) fn classes(&self, cascade: &Candidate) -> Option<ClassCheck> {
         Some(
             self.sample
                 .rule
                 .as_ref()?
-                .check(&self.sample.lost(chain, Path::Source), self.z()),
+                .check(&self.sample.lost(cascade, Path::Source), self.z()),
         )
     }
 
-    /// The class that stands in the way of the fastest of these chains whose overall loss is allowed, if that clearly beats `speedup`.
+    /// The class that stands in the way of the fastest of these cascades whose overall loss is allowed, if that clearly beats `speedup`.
     pub(crate) fn obstacle(&self, candidates: &[Candidate], speedup: f64) -> Option<Recall> {
         let allowed = candidates
             .iter()
-            .take_while(|chain| self.loss_max(chain, Path::Source) < self.request.lose);
+            .take_while(|cascade| self.loss_max(cascade, Path::Source) < self.request.lose);
         let (fastest, own) = allowed
-            .map(|chain| (chain, self.sample.speedup(chain, Path::Source)))
+            .map(|cascade| (cascade, self.sample.speedup(cascade, Path::Source)))
             .max_by(|a, b| a.1.total_cmp(&b.1))?;
         self.classes(fastest)?
             .obstacle()
@@ -235,36 +237,37 @@ impl<'a> Proof<'a> {
             .cloned()
     }
 
-    pub(crate) fn paired(&self, chain: &Candidate, path: Path) -> Paired {
+    pub(crate) fn paired(&self, cascade: &Candidate, path: Path) -> Paired {
         let sample = self.sample;
         self.request.paired(
-            &[&sample.judged(chain, path)],
+            &[&sample.judged(cascade, path)],
             &[&sample.lasts[0].judged],
             &sample.groups,
         )
     }
 
-    pub(crate) fn loss_max(&self, chain: &Candidate, path: Path) -> f64 {
-        self.paired(chain, path).loss_proved(self.sample.paths().len())
+    pub(crate) fn loss_max(&self, cascade: &Candidate, path: Path) -> f64 {
+        self.paired(cascade, path).loss_proved(self.sample.paths().len())
     }
 
-    /// The fastest of the allowed chains that hold, with the faster of its paths. `None` if it does not pay.
+    /// The fastest of the allowed cascades that hold, with the faster of its paths. `None` if it does not pay.
     pub(crate) fn fastest(
         &'a self,
         is_allowed: impl Fn(&Candidate) -> bool,
     ) -> Option<(&'a Candidate, Path)> {
-        let time = |chain: &Candidate, path: Path| self.sample.time_us(chain, path);
+        let time = |cascade: &Candidate, path: Path| self.sample.time_us(cascade, path);
         let fastest = |all: &'a [Candidate], path: Path| {
             all.iter()
-                .filter(|chain| is_allowed(chain))
-                .map(|chain| (chain, time(chain, path)))
+                .filter(|cascade| is_allowed(cascade))
+                .map(|cascade| (cascade, time(cascade, path)))
                 .min_by(|a, b| a.1.total_cmp(&b.1))
         };
         let (plain, least) = fastest(&self.on_source, Path::Source)?;
-        let converted = fastest(&self.on_both, Path::Converted).filter(|&(chain, own)| {
-            !chain.students.is_empty() && own < least && time(chain, Path::Source) <= SLOWER_MAX * least
+        let converted = fastest(&self.on_both, Path::Converted).filter(|&(cascade, own)| {
+            !cascade.students.is_empty() && own < least && time(cascade, Path::Source) <= SLOWER_MAX * least
         });
-        let (chain, path) = converted.map_or((plain, Path::Source), |(chain, _)| (chain, Path::Converted));
-        (self.sample.speedup(chain, path) * WORTHWHILE >= 1.0).then_some((chain, path))
+        let (cascade, path) =
+            converted.map_or((plain, Path::Source), |(cascade, _)| (cascade, Path::Converted));
+        (self.sample.speedup(cascade, path) * WORTHWHILE >= 1.0).then_some((cascade, path))
     }
 }

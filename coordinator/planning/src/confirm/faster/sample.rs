@@ -1,4 +1,4 @@
-//! What students and variants of the model answer on some images, and what chains of them make of that.
+//! What students and variants of the model answer on some images, and what cascades of them make of that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::confirm::cascade::{Cascade, Step, mean_cost, right};
 use crate::confirm::paired::Score;
 use crate::confirm::recall::{ClassRule, Loss};
 
-/// An answer that a chain corrects makes up for this much of one that it spoils. The choice among many chains favours lucky ones.
+/// An answer that a cascade corrects makes up for this much of one that it spoils. The choice among many cascades favours lucky ones.
 const GAIN_WEIGHT: f64 = 0.8;
 
 /// All lists have the order of [`Answers::Classes`].
@@ -40,7 +40,7 @@ pub(crate) struct StepAnswers {
     pub(crate) time: StepTime,
 }
 
-/// A chain, by the places of its steps in a [`Sample`].
+/// A cascade, by the places of its steps in a [`Sample`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Candidate {
     pub(crate) students: Vec<usize>,
@@ -50,7 +50,7 @@ pub(crate) struct Candidate {
     pub(crate) last: usize,
 }
 
-/// The files that a chain gets.
+/// The files that a cascade gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Path {
     Source,
@@ -66,73 +66,75 @@ impl Sample {
         }
     }
 
-    pub(crate) fn last(&self, chain: &Candidate, path: Path) -> &StepAnswers {
+    pub(crate) fn last(&self, cascade: &Candidate, path: Path) -> &StepAnswers {
         match path {
-            Path::Source => &self.lasts[chain.last],
-            Path::Converted => &self.converted[chain.last],
+            Path::Source => &self.lasts[cascade.last],
+            Path::Converted => &self.converted[cascade.last],
         }
     }
 
     /// Without its deferred answers.
-    pub(crate) fn cascade(&self, chain: &Candidate, path: Path) -> Cascade<'_> {
+    pub(crate) fn judged_steps(&self, cascade: &Candidate, path: Path) -> Cascade<'_> {
         let step = |&at: &usize| Step {
             answers: &self.students[at].judged,
             confidences: &self.students[at].confidences,
         };
         Cascade {
-            early: chain.students.iter().map(step).collect(),
-            last: &self.last(chain, path).judged,
+            early: cascade.students.iter().map(step).collect(),
+            last: &self.last(cascade, path).judged,
         }
     }
 
     /// The step that answers an image. The students are numbered from 0, and the last step follows them.
-    fn answering(&self, chain: &Candidate, image: usize) -> usize {
-        let mut students = chain.students.iter().map(|&at| &self.students[at]).enumerate();
+    fn answering(&self, cascade: &Candidate, image: usize) -> usize {
+        let mut students = cascade.students.iter().map(|&at| &self.students[at]).enumerate();
         students
-            .find(|(_, one)| one.confidences[image] >= chain.threshold)
-            .filter(|(_, one)| !chain.deferred.contains(&one.said[image]))
-            .map_or(chain.students.len(), |(step, _)| step)
+            .find(|(_, one)| one.confidences[image] >= cascade.threshold)
+            .filter(|(_, one)| !cascade.deferred.contains(&one.said[image]))
+            .map_or(cascade.students.len(), |(step, _)| step)
     }
 
-    fn step(&self, chain: &Candidate, path: Path, step: usize) -> &StepAnswers {
-        chain
+    fn step(&self, cascade: &Candidate, path: Path, step: usize) -> &StepAnswers {
+        cascade
             .students
             .get(step)
-            .map_or(self.last(chain, path), |&at| &self.students[at])
+            .map_or(self.last(cascade, path), |&at| &self.students[at])
     }
 
     /// The share of the images that a step answers.
-    pub(crate) fn answered(&self, chain: &Candidate, step: usize) -> f64 {
+    pub(crate) fn answered(&self, cascade: &Candidate, step: usize) -> f64 {
         let images = self.images.len();
         (0..images)
-            .filter(|&image| self.answering(chain, image) == step)
+            .filter(|&image| self.answering(cascade, image) == step)
             .count() as f64
             / images as f64
     }
 
     /// The share of the images that reach each step.
-    fn reached(&self, chain: &Candidate) -> Vec<f64> {
-        let mut shares = self.cascade(chain, Path::Source).reached(chain.threshold);
-        if !chain.deferred.is_empty() {
-            shares[chain.students.len()] = self.answered(chain, chain.students.len());
+    fn reached(&self, cascade: &Candidate) -> Vec<f64> {
+        let mut shares = self
+            .judged_steps(cascade, Path::Source)
+            .reached(cascade.threshold);
+        if !cascade.deferred.is_empty() {
+            shares[cascade.students.len()] = self.answered(cascade, cascade.students.len());
         }
         shares
     }
 
-    /// The chain's answer to each image.
-    pub(crate) fn said(&self, chain: &Candidate, path: Path) -> impl Iterator<Item = &ModelAnswer> {
+    /// The cascade's answer to each image.
+    pub(crate) fn said(&self, cascade: &Candidate, path: Path) -> impl Iterator<Item = &ModelAnswer> {
         (0..self.images.len())
-            .map(move |image| &self.step(chain, path, self.answering(chain, image)).said[image])
+            .map(move |image| &self.step(cascade, path, self.answering(cascade, image)).said[image])
     }
 
     /// Which of them are right.
-    pub(crate) fn judged(&self, chain: &Candidate, path: Path) -> Answers {
-        let mut answers = self.cascade(chain, path).answers(chain.threshold);
-        if !chain.deferred.is_empty()
+    pub(crate) fn judged(&self, cascade: &Candidate, path: Path) -> Answers {
+        let mut answers = self.judged_steps(cascade, path).answers(cascade.threshold);
+        if !cascade.deferred.is_empty()
             && let Answers::Classes { right, .. } = &mut answers
         {
             let all: Vec<bool> = self
-                .said(chain, path)
+                .said(cascade, path)
                 .zip(&self.truth)
                 .map(|(own, truth)| own == truth)
                 .collect();
@@ -141,31 +143,31 @@ impl Sample {
         answers
     }
 
-    /// What the chain loses of the model's classes.
-    pub(crate) fn lost(&self, chain: &Candidate, path: Path) -> Vec<Loss> {
+    /// What the cascade loses of the model's classes.
+    pub(crate) fn lost(&self, cascade: &Candidate, path: Path) -> Vec<Loss> {
         let of_step = |step: usize| {
-            let all = self.step(chain, path, step).lost.iter();
-            all.filter(move |loss| self.answering(chain, loss.image) == step)
+            let all = self.step(cascade, path, step).lost.iter();
+            all.filter(move |loss| self.answering(cascade, loss.image) == step)
         };
-        (0..=chain.students.len()).flat_map(of_step).copied().collect()
+        (0..=cascade.students.len()).flat_map(of_step).copied().collect()
     }
 
-    /// Whether the guard of the classes lets the chain pass.
-    pub(crate) fn spares_classes(&self, chain: &Candidate, path: Path) -> bool {
+    /// Whether the guard of the classes lets the cascade pass.
+    pub(crate) fn spares_classes(&self, cascade: &Candidate, path: Path) -> bool {
         self.rule
             .as_ref()
-            .is_none_or(|rule| rule.endangered(&self.lost(chain, path)).is_empty())
+            .is_none_or(|rule| rule.endangered(&self.lost(cascade, path)).is_empty())
     }
 
-    /// The same chain, which also defers each answer behind which students hide this many independent images of endangered classes.
-    pub(crate) fn deferring(&self, chain: &Candidate, path: Path, images_min: usize) -> Candidate {
-        let mut wider = chain.clone();
+    /// The same cascade, which also defers each answer behind which students hide this many independent images of endangered classes.
+    pub(crate) fn deferring(&self, cascade: &Candidate, path: Path, images_min: usize) -> Candidate {
+        let mut wider = cascade.clone();
         let Some(rule) = &self.rule else { return wider };
-        let lost = self.lost(chain, path);
+        let lost = self.lost(cascade, path);
         let endangered = rule.endangered(&lost);
         let mut hidden: BTreeMap<&ModelAnswer, BTreeSet<u32>> = BTreeMap::new();
         for &Loss { image, .. } in lost.iter().filter(|loss| endangered.contains(&loss.class)) {
-            if let Some(&at) = chain.students.get(self.answering(chain, image)) {
+            if let Some(&at) = cascade.students.get(self.answering(cascade, image)) {
                 let group = self.groups.get(image).copied().unwrap_or(image as u32);
                 hidden
                     .entry(&self.students[at].said[image])
@@ -178,22 +180,22 @@ impl Sample {
         wider
     }
 
-    /// The number of images that the chain answers otherwise than this step.
-    pub(crate) fn changes(&self, chain: &Candidate, path: Path, step: &StepAnswers) -> usize {
-        self.said(chain, path)
+    /// The number of images that the cascade answers otherwise than this step.
+    pub(crate) fn changes(&self, cascade: &Candidate, path: Path, step: &StepAnswers) -> usize {
+        self.said(cascade, path)
             .zip(&step.said)
             .filter(|(own, other)| own != other)
             .count()
     }
 
     /// The mean for an image. An audited one passes through all steps.
-    pub(crate) fn time_us(&self, chain: &Candidate, path: Path) -> f64 {
-        let last = self.lasts[chain.last].time;
+    pub(crate) fn time_us(&self, cascade: &Candidate, path: Path) -> f64 {
+        let last = self.lasts[cascade.last].time;
         let (decoding, for_last) = match path {
             Path::Source => (self.lasts[0].time.source_us, 0.0),
             Path::Converted => (0.0, last.converted_us),
         };
-        let students = chain
+        let students = cascade
             .students
             .iter()
             .map(|&at| self.students[at].time)
@@ -206,20 +208,20 @@ impl Sample {
                     }
             });
         let reached: Vec<f64> = self
-            .reached(chain)
+            .reached(cascade)
             .iter()
             .map(|share| share + AUDIT_SHARE * (1.0 - share))
             .collect();
         decoding + mean_cost(&reached, students.chain([for_last + last.net_us]), false)
     }
 
-    pub(crate) fn speedup(&self, chain: &Candidate, path: Path) -> f64 {
-        self.time_us(&Candidate::default(), Path::Source) / self.time_us(chain, path).max(f64::EPSILON)
+    pub(crate) fn speedup(&self, cascade: &Candidate, path: Path) -> f64 {
+        self.time_us(&Candidate::default(), Path::Source) / self.time_us(cascade, path).max(f64::EPSILON)
     }
 
     /// A cautious estimate of the loss on source files.
-    pub(crate) fn risk(&self, chain: &Candidate) -> f64 {
-        let own = self.judged(chain, Path::Source);
+    pub(crate) fn risk(&self, cascade: &Candidate) -> f64 {
+        let own = self.judged(cascade, Path::Source);
         let reference = &self.lasts[0].judged;
         if !matches!(own, Answers::Classes { .. }) {
             let [before, after] =
@@ -233,13 +235,13 @@ impl Sample {
     }
 
     /// The class that loses the largest share of its images, with the lost ones and all. Among several, a class can also be added wrongly.
-    pub(crate) fn worst_class(&self, chain: &Candidate, has_several: bool) -> Option<(u16, [i32; 2])> {
+    pub(crate) fn worst_class(&self, cascade: &Candidate, has_several: bool) -> Option<(u16, [i32; 2])> {
         let mut counts: BTreeMap<u16, [i32; 2]> = BTreeMap::new();
         for ((truth, before), after) in self
             .truth
             .iter()
             .zip(&self.lasts[0].said)
-            .zip(self.said(chain, Path::Source))
+            .zip(self.said(cascade, Path::Source))
         {
             let given = before.iter().chain(after).filter(|_| has_several);
             for class in truth.iter().chain(given).collect::<BTreeSet<_>>() {
@@ -256,13 +258,15 @@ impl Sample {
             .max_by(|a, b| share(a.1).total_cmp(&share(b.1)))
     }
 
-    /// The images that any of these chains answers otherwise than the model, each with all its answers.
-    pub(crate) fn disputed(&self, chains: &[Candidate]) -> Vec<(u32, Vec<ModelAnswer>)> {
+    /// The images that any of these cascades answers otherwise than the model, each with all its answers.
+    pub(crate) fn disputed(&self, cascades: &[Candidate]) -> Vec<(u32, Vec<ModelAnswer>)> {
         let mut found: BTreeMap<u32, BTreeSet<&ModelAnswer>> = BTreeMap::new();
-        for chain in chains {
+        for cascade in cascades {
             for &path in self.paths() {
-                for ((own, other), &image) in
-                    self.said(chain, path).zip(&self.lasts[0].said).zip(&self.images)
+                for ((own, other), &image) in self
+                    .said(cascade, path)
+                    .zip(&self.lasts[0].said)
+                    .zip(&self.images)
                 {
                     if own != other {
                         found.entry(image).or_default().extend([own, other]);

@@ -1,6 +1,6 @@
 //! Whole searches for a faster model, on made-up results.
 
-use imgcalc_shared::task::{ChainStep, FasterStep, ModelStep, ModelTask, Outcome, Start, Task};
+use imgcalc_shared::task::{CascadeStep, FasterStep, ModelStep, ModelTask, Outcome, Start, Task};
 
 use super::model::resolved;
 use crate::plan::testing::{outcome, run_with};
@@ -22,7 +22,7 @@ fn made_up(task: &Task) -> Option<Outcome> {
         for (_, row) in steps
             .iter()
             .zip(&mut compared.rows)
-            .filter(|(step, _)| matches!(step, ChainStep::Student(_)))
+            .filter(|(step, _)| matches!(step, CascadeStep::Student(_)))
         {
             row.confidences = images
                 .clone()

@@ -1,7 +1,7 @@
 //! Whole builds in which a class is rare.
 
 use imgcalc_shared::model::{DetectorLoss, Kind};
-use imgcalc_shared::task::{ChainStep, FasterStep, ModelStep, Outcome, Task};
+use imgcalc_shared::task::{CascadeStep, FasterStep, ModelStep, Outcome, Task};
 
 use super::model::resolved;
 use crate::build::Build;
@@ -30,7 +30,7 @@ fn findings(build: &Build, answers: impl Fn(u32) -> [Vec<u16>; 2]) -> Findings {
             let are_blind: Vec<bool> = match &task.step {
                 ModelStep::Faster(FasterStep::Compare { steps, .. }) => steps
                     .iter()
-                    .map(|step| !matches!(step, ChainStep::Last(last, _) if last.int8.is_none()))
+                    .map(|step| !matches!(step, CascadeStep::Last(last, _) if last.int8.is_none()))
                     .collect(),
                 ModelStep::Compare { storages, .. } => {
                     storages.iter().map(|one| one.format().is_some()).collect()

@@ -117,10 +117,10 @@ impl World {
                 &sequence(&choice, request.search_loss(), Path::Source).candidates,
                 request,
             );
-            let Some((chain, path)) = proof.fastest(|_| true) else {
+            let Some((cascade, path)) = proof.fastest(|_| true) else {
                 continue;
             };
-            let said: Vec<u16> = all.said(chain, path).map(|answer| answer[0]).collect();
+            let said: Vec<u16> = all.said(cascade, path).map(|answer| answer[0]).collect();
             let pairs = || population.iter().zip(&said);
             let recall = |scope: &Scope| {
                 let (Scope::Class(name) | Scope::AllBut(name)) = scope else {
@@ -134,12 +134,12 @@ impl World {
             let loss: f64 = pairs()
                 .map(|(image, &said)| f64::from(image.model == image.truth) - f64::from(said == image.truth))
                 .sum();
-            let stated = proof.classes(chain).unwrap().proofs;
+            let stated = proof.classes(cascade).unwrap().proofs;
             broken += f64::from(
                 loss / POPULATION as f64 > LOSE || stated.iter().any(|own| recall(&own.of) < own.recall),
             );
             lost += f64::from(recall(&Scope::Class("1".into())) < 0.8);
-            *speedup = tested.speedup(chain, path);
+            *speedup = tested.speedup(cascade, path);
         }
         speedups.sort_by(f64::total_cmp);
         [broken / runs as f64, lost / runs as f64, speedups[runs / 2]]

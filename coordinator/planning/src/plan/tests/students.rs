@@ -70,15 +70,15 @@ fn request(is_labelled: bool) -> Confirm {
     request
 }
 
-fn loss(sample: &Sample, chain: &Candidate, path: Path) -> f64 {
-    let wrong = |chain, path| {
+fn loss(sample: &Sample, cascade: &Candidate, path: Path) -> f64 {
+    let wrong = |cascade, path| {
         sample
-            .said(chain, path)
+            .said(cascade, path)
             .zip(&sample.truth)
             .filter(|(a, b)| a != b)
             .count() as f64
     };
-    (wrong(chain, path) - wrong(&Candidate::default(), Path::Source)) / sample.images.len() as f64
+    (wrong(cascade, path) - wrong(&Candidate::default(), Path::Source)) / sample.images.len() as f64
 }
 
 #[test]
@@ -93,9 +93,9 @@ fn the_whole_choice_is_wrong_in_at_most_one_run_of_twenty() {
         for _ in 0..RUNS {
             let candidates = sequence(&draw(200), request.search_loss(), Path::Converted).candidates;
             let tested = draw(TESTED);
-            if let Some((chain, path)) = Proof::of(&tested, &candidates, &request).fastest(|_| true) {
-                wrong += usize::from(loss(&all, chain, Path::Source).max(loss(&all, chain, path)) > LOSE);
-                speedup += tested.speedup(chain, path) / RUNS as f64;
+            if let Some((cascade, path)) = Proof::of(&tested, &candidates, &request).fastest(|_| true) {
+                wrong += usize::from(loss(&all, cascade, Path::Source).max(loss(&all, cascade, path)) > LOSE);
+                speedup += tested.speedup(cascade, path) / RUNS as f64;
             }
         }
         assert!(
@@ -116,9 +116,9 @@ fn labels_for_the_disputed_images_prove_as_much_as_all() {
     for (image, _) in disputed {
         few.truth[image as usize].clone_from(&whole.truth[image as usize]);
     }
-    for chain in &candidates {
+    for cascade in &candidates {
         for path in [Path::Source, Path::Converted] {
-            assert_eq!(loss(&few, chain, path), loss(&whole, chain, path));
+            assert_eq!(loss(&few, cascade, path), loss(&whole, cascade, path));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Writes the chain that makes a model faster: as a package for the host, or as a drop-in file.
+//! Writes the cascade that makes a model faster: as a package for the host, or as a drop-in file.
 
 use anyhow::{Context, anyhow, bail, ensure};
 use imgcalc_client::lead::{Summary, at_most};
@@ -47,23 +47,23 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
     lead.warnings
         .iter()
         .for_each(|warning| note!("warning: {warning}"));
-    let chain = &best.chain;
+    let cascade = &best.cascade;
     let base = Base::open_existing(&build.base)?;
     let read = |file: &ObjectRef| {
         base.get_verified(file)
             .with_context(|| format!("a net cannot be read; `imgcalc repair {id}` makes lost ones again"))
     };
-    let last = match &chain.last.int8 {
+    let last = match &cascade.last.int8 {
         Some(file) => read(file)?,
         None => nets::load_model(&base, &setup.model.digest)?,
     };
-    let students: Vec<_> = chain.students.iter().map(read).collect::<Result<_, _>>()?;
+    let students: Vec<_> = cascade.students.iter().map(read).collect::<Result<_, _>>()?;
     if let Some(out) = &arguments.drop_in {
         return drop_in(arguments, view, setup, found, out);
     }
     let model = Model {
         whole_files: true,
-        ..setup.model.shrinking(chain.last.shrink)
+        ..setup.model.shrinking(cascade.last.shrink)
     };
     let input = if students.is_empty() {
         InputType::Pixels
@@ -81,18 +81,18 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         ),
         images: found.images,
         students: (!students.is_empty()).then(|| Students {
-            keeps: chain.keeps.clone(),
-            threshold: chain.threshold,
+            keeps: cascade.keeps.clone(),
+            threshold: cascade.threshold,
             changes_max: best.changes_max,
             takes_converted: best.converted.is_some(),
-            deferred: chain.deferred.clone(),
+            deferred: cascade.deferred.clone(),
             protected: found
                 .protection
                 .iter()
                 .flat_map(|own| own.protected.clone())
                 .collect(),
         }),
-        ..model::described(build, setup, &model, chain.format, input, tested.id)
+        ..model::described(build, setup, &model, cascade.format, input, tested.id)
     };
     let bytes = package.around_with(&last, &Vec::from_iter(students.iter().map(|file| &file[..])));
     let out = arguments.out(&build.name);
@@ -135,7 +135,7 @@ fn drop_in(
         ("base", build.base.clone()),
         (
             "build",
-            serde_json::to_string(&(build.dataset, model, &own.chain))?,
+            serde_json::to_string(&(build.dataset, model, &own.cascade))?,
         ),
     ];
     worker_program::ask::<()>("drop-in", options, &draft)?;

@@ -4,7 +4,7 @@ use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use std::ops::Range;
 
-use imgcalc_shared::task::{ChainStep, FasterStep, LastStep, Outcome};
+use imgcalc_shared::task::{CascadeStep, FasterStep, LastStep, Outcome};
 
 use super::super::{Pending, all, both};
 use super::runs::{Run, Runner};
@@ -44,7 +44,7 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     let (mut trials, (variants, format)) = both(trials, both(variants, format))?;
     trials.left_out.extend(left_out);
     let files = export(runner, &mut trials, format)?;
-    let students: Vec<ChainStep> = files.iter().cloned().map(ChainStep::Student).collect();
+    let students: Vec<CascadeStep> = files.iter().cloned().map(CascadeStep::Student).collect();
     let choosing = if students.is_empty() {
         Ok(Vec::new())
     } else {
@@ -54,7 +54,7 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     let timed = students.iter().cloned().chain(
         variants
             .iter()
-            .map(|(last, _)| ChainStep::Last(last.clone(), None)),
+            .map(|(last, _)| CascadeStep::Last(last.clone(), None)),
     );
     let step = FasterStep::Time {
         steps: timed.collect(),
@@ -96,7 +96,7 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
         steps
             .lasts
             .iter()
-            .map(move |last| ChainStep::Last(last.clone(), format))
+            .map(move |last| CascadeStep::Last(last.clone(), format))
     });
     runner.confirming.ahead = Default::default();
     let tested = runner.try_steps(
@@ -142,7 +142,7 @@ fn variants<'a>(
     let runs = runner.try_steps(
         lasts
             .iter()
-            .map(|last| ChainStep::Last(last.clone(), None))
+            .map(|last| CascadeStep::Last(last.clone(), None))
             .collect(),
         chosen.clone(),
     )?;
@@ -159,7 +159,7 @@ fn screen(runner: &mut Runner, chosen: &Range<u32>) -> Result<Format, Pending> {
     let formats = all(FACTORS.into_iter().map(|factor| flat(setup, setup.block, factor)))?;
     let steps = formats
         .iter()
-        .map(|&format| ChainStep::Last(LastStep::default(), Some(format)));
+        .map(|&format| CascadeStep::Last(LastStep::default(), Some(format)));
     let runs = runner.try_steps(
         steps.collect(),
         chosen.start..chosen.end.min(chosen.start.saturating_add(SCREENED)),

@@ -11,7 +11,7 @@ use imgcalc_shared::detection::Ranked;
 use imgcalc_shared::format::{Positions, Table};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{
-    Answers, Bits, ChainStep, Changes, Compared, Evaluated, FasterStep, Files, ImageBytes, ModelStep,
+    Answers, Bits, CascadeStep, Changes, Compared, Evaluated, FasterStep, Files, ImageBytes, ModelStep,
     ModelTask, Outcome, Probed, Storage, Task, TaskId,
 };
 use imgcalc_shared::training::Measure;
@@ -151,13 +151,13 @@ impl<'a> Runner<'_, '_, 'a> {
     /// One run for each step. Students take next to no time.
     pub(super) fn try_steps(
         &mut self,
-        steps: Vec<ChainStep>,
+        steps: Vec<CascadeStep>,
         images: Range<u32>,
     ) -> Result<Vec<Run<'a>>, Pending> {
         let storages = vec![Storage::Files(Files::Source); steps.len()];
         let passes = steps
             .iter()
-            .filter(|step| matches!(step, ChainStep::Last(..)))
+            .filter(|step| matches!(step, CascadeStep::Last(..)))
             .count();
         let step = ModelStep::Faster(FasterStep::Compare {
             steps,

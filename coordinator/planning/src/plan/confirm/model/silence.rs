@@ -3,7 +3,7 @@
 use super::runs::Runner;
 use crate::confirm::model::SCREENED_IMAGES;
 use crate::plan::confirm::Pending;
-use imgcalc_shared::task::{ChainStep, LastStep};
+use imgcalc_shared::task::{CascadeStep, LastStep};
 
 /// Runs the model on ever more images until one gets a label. A defect can be so rare that only the last image has it.
 pub(super) fn refusal(runner: &mut Runner) -> Result<Option<String>, Pending> {
@@ -16,7 +16,7 @@ pub(super) fn refusal(runner: &mut Runner) -> Result<Option<String>, Pending> {
         .saturating_add(runner.confirming.request.images.total());
     let mut images = 0..SCREENED_IMAGES.min(all);
     while !images.is_empty() {
-        let runs = runner.try_steps(vec![ChainStep::Last(LastStep::default(), None)], images.clone())?;
+        let runs = runner.try_steps(vec![CascadeStep::Last(LastStep::default(), None)], images.clone())?;
         if runs[0]
             .parts
             .iter()

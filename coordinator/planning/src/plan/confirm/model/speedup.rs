@@ -3,7 +3,7 @@
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Answer;
-use imgcalc_shared::task::{Answers, Bits, Chain, LastStep, ModelAnswer, StepTime};
+use imgcalc_shared::task::{Answers, Bits, Cascade, LastStep, ModelAnswer, StepTime};
 use std::collections::BTreeSet;
 
 use super::runs::{Run, Runner};
@@ -20,7 +20,7 @@ const CHANGES_PER_LOSS: f64 = 2.0;
 /// The highest limit that an audit can watch.
 const CHANGES_MAX: f64 = 0.5;
 
-/// What chains are made of. Runs and times list the finished students, then `lasts`, and then perhaps those on converted files.
+/// What cascades are made of. Runs and times list the finished students, then `lasts`, and then perhaps those on converted files.
 pub(super) struct Steps<'a> {
     pub(super) format: Format,
     pub(super) trials: Trials<'a>,
@@ -56,7 +56,7 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
         .filter(|_| has_table)
         .unwrap_or_else(|| sequence(&choice, request.search_loss(), path));
     let proof = Proof::of(&tested, &order.candidates, request);
-    let proved = |(chain, path)| steps.proved(runner, &tested, &proof, runs, chain, path);
+    let proved = |(cascade, path)| steps.proved(runner, &tested, &proof, runs, cascade, path);
     let best = proof.fastest(|_| true).map(proved);
     // The choice without the rule shows what the classes cost.
     let obstacle = choice.rule.take().and_then(|_| {
@@ -68,7 +68,9 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
         let speedup = best.as_ref().map_or(1.0, |best| best.on_source.speedup);
         proof.obstacle(&sequence(&choice, risk, path).candidates, speedup)
     });
-    let is_shrunk = best.as_ref().is_some_and(|best| best.chain.last.shrink.is_some());
+    let is_shrunk = best
+        .as_ref()
+        .is_some_and(|best| best.cascade.last.shrink.is_some());
     let originals = runs[0].on_originals();
     let finished = steps
         .trials
@@ -82,7 +84,7 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
         obstacle,
         protection: tested.rule.as_ref().map(ClassRule::protection),
         at_full_size: proof
-            .fastest(|chain| is_shrunk && steps.lasts[chain.last].shrink.is_none())
+            .fastest(|cascade| is_shrunk && steps.lasts[cascade.last].shrink.is_none())
             .map(proved),
         model_us: tested.time_us(&Candidate::default(), Path::Source),
         source_bytes: originals.bytes().as_file,
@@ -219,65 +221,72 @@ impl Steps<'_> {
         tested: &Sample,
         proof: &Proof,
         runs: &[Run],
-        chain: &Candidate,
+        cascade: &Candidate,
         faster_path: Path,
     ) -> Proved {
         let setup = runner.setup;
         let request = runner.confirming.request;
         let images = tested.images.len() as f64;
-        let last = &runs[self.files.len() + chain.last];
+        let last = &runs[self.files.len() + cascade.last];
         let facts = |path: Path, stored: &Run| PathFacts {
-            time_us: tested.time_us(chain, path),
-            speedup: tested.speedup(chain, path),
+            time_us: tested.time_us(cascade, path),
+            speedup: tested.speedup(cascade, path),
             bytes: stored.bytes().as_file,
             // Only a classifier's answers show all changes.
-            changed: if chain.students.is_empty() {
+            changed: if cascade.students.is_empty() {
                 last.effect(setup, request.measure).changed
             } else {
-                tested.changes(chain, path, &tested.lasts[0]) as f64 / images
+                tested.changes(cascade, path, &tested.lasts[0]) as f64 / images
             },
-            loss: 0.0 - proof.paired(chain, path).difference,
-            loss_max: proof.loss_max(chain, path),
+            loss: 0.0 - proof.paired(cascade, path).difference,
+            loss_max: proof.loss_max(cascade, path),
         };
         let audited = |path: Path| {
             binomial::interval(
-                tested.changes(chain, path, tested.last(chain, path)) as f64,
+                tested.changes(cascade, path, tested.last(cascade, path)) as f64,
                 images,
             )[1]
         };
-        let named = chain.students.iter().map(|&at| {
+        let named = cascade.students.iter().map(|&at| {
             (
                 self.trials.finished[at].facts(setup, self.format, None).name,
                 self.times[at],
             )
         });
-        let named = named.chain([(self.lasts[chain.last].to_string(), tested.lasts[chain.last].time)]);
+        let named = named.chain([(
+            self.lasts[cascade.last].to_string(),
+            tested.lasts[cascade.last].time,
+        )]);
         let worst = match setup.model.answer() {
-            Answer::Class => tested.worst_class(chain, false),
+            Answer::Class => tested.worst_class(cascade, false),
             Answer::Labels | Answer::Objects | Answer::Regions => tested
-                .worst_class(chain, true)
+                .worst_class(cascade, true)
                 .filter(|_| !setup.model.needs_boxes()),
             Answer::Neighbour | Answer::Numbers | Answer::Text => None,
         };
         Proved {
-            chain: Chain {
-                students: chain.students.iter().map(|&at| self.files[at].clone()).collect(),
+            cascade: Cascade {
+                students: cascade
+                    .students
+                    .iter()
+                    .map(|&at| self.files[at].clone())
+                    .collect(),
                 format: self.format,
-                keeps: chain
+                keeps: cascade
                     .students
                     .iter()
                     .map(|&at| tested.students[at].keep)
                     .collect(),
-                threshold: chain.threshold,
-                deferred: chain.deferred.iter().cloned().collect(),
-                last: self.lasts[chain.last].clone(),
+                threshold: cascade.threshold,
+                deferred: cascade.deferred.iter().cloned().collect(),
+                last: self.lasts[cascade.last].clone(),
             },
             steps: named
                 .enumerate()
                 .map(|(nth, (name, time))| StepFacts {
                     name,
                     net_us: time.net_us,
-                    answers: tested.answered(chain, nth),
+                    answers: tested.answered(cascade, nth),
                 })
                 .collect(),
             on_source: facts(Path::Source, &last.on_originals()),
@@ -287,8 +296,8 @@ impl Steps<'_> {
                 lost: lost as u32,
                 images: all as u32,
             }),
-            classes: proof.classes(chain),
-            deferred: chain
+            classes: proof.classes(cascade),
+            deferred: cascade
                 .deferred
                 .iter()
                 .map(|answer| {

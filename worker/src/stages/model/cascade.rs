@@ -1,4 +1,4 @@
-//! Times the steps that a chain can have, with the code of the host.
+//! Times the steps that a cascade can have, with the code of the host.
 
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::{Coder, Original};
@@ -14,7 +14,7 @@ use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
 use imgcalc_infer::planes;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
-use imgcalc_shared::task::{ChainStep, ModelTask, StepTime};
+use imgcalc_shared::task::{CascadeStep, ModelTask, StepTime};
 
 use super::{Loaded, variants};
 use crate::onnx_runtime;
@@ -28,7 +28,7 @@ const MODEL_IMAGES_ON_CPU: usize = 6;
 pub(super) fn time(
     loaded: &Loaded,
     task: &ModelTask,
-    steps: &[ChainStep],
+    steps: &[CascadeStep],
     format: Option<Format>,
     observer: &dyn Observer,
 ) -> anyhow::Result<Vec<StepTime>> {
@@ -47,7 +47,7 @@ pub(super) fn time(
     let mut timers: Vec<Box<dyn FnMut() -> anyhow::Result<StepTime>>> = Vec::new();
     for step in steps {
         timers.push(match step {
-            ChainStep::Student(file) => {
+            CascadeStep::Student(file) => {
                 let mut net = runtime.open(&loaded.base.get_verified(file)?)?;
                 let planes = transformed(originals, &net.package)?;
                 Box::new(move || {
@@ -58,7 +58,7 @@ pub(super) fn time(
                     })
                 })
             }
-            ChainStep::Last(last, _) => {
+            CascadeStep::Last(last, _) => {
                 let mut session = runtime.open_model(&variants::file(&loaded.base, model, last)?)?;
                 Box::new(move || {
                     let variant = model.shrinking(last.shrink);

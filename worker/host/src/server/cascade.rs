@@ -6,7 +6,7 @@ use super::answer::{Answer, VALUES_AT_ONCE_MAX, check_ids, forgotten, left_by_st
 use super::tensor::{self, Request};
 use crate::admission::Deadline;
 use crate::doubts::{Progress, Remainder};
-use crate::engine::{Chain, Served};
+use crate::engine::{Cascade, Served};
 use crate::error::{HttpError, bad};
 use axum::body::Bytes;
 use imgcalc_codec::batch::{Batch, is_batch};
@@ -23,7 +23,7 @@ use std::time::Instant;
 #[derive(Clone)]
 pub(super) struct Steps {
     pub(super) last: Arc<Served>,
-    pub(super) chain: Arc<Chain>,
+    pub(super) cascade: Arc<Cascade>,
 }
 
 enum Source {
@@ -47,14 +47,14 @@ impl Steps {
         request: &Request,
         deadline: Option<Deadline>,
     ) -> Result<Answer, HttpError> {
-        let Chain {
+        let Cascade {
             students,
             model,
             threshold,
             deferred,
             audit,
             ..
-        } = &*self.chain;
+        } = &*self.cascade;
         let (mut images, end) = self.receive(request, deadline).await?;
         let is_whole = end == students.len();
         let is_alarmed = audit.tally().is_alarmed;
@@ -110,7 +110,7 @@ impl Steps {
     }
 
     fn net(&self, step: usize) -> &Served {
-        self.chain.students.get(step).unwrap_or(&self.last)
+        self.cascade.students.get(step).unwrap_or(&self.last)
     }
 
     /// The images of a request, and the last step that they suffice for.
@@ -145,7 +145,7 @@ impl Steps {
                 sample,
                 ..Progress::default()
             };
-            progress.extend(self.chain.audit.draw(count).into_iter().map(begin));
+            progress.extend(self.cascade.audit.draw(count).into_iter().map(begin));
         }
         if progress.len() != places.len() {
             return Err(bad(format!(
@@ -191,7 +191,7 @@ impl Steps {
     /// The last step that a batch, or else the files, suffice for. Refuses what the proof does not cover.
     fn reach(&self, batch: Option<&Batch<'_>>, files: &[Bytes]) -> Result<usize, HttpError> {
         let package = &self.last.package;
-        let students = &self.chain.students;
+        let students = &self.cascade.students;
         if let Some(batch) = batch
             && let Err(why) = planes::check(batch, package)
         {
@@ -220,7 +220,7 @@ impl Steps {
         }
         let net = self.net(step);
         let ticket = net.admission.admit(places.len(), deadline).await?;
-        let is_small = step < self.chain.students.len()
+        let is_small = step < self.cascade.students.len()
             && places.len() * net.package.shape().values() <= VALUES_AT_ONCE_MAX
             && !places
                 .iter()
@@ -230,7 +230,7 @@ impl Steps {
         let prepare = move || {
             let each = places.iter().map(|&at| {
                 let source = &mut lent[at].source;
-                let input = match steps.chain.students.get(step) {
+                let input = match steps.cascade.students.get(step) {
                     Some(student) => steps.student_input(student, source),
                     None => steps.model_input(source),
                 };
@@ -249,7 +249,7 @@ impl Steps {
         let package = &self.last.package;
         let keep = student.package.format.keep();
         let values: &[i16] = match source {
-            Source::Values(values) => &values[..self.chain.layout.values(keep)],
+            Source::Values(values) => &values[..self.cascade.layout.values(keep)],
             Source::Converted(file) => &prepare::prefix_and_size(file, package, keep)?.0,
             Source::Original(_, Some(picture)) => &prepare::prefix_of_picture(picture, package, keep)?,
             Source::Original(file, stored) => {
@@ -261,7 +261,7 @@ impl Steps {
     }
 
     fn model_input(&self, source: &Source) -> Result<Vec<i16>, String> {
-        let Chain { model, pixels, .. } = &*self.chain;
+        let Cascade { model, pixels, .. } = &*self.cascade;
         let values = match source {
             Source::Original(_, Some(input)) if model.whole.is_none() => return Ok(planes::of_input(input)),
             Source::Original(file, _) => return Ok(planes::for_model(file, model)?.0),
