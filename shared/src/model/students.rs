@@ -8,6 +8,36 @@ pub const AUDIT_SHARE: f64 = 0.01;
 /// Most nets need sides that are multiples of this.
 const STRIDE: u32 = 32;
 
+/// What becomes of an early step's answer. The proof and the predictor both follow this rule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Verdict {
+    /// The next step gets the image.
+    #[default]
+    Unsure,
+    /// The answer stands.
+    Final,
+    /// The step is sure of an answer that it may not give, so the image goes straight to the last step.
+    Deferred,
+}
+
+impl Verdict {
+    /// `is_deferred` says whether the answer is among [`crate::package::Students::deferred`].
+    pub fn of(confidence: f32, threshold: f32, is_deferred: impl FnOnce() -> bool) -> Verdict {
+        if !is_sure(confidence, threshold) {
+            Verdict::Unsure
+        } else if is_deferred() {
+            Verdict::Deferred
+        } else {
+            Verdict::Final
+        }
+    }
+}
+
+/// Whether an early step is confident enough. A confidence that is not a number never is.
+pub fn is_sure(confidence: f32, threshold: f32) -> bool {
+    confidence >= threshold
+}
+
 impl Model {
     /// Whether a student can answer for it.
     pub fn takes_students(&self) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! The steps are chosen here, on validation images. They share one threshold, which [`super::levers`] then sets on unseen images.
 
+use imgcalc_shared::model::is_sure;
 use imgcalc_shared::task::{Answers, Bits};
 
 /// Number of thresholds that are tried. Each lets the first step answer an equal share of the images more.
@@ -59,49 +60,62 @@ impl Cascade<'_> {
         let mut left: Vec<usize> = (0..images).collect();
         let mut shares = vec![1.0];
         for step in &self.early {
-            left.retain(|&image| !(threshold..).contains(&step.confidences[image]));
+            left.retain(|&image| !is_sure(step.confidences[image], threshold));
             shares.push(left.len() as f64 / images as f64);
         }
         shares
     }
 
-    /// The answers of all steps together. A detector has no confidence in a whole image, so only its last net answers.
-    pub fn answers(&self, threshold: f32) -> Answers {
-        let Answers::Classes { sizes, .. } = self.last else {
-            return self.last.clone();
-        };
+    /// The answers of all steps together. `None` if a step has only a score for all images, such as mAP, which does not show
+    /// what the images that it answers would lose.
+    pub fn answers(&self, threshold: f32) -> Option<Answers> {
+        if self.early.is_empty() {
+            return Some(self.last.clone());
+        }
+        let sizes = class_sizes(self.last)?;
+        if self.early.iter().any(|step| class_sizes(step.answers).is_none()) {
+            return None;
+        }
         let mut all: Vec<bool> = right(self.last).collect();
         for step in self.early.iter().rev() {
             for ((is_right, own), &confidence) in
                 all.iter_mut().zip(right(step.answers)).zip(step.confidences)
             {
-                if confidence >= threshold {
+                if is_sure(confidence, threshold) {
                     *is_right = own;
                 }
             }
         }
-        Answers::Classes {
-            sizes: sizes.clone(),
+        Some(Answers::Classes {
+            sizes: sizes.into(),
             right: Bits::of(&all),
-        }
+        })
     }
 
     /// [`Cascade::reached`] at the lowest threshold that spoils at most this share of the images. Lucky gains are not set against that,
     /// because the choice among many cascades would favour them.
     fn reached_within(&self, lose: f64) -> Vec<f64> {
         let allowed = lose * right(self.last).count() as f64;
-        let spoilt = |threshold| {
-            right(self.last)
-                .zip(right(&self.answers(threshold)))
-                .filter(|&(before, after)| before && !after)
-                .count()
+        let is_allowed = |answers: Answers| {
+            let spoilt = right(self.last)
+                .zip(right(&answers))
+                .filter(|&(before, after)| before && !after);
+            spoilt.count() as f64 <= allowed
         };
         self.reached(
             self.thresholds()
-                .take_while(|&threshold| spoilt(threshold) as f64 <= allowed)
+                .take_while(|&threshold| self.answers(threshold).is_some_and(is_allowed))
                 .last()
                 .unwrap_or(f32::INFINITY),
         )
+    }
+}
+
+/// `None` unless each image is judged as right or wrong.
+fn class_sizes(answers: &Answers) -> Option<&[u32]> {
+    match answers {
+        Answers::Classes { sizes, .. } => Some(sizes),
+        Answers::Objects { .. } | Answers::Means { .. } => None,
     }
 }
 

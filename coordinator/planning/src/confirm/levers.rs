@@ -51,7 +51,11 @@ impl Check<'_> {
             last: cascade.last,
         };
         let all_hold = |&threshold: &f32| {
-            (0..=cascade.early.len()).all(|step| self.holds(&from(step).answers(threshold)))
+            (0..=cascade.early.len()).all(|step| {
+                from(step)
+                    .answers(threshold)
+                    .is_some_and(|answers| self.holds(&answers))
+            })
         };
         cascade.thresholds().take_while(all_hold).last()
     }
@@ -113,6 +117,25 @@ mod tests {
         }
         assert!(exceeded <= runs / 20, "{exceeded} of {runs}");
         assert!(sure > 0.4, "{sure}");
+    }
+
+    #[test]
+    fn a_step_that_finds_nothing_is_not_proved_lossless_by_the_score_of_the_last() {
+        let [blind, last] = [0.0, 0.9].map(|accuracy| Answers::Objects {
+            accuracy,
+            classes: vec![Some(accuracy)],
+            resampled: vec![accuracy; 200],
+        });
+        let cascade = Cascade {
+            early: vec![Step {
+                answers: &blind,
+                confidences: &[1.0; 1000],
+            }],
+            last: &last,
+        };
+        let check = check(&last, 1000, 0.05);
+        assert!(check.holds(&last));
+        assert_eq!(check.threshold(&cascade), None);
     }
 
     #[test]

@@ -321,7 +321,7 @@ impl Comparison<'_> {
                 input,
                 precision,
                 &cost(precision),
-                Some(&cascades[precision].answers(threshold)),
+                cascades[precision].answers(threshold).as_ref(),
             )
         });
         let reached = cascades[deployed].reached(threshold);
@@ -330,7 +330,7 @@ impl Comparison<'_> {
             sure: 1.0 - reached[early.len()],
             reached,
             threshold,
-            accuracy: self.limit.accuracy(&cascades[deployed].answers(threshold)),
+            accuracy: self.limit.accuracy(&cascades[deployed].answers(threshold)?),
             accuracy_alone: self.limit.accuracy(cascades[deployed].last),
             bytes: all.bytes,
             bytes_alone: alone.bytes,

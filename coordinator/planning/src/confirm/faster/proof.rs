@@ -237,17 +237,18 @@ impl<'a> Proof<'a> {
             .cloned()
     }
 
-    pub(crate) fn paired(&self, cascade: &Candidate, path: Path) -> Paired {
+    pub(crate) fn paired(&self, cascade: &Candidate, path: Path) -> Option<Paired> {
         let sample = self.sample;
-        self.request.paired(
-            &[&sample.judged(cascade, path)],
+        Some(self.request.paired(
+            &[&sample.judged(cascade, path)?],
             &[&sample.lasts[0].judged],
             &sample.groups,
-        )
+        ))
     }
 
     pub(crate) fn loss_max(&self, cascade: &Candidate, path: Path) -> f64 {
-        self.paired(cascade, path).loss_proved(self.sample.paths().len())
+        self.paired(cascade, path)
+            .map_or(1.0, |paired| paired.loss_proved(self.sample.paths().len()))
     }
 
     /// The fastest of the allowed cascades that hold, with the faster of its paths. `None` if it does not pay.

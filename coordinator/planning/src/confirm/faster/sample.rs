@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use imgcalc_shared::model::AUDIT_SHARE;
+use imgcalc_shared::model::{AUDIT_SHARE, Verdict};
 use imgcalc_shared::task::{Answers, Bits, ModelAnswer, StepTime};
 
 use crate::confirm::cascade::{Cascade, Step, mean_cost, right};
@@ -87,11 +87,16 @@ impl Sample {
 
     /// The step that answers an image. The students are numbered from 0, and the last step follows them.
     fn answering(&self, cascade: &Candidate, image: usize) -> usize {
-        let mut students = cascade.students.iter().map(|&at| &self.students[at]).enumerate();
-        students
-            .find(|(_, one)| one.confidences[image] >= cascade.threshold)
-            .filter(|(_, one)| !cascade.deferred.contains(&one.said[image]))
-            .map_or(cascade.students.len(), |(step, _)| step)
+        for (step, &at) in cascade.students.iter().enumerate() {
+            let student = &self.students[at];
+            let is_deferred = || cascade.deferred.contains(&student.said[image]);
+            match Verdict::of(student.confidences[image], cascade.threshold, is_deferred) {
+                Verdict::Unsure => {}
+                Verdict::Final => return step,
+                Verdict::Deferred => break,
+            }
+        }
+        cascade.students.len()
     }
 
     fn step(&self, cascade: &Candidate, path: Path, step: usize) -> &StepAnswers {
@@ -127,9 +132,9 @@ impl Sample {
             .map(move |image| &self.step(cascade, path, self.answering(cascade, image)).said[image])
     }
 
-    /// Which of them are right.
-    pub(crate) fn judged(&self, cascade: &Candidate, path: Path) -> Answers {
-        let mut answers = self.judged_steps(cascade, path).answers(cascade.threshold);
+    /// Which of them are right; `None` if [`Cascade::answers`] cannot tell. Such a cascade counts as losing everything.
+    pub(crate) fn judged(&self, cascade: &Candidate, path: Path) -> Option<Answers> {
+        let mut answers = self.judged_steps(cascade, path).answers(cascade.threshold)?;
         if !cascade.deferred.is_empty()
             && let Answers::Classes { right, .. } = &mut answers
         {
@@ -140,7 +145,7 @@ impl Sample {
                 .collect();
             *right = Bits::of(&all);
         }
-        answers
+        Some(answers)
     }
 
     /// What the cascade loses of the model's classes.
@@ -221,7 +226,9 @@ impl Sample {
 
     /// A cautious estimate of the loss on source files.
     pub(crate) fn risk(&self, cascade: &Candidate) -> f64 {
-        let own = self.judged(cascade, Path::Source);
+        let Some(own) = self.judged(cascade, Path::Source) else {
+            return 1.0;
+        };
         let reference = &self.lasts[0].judged;
         if !matches!(own, Answers::Classes { .. }) {
             let [before, after] =

@@ -238,7 +238,9 @@ impl Steps<'_> {
             } else {
                 tested.changes(cascade, path, &tested.lasts[0]) as f64 / images
             },
-            loss: 0.0 - proof.paired(cascade, path).difference,
+            loss: proof
+                .paired(cascade, path)
+                .map_or(1.0, |paired| 0.0 - paired.difference),
             loss_max: proof.loss_max(cascade, path),
         };
         let audited = |path: Path| {
