@@ -2,11 +2,13 @@
 
 use image::ImageFormat;
 use imgcalc_tests::answers::{list, number};
-use imgcalc_tests::programs::{self, PATIENCE, ProgramOutput, python_with_nets};
+use imgcalc_tests::processes::within;
+use imgcalc_tests::programs::{self, PATIENCE, Running, python_with_nets};
 use imgcalc_tests::sandbox::{Sandbox, files};
 use imgcalc_tests::spec::Spec;
 use imgcalc_tests::{images, root, serving};
 use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// `worker/export/test_hub_nets.py` converts and exports further kinds, such as DINOv2.
@@ -24,8 +26,21 @@ kind = lambda graph: onnx.TensorProto.DataType.Name(graph.input[0].type.tensor_t
 print(json.dumps([[kind(graph), any(node.op_type == 'QuantizeLinear' for node in graph.node)] for graph in graphs]))
 ";
 
-fn run(mut command: Command) -> ProgramOutput {
-    programs::start(command.envs(python_with_nets()).env("HF_HUB_OFFLINE", "1")).finish(PATIENCE)
+fn with_nets(mut command: Command) -> Command {
+    command.envs(python_with_nets()).env("HF_HUB_OFFLINE", "1");
+    command
+}
+
+/// A process that has imported the libraries, and the program that runs scripts in it.
+fn warm_python(sandbox: &Sandbox) -> (Running, PathBuf) {
+    let mut command = Command::new(&python_with_nets()[0].1);
+    command.arg(root().join("tests/system/models/warm_python.py"));
+    let mut server = programs::start(&mut with_nets(sandbox.marked(command, &["."])));
+    let program = sandbox.path("python");
+    within(PATIENCE, || program.exists() || server.is_over());
+    let notes = server.stderr();
+    assert!(program.exists() && !notes.contains("warning"), "{notes}");
+    (server, program)
 }
 
 /// The share of the test images that a host with these packages gets right.
@@ -51,9 +66,10 @@ fn served_accuracy(sandbox: &Sandbox, packages: &[&str]) -> f64 {
 #[test]
 fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
     let sandbox = Sandbox::new();
+    let (_server, warm) = warm_python(&sandbox);
+    let run = |command| programs::run(with_nets(command).env("IMGCALC_PYTHON", &warm));
     let imgcalc = |arguments: &[&str]| run(sandbox.command(&[&["--data-dir", "data"], arguments].concat()));
-    let python =
-        |arguments: &[&str]| run(sandbox.marked(Command::new(&python_with_nets()[0].1), arguments)).ok();
+    let python = |arguments: &[&str]| run(sandbox.marked(Command::new(&warm), arguments)).ok();
     let writer = root()
         .join("worker/export/test_hub_nets.py")
         .display()
@@ -77,9 +93,15 @@ fn nets_of_timm_and_transformers_are_added_fine_tuned_deployed_and_served() {
     ])
     .ok();
 
-    let spec = imgcalc(&["find", "photos", "--net=models/timm-conv", "--spec-only"])
-        .ok()
-        .stdout;
+    // This conversion starts a new Python, as all do for users.
+    let find = [
+        "--data-dir=data",
+        "find",
+        "photos",
+        "--net=models/timm-conv",
+        "--spec-only",
+    ];
+    let spec = programs::run(&mut with_nets(sandbox.command(&find))).ok().stdout;
     let planned = imgcalc(&["plan", spec.trim()]).ok().stdout;
     assert!(
         planned.contains("40x48") && planned.contains("fine-tuning"),
