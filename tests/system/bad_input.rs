@@ -353,14 +353,18 @@ fn a_damaged_ledger_is_refused_and_not_changed() {
 fn a_damaged_checkpoint_is_reported_and_costs_only_time() {
     let sandbox = Sandbox::new();
     sandbox.import_fashion("calm-base", IMAGES);
-    let calm = Spec::few().with("base", "calm-base");
+    // The build is stopped at its first checkpoint.
+    let spec = Spec::few()
+        .with("training.epochs", 30)
+        .with("training.epochs_transfer", 20);
+    let calm = spec.clone().with("base", "calm-base");
     profile::made_up(&sandbox, &calm, "profile");
     let recorded = ["--profile", "profile"];
     sandbox.spec("calm.toml", &calm);
     sandbox.built("calm", "calm.toml", &recorded);
 
     sandbox.import_fashion("base", IMAGES);
-    sandbox.spec("spec.toml", &Spec::few());
+    sandbox.spec("spec.toml", &spec);
     let (_, checkpoints) = trainings::stopped(&sandbox, "data", "spec.toml", "base", &recorded);
     for (number, checkpoint) in checkpoints.iter().enumerate() {
         let length = std::fs::metadata(checkpoint).unwrap().len();

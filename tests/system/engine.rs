@@ -62,9 +62,10 @@ fn every_listed_net_can_be_trained() {
         let profile = format!("{name}.profile");
         let net = serde_json::from_value(listed["net"].clone()).expect("a net");
         profile::for_net(&sandbox, "profile", &net, &profile);
-        let answer = sandbox
-            .built(name, &spec, &["--json", "--profile", &profile])
-            .json();
+        let mut build = sandbox.command(&["--data-dir", name, "build", &spec]);
+        build.args(["--json", "--profile", &profile]);
+        // Large nets have large checkpoints. The engine's own tests resume each net from one.
+        let answer = programs::run(build.env_remove("IMGCALC_CHECKPOINT_SECONDS")).json();
         assert_eq!(answer["missing"], json!([]), "{name}");
         assert!(
             number(&list(&answer["baselines"])[0], "accuracy") >= 0.0,

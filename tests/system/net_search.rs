@@ -215,7 +215,10 @@ fn kills_do_not_change_the_result_of_a_search_over_nets() {
         .replace("trainings = 4", "trainings = 12")
         .replace("candidates = 8", "candidates = 14")
         .replace("parallel = 2", "parallel = 5");
-    twice::assert_kills_change_nothing(&searching(&search).with("training.batch_size", 32), |status| {
+    let spec = searching(&search)
+        .with("training.batch_size", 32)
+        .with("training.epochs", 12);
+    twice::assert_kills_change_nothing(&spec, |status| {
         let predicted = list(&status["nets"]["candidates"])
             .iter()
             .filter(|candidate| candidate["reason"]["predicted"]["accuracy"].is_number())

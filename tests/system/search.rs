@@ -137,7 +137,8 @@ fn a_population_takes_over_weights_and_says_so() {
 
 #[test]
 fn kills_do_not_change_the_result_of_a_search() {
-    twice::assert_kills_change_nothing(&searching("name = \"bayes\", eta = 3", 14), search);
+    let spec = searching("name = \"bayes\", eta = 3", 14).with("training.batch_size", 32);
+    twice::assert_kills_change_nothing(&spec, search);
 }
 
 fn embedding() -> Spec {

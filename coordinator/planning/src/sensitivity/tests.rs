@@ -5,6 +5,7 @@ use super::*;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::format::{BlockShape, Sampling, Size};
 use imgcalc_shared::space::{ALIKE, Keeps, Space};
+use std::sync::LazyLock;
 
 const SIZE: Size = Size::square(32);
 const TRAININGS: usize = 32;
@@ -57,10 +58,11 @@ fn costs() -> Vec<Cost> {
 }
 
 fn analysis(sensitivity: &Sensitivity, deviation: f64, seed: u64) -> SensitivityFacts {
+    static COSTS: LazyLock<Vec<Cost>> = LazyLock::new(costs);
     let measured =
         |(at, &format): (usize, &Format)| (format, truth(levels(format)) + deviation * noise(seed, at));
     let trained: Vec<_> = sensitivity.formats.iter().enumerate().map(measured).collect();
-    analyse(sensitivity, (&space(), SIZE), &trained, &costs())
+    analyse(sensitivity, (&space(), SIZE), &trained, &COSTS)
 }
 
 /// The true mean of a level, over those combinations of the other levels that exist for every level of `primitive`.
