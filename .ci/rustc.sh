@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs rustc for cargo in CI, with two savings that cargo's profiles cannot express.
+# Runs rustc for cargo in CI, with three savings that cargo's profiles cannot express.
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_imgcalc-host.
 set -eu
 
@@ -36,7 +36,14 @@ if [[ " $* " == *" --cap-lints "* && " $* " == *" --emit=dep-info,metadata"* ]];
     fi
 fi
 
-# 2. Crates at optimisation level 1 get only the LLVM passes that make their tests fast: values in registers, and small functions
+# 2. Debug assertions also switch on the checks of the standard library's unsafe functions, which other crates then share through
+#    generic code. They take up to 40 % of a test's time. The crates in SAFE_CRATES keep only their own. That option is unstable.
+if [[ " ${SAFE_CRATES:-} " == *" ${CARGO_PKG_NAME:-none} "* ]]; then
+    export RUSTC_BOOTSTRAP=1
+    set -- "$@" -Z ub-checks=no
+fi
+
+# 3. Crates at optimisation level 1 get only the LLVM passes that make their tests fast: values in registers, and small functions
 #    inlined. That takes about half the time to compile. Test programs never need more; the libraries that they link keep their level.
 if [[ " $* " == *" --test "* ]]; then
     set -- "${@/#opt-level=2/opt-level=1}"
