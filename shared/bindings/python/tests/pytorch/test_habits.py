@@ -90,8 +90,10 @@ def test_a_loader_travels_with_its_position(url):
 
 @pytest.mark.parametrize("framework", ["lightning", "accelerate"])
 def test_two_processes_run_the_lines_of_the_guide(base, tmp_path, framework):
-    torchrun = "-m torch.distributed.run --nproc-per-node=2 --local-addr=127.0.0.1 --rdzv-backend=c10d --rdzv-endpoint=127.0.0.1:0"
-    program = [sys.executable, *(torchrun.split() if framework == "accelerate" else []), Path(__file__).with_name("frameworks.py")]
+    # The processes are forks of torchrun, so that the libraries are imported only once.
+    torchrun = ["-c", "import transformers.trainer, torch.distributed.run as run; run.main()", "--start-method=fork", "--run-path"]
+    options = "--nproc-per-node=2 --local-addr=127.0.0.1 --rdzv-backend=c10d --rdzv-endpoint=127.0.0.1:0"
+    program = [sys.executable, *(torchrun + options.split() if framework == "accelerate" else []), Path(__file__).with_name("frameworks.py")]
     environment = {**os.environ, "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1"}
     ended = subprocess.run([*program, base, framework], cwd=tmp_path, capture_output=True, text=True, env=environment, check=False)
     assert ended.returncode == 0, ended.stderr[-6000:]

@@ -124,15 +124,16 @@ def test_a_state_continues_with_the_same_pictures(base):
 
 
 def test_three_processes_continue_the_epoch_of_two_that_were_killed(base, tmp_path):
-    def run(processes, steps):
+    def run(processes, steps, *options):
         torchrun = [sys.executable, "-m", "torch.distributed.run", f"--nproc-per-node={processes}", "--local-addr=127.0.0.1"]
         meeting = ["--rdzv-backend=c10d", "--rdzv-endpoint=127.0.0.1:0"]
-        program = [str(Path(__file__).with_name("ranks.py")), str(base), str(tmp_path), str(steps)]
+        program = [*options, str(Path(__file__).with_name("ranks.py")), str(base), str(tmp_path), str(steps)]
         environment = {**os.environ, "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1"}
         return subprocess.run(torchrun + meeting + program, capture_output=True, text=True, env=environment, check=False)
 
     assert "SIGKILL" in run(2, 7).stderr
-    resumed = run(3, 0)
+    # Forks need not import PyTorch again. Above they would not do, because torchrun reports only one fork that fails.
+    resumed = run(3, 0, "--start-method=fork", "--run-path")
     assert resumed.returncode == 0, resumed.stderr
     logs = [[json.loads(line) for line in log.read_text().splitlines()] for log in sorted(tmp_path.glob("ids-*"))]
     assert [len(log) for log in logs] == [7, 7, 9, 9, 9]
