@@ -18,7 +18,7 @@ COPY --from=rust:1.95-slim-bookworm /usr/local/rustup /usr/local/rustup
 ENV PATH=/usr/local/cargo/bin:$PATH CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install --yes --no-install-recommends g++ make nasm
-# The programs look for libtorch in the folder where they were linked with it. The last stage has it in the same place.
+# The trainer looks for libtorch in the folder where it was linked with it. The last stage has it in the same place.
 ENV IMGCALC_TORCH=/usr/local/lib/python3.11/site-packages/torch
 WORKDIR /source
 COPY . .
@@ -29,7 +29,7 @@ FROM torch
 # `imgcalc scale` starts workers on Kubernetes through it.
 COPY --from=registry.k8s.io/kubectl:v1.34.3 /bin/kubectl /usr/local/bin/
 COPY --from=build /source/target/release/imgcalc /source/target/release/imgcalc-worker /source/target/release/imgcalc-host \
-    /usr/local/bin/
+    /source/target/release/imgcalc-trainer /usr/local/bin/
 COPY --from=build /source/.deps/avif /usr/local/lib/avif
 ENV IMGCALC_LIBAVIF=/usr/local/lib/avif/libavif.so.16
 ENV ORT_DYLIB_PATH=/usr/local/lib/python3.11/site-packages/onnxruntime/capi/libonnxruntime.so.1.32.0

@@ -105,7 +105,7 @@ fn role(command: &[u8]) -> Role {
     match (program, words.next()) {
         (Some(b"imgcalc"), _) => Role::Coordinator,
         (Some(b"imgcalc-worker"), Some([b'-', b'-', ..])) => Role::Worker,
-        (Some(b"imgcalc-worker"), Some(b"runner")) => Role::Runner,
+        (Some(b"imgcalc-worker" | b"imgcalc-trainer"), Some(b"runner")) => Role::Runner,
         _ => Role::Other,
     }
 }

@@ -15,7 +15,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// Value of `RUST_LOG` that makes workers log their steps and checkpoints.
-pub const LOG_FILTER: &str = "info,imgcalc_worker::stages::train=debug";
+pub const LOG_FILTER: &str = "info,imgcalc_trainer::stages::train=debug";
 /// With these arguments, a worker writes a checkpoint in the middle of a training only when it is told to stop.
 pub const WORKER_ARGUMENTS: [&str; 2] = ["--checkpoint-seconds-min=3600", "--checkpoint-seconds-max=3600"];
 /// Time limit for one step.

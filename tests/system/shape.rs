@@ -8,7 +8,7 @@ use std::process::Command;
 use toml::Table;
 
 /// Folders, and the crates that each may use, without `imgcalc-`. Nothing may use `tests` or the command line.
-const ARROWS: [(&str, &str); 22] = [
+const ARROWS: [(&str, &str); 24] = [
     ("shared", ""),
     ("shared/codec", "shared"),
     ("shared/native", "shared codec"),
@@ -36,14 +36,22 @@ const ARROWS: [(&str, &str); 22] = [
         "shared codec program data infer proto cluster planning coordinator client web version",
     ),
     ("worker/engine", "shared codec"),
-    ("worker", "shared codec program data proto engine infer version"),
+    ("worker", "shared codec program data proto infer"),
+    (
+        "worker/trainer",
+        "shared codec program data engine infer worker-core",
+    ),
+    (
+        "worker/programs",
+        "program data engine trainer version worker-core",
+    ),
     ("worker/host", "shared codec native infer program proto version"),
     ("tests", "shared codec proto planning cluster"),
     ("tests/bench", ""),
 ];
 
 /// Additional dependencies that only the tests and benchmarks of a crate may use.
-const TEST_ARROWS: [(&str, &str); 10] = [
+const TEST_ARROWS: [(&str, &str); 13] = [
     ("coordinator", "bench"),
     ("coordinator/client", "bench"),
     ("coordinator/planning", "bench"),
@@ -52,7 +60,10 @@ const TEST_ARROWS: [(&str, &str); 10] = [
     ("tests", "client"),
     ("tests", "data"),
     ("tests", "infer"),
-    ("worker", "bench"),
+    ("worker/programs", "bench"),
+    ("worker/programs", "codec"),
+    ("worker/programs", "proto"),
+    ("worker/programs", "shared"),
     ("worker/engine", "planning"),
 ];
 
@@ -234,17 +245,18 @@ fn only_the_engine_names_the_tensor_library() {
 }
 
 #[test]
-fn the_agent_never_names_the_engine() {
-    let source = root().join("worker/src");
-    let mut agent = sources(&source.join("agent"), &["rs"]);
-    agent.push(source.join("agent.rs"));
-    assert!(agent.len() > 3, "the agent has moved: {agent:?}");
-    for file in agent {
-        assert!(
-            !names(&code(&file), "imgcalc_engine"),
-            "{} uses the engine",
-            shown(&file)
-        );
+fn only_the_trainer_links_libtorch() {
+    for name in ["imgcalc", "imgcalc-host", "imgcalc-trainer", "imgcalc-worker"] {
+        let needed = programs::run(Command::new("ldd").arg(programs::program(name)))
+            .ok()
+            .stdout;
+        for library in ["libtorch_cpu.so", "libc10.so"] {
+            assert_eq!(
+                needed.contains(library),
+                name == "imgcalc-trainer",
+                "{name}: {needed}"
+            );
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Compiles the C++ functions that tch does not offer, and lets this package's tests find libtorch.
+//! Compiles the C++ functions that tch does not offer, and finds libtorch for this package's tests and for its dependents.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +6,6 @@ fn main() {
     println!("cargo:rerun-if-env-changed=LIBTORCH");
     let sources = [
         "src/device.cpp",
-        "src/driver.cpp",
         "src/net/operators.cpp",
         "src/optimizer/fused.cpp",
         "src/team.cpp",
@@ -30,6 +29,7 @@ fn main() {
     };
     // The real folder, not the one with links to its files: libtorch looks for other libraries next to itself.
     println!("cargo:rustc-link-arg=-Wl,-rpath,{}", folder.display());
+    println!("cargo::metadata=libtorch={}", folder.display());
     // Clippy links nothing.
     if cfg!(clippy) {
         return;

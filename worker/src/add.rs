@@ -1,7 +1,3 @@
-//! Checks a net, a model or weights, and adds them to a base. `imgcalc nets add` and `imgcalc weights
-//! add` start this program to do so; it prints its findings to stdout as JSON.
+//! Checks a model, and adds it to a base. `imgcalc` starts this program to do so; it prints its findings to stdout as JSON.
 
 pub mod model;
-pub mod net;
-mod sides;
-pub mod weights;

@@ -1,7 +1,7 @@
 //! The agent: leases tasks from the coordinators, has the runner execute them, and hands over the outcomes.
 //!
 //! Lost messages do not interrupt work: if no coordinator is responding, the runner keeps working, and its result is
-//! kept until one responds. The agent never uses the engine, so its memory stays small and it survives whatever
+//! kept until one responds. The agent computes nothing, so its memory stays small and it survives whatever
 //! happens to the runner.
 //!
 //! A worker is expendable. When a coordinator or a signal tells it to shut down, the training writes a checkpoint,
@@ -25,7 +25,7 @@ mod shutdown;
 
 use crate::hardware::Device;
 use crate::runner::protocol::Job;
-use crate::stages::Cadence;
+use crate::stages::{self, Cadence};
 use child::{Recipe, Runner};
 use home::Home;
 use idle::IdleClock;
@@ -35,7 +35,7 @@ use imgcalc_proto::security::{Credentials, CredentialsError, LineError, Role};
 use imgcalc_proto::v1::workers_client::WorkersClient;
 use imgcalc_proto::v1::{Assignment, LeaseRequest, RegisterRequest};
 use imgcalc_shared::attempt::Reads;
-use imgcalc_shared::task::{Failure, FailureClass, Outcome, Versions};
+use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task, Versions};
 use leftovers::Leftovers;
 use link::{CALL_LIMIT, Link, Patience};
 pub use notice::Cloud;
@@ -393,7 +393,7 @@ impl Agent {
         base: &str,
     ) -> Result<(Result<Outcome, Failure>, Reads), CallError> {
         let mut reporter = Reporter::start(self.link.clone(), job.task.id(), job.token);
-        let result = match self.runner_for(build, base).await {
+        let result = match self.runner_for(&job.task, build, base).await {
             Ok(runner) => {
                 let (result, runner) = attempt::run(runner, job, &mut reporter, &mut self.shutdown).await?;
                 self.warm = runner.map(|runner| Warm {
@@ -409,15 +409,17 @@ impl Agent {
         Ok((result, reporter.finish().await))
     }
 
-    /// The warm runner if it can be reused, otherwise a new one.
-    async fn runner_for(&mut self, build: &str, base: &str) -> std::io::Result<Runner> {
+    /// The warm runner if it can be reused, otherwise a new one. A trainer does every task, so a build changes programs only once.
+    async fn runner_for(&mut self, task: &Task, build: &str, base: &str) -> std::io::Result<Runner> {
+        let needs_trainer = stages::needs_trainer(task);
         if let Some(mut warm) = self.warm.take() {
-            if warm.build == build && warm.base == base && warm.runner.is_alive() {
+            let is_able = warm.runner.is_trainer || !needs_trainer;
+            if is_able && warm.build == build && warm.base == base && warm.runner.is_alive() {
                 return Ok(warm.runner);
             }
             warm.runner.end().await;
         }
-        Runner::spawn(&self.recipe, base)
+        Runner::spawn(&self.recipe, base, needs_trainer)
     }
 }
 

@@ -4,10 +4,10 @@ use anyhow::ensure;
 use std::ops::Range;
 
 /// Environment variable that lists the GPUs that a process can use, in order.
-pub(crate) const VISIBLE: &str = "CUDA_VISIBLE_DEVICES";
+pub const VISIBLE: &str = "CUDA_VISIBLE_DEVICES";
 
 /// The value of [`VISIBLE`] that selects some of this process's GPUs by their positions.
-pub(crate) fn select(positions: Range<u16>) -> String {
+pub fn select(positions: Range<u16>) -> String {
     select_among(std::env::var(VISIBLE).ok().as_deref(), positions)
 }
 
@@ -27,7 +27,7 @@ impl Division {
     /// The value of [`VISIBLE`] for each worker. Empty if they all keep that of this process.
     pub fn visible(self) -> anyhow::Result<Vec<String>> {
         // Without a driver, each worker uses the CPU or explains why it cannot start.
-        let Ok(driver) = imgcalc_engine::Driver::open() else {
+        let Ok(driver) = crate::driver::Driver::open() else {
             return Ok(Vec::new());
         };
         // The driver shows a process only the first of its MIG slices.

@@ -1,10 +1,11 @@
 //! Chooses the device that a process computes on, names its hardware class, and explains why a GPU cannot be used.
 
+use crate::driver::{CudaVersion, Driver, DriverError, Gpu};
 use crate::gpus;
-use imgcalc_engine::{CudaVersion, Driver, EngineError, Gpu};
 use imgcalc_shared::profile::{hardware_class, hardware_class_devices, hardware_class_gpu};
 use rustix::io::Errno;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Device {
@@ -18,7 +19,7 @@ pub enum Device {
 
 impl Device {
     /// The value on a command line.
-    pub(crate) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Device::Auto => "auto",
             Device::Cpu => "cpu",
@@ -39,13 +40,8 @@ impl Device {
 /// Why a GPU cannot be used, with the remedy. Each message is one line.
 #[derive(Debug, thiserror::Error)]
 pub enum Unusable {
-    #[error(
-        "NVIDIA's driver cannot be loaded ({0}). Install it; in a container, add the folder of its libcuda.so.1 to \
-         LD_LIBRARY_PATH, such as /usr/local/nvidia/lib64"
-    )]
-    NoDriver(String),
-    #[error("NVIDIA's driver offers no GPU ({0}). Check `nvidia-smi` and CUDA_VISIBLE_DEVICES")]
-    NoGpu(String),
+    #[error(transparent)]
+    Driver(#[from] DriverError),
     #[error(
         "libtorch's CUDA libraries cannot be loaded ({0}). In a checkout, run `make build GPU=1`; with pip, install \
          a build of torch for CUDA, with its dependencies"
@@ -75,18 +71,31 @@ pub struct Refusal {
     why: Unusable,
 }
 
-/// A driver and a libtorch that fit together. The engine computes on the first of the driver's GPUs.
+/// The GPUs that a process was given. It computes on the first.
 #[derive(Debug)]
 pub struct Cuda {
     pub driver: Driver,
-    /// The version that libtorch was built for.
-    pub built: CudaVersion,
     wanted: String,
 }
 
-/// Makes the engine compute on this device; `None` means the CPU. This must come before any other use of the engine. It
-/// takes no memory on a GPU.
-pub fn load(device: Device) -> Result<Option<Cuda>, Refusal> {
+impl Cuda {
+    pub fn refusal(self, why: Unusable) -> Refusal {
+        Refusal {
+            wanted: self.wanted,
+            why,
+        }
+    }
+}
+
+static USES_GPU: AtomicBool = AtomicBool::new(false);
+
+/// Whether [`choose`] has chosen a GPU for this process.
+pub(crate) fn uses_gpu() -> bool {
+    USES_GPU.load(Relaxed)
+}
+
+/// Makes this process run models on this device; `None` means the CPU. It takes no memory on a GPU.
+pub fn choose(device: Device) -> Result<Option<Cuda>, Refusal> {
     if device == Device::Cpu {
         return Ok(None);
     }
@@ -100,58 +109,21 @@ pub fn load(device: Device) -> Result<Option<Cuda>, Refusal> {
     let Some(wanted) = wanted else {
         return Ok(None);
     };
-    match load_cuda(driver) {
-        Ok((driver, built)) => Ok(Some(Cuda {
-            driver,
-            built,
-            wanted,
-        })),
-        Err(why) => Err(Refusal { wanted, why }),
-    }
-}
-
-/// Like [`load`], and runs a few kernels on the GPU.
-pub fn load_and_try(device: Device) -> Result<Option<Cuda>, Refusal> {
-    let Some(cuda) = load(device)? else {
-        return Ok(None);
-    };
-    let reason = match imgcalc_engine::try_gpu() {
-        Ok(()) => return Ok(Some(cuda)),
-        Err(EngineError::Device(reason)) => reason,
-        Err(error) => error.to_string(),
-    };
-    let (gpu, built) = (cuda.driver.gpus[0].clone(), cuda.built);
-    let why = if reason.contains("no kernel image") {
-        Unusable::NoKernels { gpu, built }
-    } else {
-        Unusable::Trial { gpu, reason }
-    };
-    Err(Refusal {
-        wanted: cuda.wanted,
-        why,
-    })
-}
-
-fn load_cuda(driver: Result<Driver, String>) -> Result<(Driver, CudaVersion), Unusable> {
-    let driver = driver.map_err(|reason| {
-        if reason.contains("libcuda.so") {
-            Unusable::NoDriver(reason)
-        } else {
-            Unusable::NoGpu(reason)
+    match driver {
+        Ok(driver) => {
+            USES_GPU.store(true, Relaxed);
+            Ok(Some(Cuda { driver, wanted }))
         }
-    })?;
-    let built = imgcalc_engine::load_cuda().map_err(Unusable::NoLibraries)?;
-    // A driver runs all minor versions of its CUDA.
-    if driver.cuda.major < built.major {
-        return Err(Unusable::OldDriver {
-            driver: driver.cuda,
-            built,
-        });
+        Err(error) => Err(Refusal {
+            wanted,
+            why: error.into(),
+        }),
     }
-    if imgcalc_engine::gpus() == 0 {
-        return Err(Unusable::NoGpu(format!("CUDA {built} finds none")));
-    }
-    Ok((driver, built))
+}
+
+pub fn cores() -> u16 {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    u16::try_from(cores).unwrap_or(1024).min(1024)
 }
 
 /// What shows that this process was given a GPU, although the driver offers none. `visible` is [`gpus::VISIBLE`].

@@ -1,14 +1,14 @@
-//! The work that `imgcalc` leaves to this program, because it needs libtorch or ONNX Runtime.
+//! The work that `imgcalc` leaves to this program, because it needs ONNX Runtime or Python.
 
-use serde_json::value::{RawValue, to_raw_value};
+use anyhow::Context;
+use imgcalc_data::local_files::ignore_closed_pipe;
+use serde::Serialize;
+use std::io::Write;
 
-use crate::{add, pace, package, stages};
+use crate::{add, hardware, stages, tools};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Job {
-    /// Check a net and add it to a base; started by `imgcalc nets add`.
-    #[command(hide = true)]
-    AddNet(add::net::Args),
     /// Check a model and add it to a base; started by `imgcalc find` and `imgcalc nets add`.
     #[command(hide = true)]
     AddModel(add::model::Args),
@@ -18,40 +18,27 @@ pub enum Job {
     /// Join a model and its students in one file; started by `imgcalc deploy`.
     #[command(hide = true)]
     DropIn(stages::drop_in::Args),
-    /// Check weights and add them to a base; started by `imgcalc weights add`.
-    #[command(hide = true)]
-    AddWeights(add::weights::Args),
-    /// Write a trained net to a package; started by `imgcalc deploy`.
-    #[command(hide = true)]
-    Package(package::Args),
-    /// Write a trained net as a model; started by `imgcalc find`.
-    #[command(hide = true)]
-    ExportModel(package::Export),
     /// Check that the tools for a package are installed; started by `imgcalc deploy`.
     #[command(hide = true)]
-    CanPackage(package::Needs),
-    /// Measure how fast a net is trained; started by `imgcalc find`.
-    #[command(hide = true)]
-    Pace(pace::Args),
+    CanPackage(tools::Needs),
 }
 
 impl Job {
-    /// Returns its answer as JSON.
-    pub fn run(self, cores: u16) -> anyhow::Result<Box<RawValue>> {
-        Ok(match self {
-            Job::AddNet(args) => to_raw_value(&add::net::add(&args)?),
-            Job::AddModel(args) => to_raw_value(&add::model::add(&args)?),
-            Job::ComparePairs(args) => to_raw_value(&stages::pairs::changed(&args, cores)?),
-            Job::DropIn(args) => to_raw_value(&stages::drop_in::write(&args)?),
-            Job::ExportModel(args) => to_raw_value(&package::export(&args)?),
-            Job::CanPackage(needs) => to_raw_value(&package::check(&needs)?),
-            Job::Package(args) => {
-                // If `imgcalc deploy` is killed, nobody takes the package.
-                rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-                to_raw_value(&package::write(&args)?)
-            }
-            Job::Pace(args) => to_raw_value(&pace::measure(&args)?),
-            Job::AddWeights(args) => to_raw_value(&add::weights::add(&args)?),
-        }?)
+    pub fn run(self) -> anyhow::Result<()> {
+        match self {
+            Job::AddModel(args) => answer(&add::model::add(&args)?),
+            Job::ComparePairs(args) => answer(&stages::pairs::changed(&args, hardware::cores())?),
+            Job::DropIn(args) => answer(&stages::drop_in::write(&args)?),
+            Job::CanPackage(needs) => answer(&tools::check(&needs)?),
+        }
     }
+}
+
+/// Prints the result of a subcommand as JSON.
+pub fn answer(facts: &impl Serialize) -> anyhow::Result<()> {
+    print(&serde_json::to_string(facts)?)
+}
+
+pub fn print(line: &str) -> anyhow::Result<()> {
+    ignore_closed_pipe(writeln!(std::io::stdout(), "{line}")).context("cannot write to stdout")
 }

@@ -1,11 +1,11 @@
-//! The worker: executes the tasks that the coordinators assign.
+//! The worker: executes the tasks that the coordinators assign. This crate is all of it that needs no libtorch.
 //!
 //! - [`stages`]: one function for each kind of task.
 //! - [`runner`]: the child process that runs stages. When it exits, all of its GPU memory is freed.
-//! - [`agent`]: leases, heartbeats, supervision of the runner. Never uses libtorch.
-//! - [`hardware`], [`gpus`], [`doctor`]: which device a process uses, and whether it works.
-//! - [`add`]: adds nets and weights to a base, after a check that needs libtorch.
-//! - [`package`]: writes trained nets to packages, and measures those.
+//! - [`agent`]: leases, heartbeats, supervision of the runner.
+//! - [`trainer`]: starts the program for the remaining work.
+//! - [`hardware`], [`gpus`], [`driver`]: which device a process uses.
+//! - [`job`]: what `imgcalc` asks for directly, such as to [`add`] a model to a base.
 
 pub mod stages;
 
@@ -14,11 +14,11 @@ pub mod runner;
 pub mod agent;
 
 pub mod add;
-pub mod doctor;
+pub mod driver;
 pub mod gpus;
 pub mod hardware;
 pub mod job;
-mod onnx_runtime;
-pub mod pace;
-pub mod package;
-mod python;
+pub mod onnx_runtime;
+pub mod python;
+pub mod tools;
+pub mod trainer;

@@ -51,6 +51,11 @@ pub(crate) fn load(wants_gpu: bool, threads: usize) -> anyhow::Result<Runtime> {
     Ok(loaded.on(device)?.with_threads(threads))
 }
 
+/// With all cores.
+pub fn on_cpu() -> anyhow::Result<Runtime> {
+    load(false, crate::hardware::cores().into())
+}
+
 fn try_gpu(loaded: &Runtime) -> Result<(), String> {
     let tried = loaded.on(Device::Cuda(0)).and_then(|runtime| runtime.check());
     tried.map_err(|why| {

@@ -35,7 +35,7 @@ const SOURCES: [(&str, &[u8]); 13] = sources!(
 pub(crate) struct NoResult(String, std::process::ExitStatus);
 
 /// A TorchScript file of a model on the Hub or in a folder.
-pub(crate) fn convert(model: &Path, side_max: u16) -> anyhow::Result<Vec<u8>> {
+pub fn convert(model: &Path, side_max: u16) -> anyhow::Result<Vec<u8>> {
     run(
         "convert",
         &[model.as_os_str(), side_max.to_string().as_ref()],
@@ -59,14 +59,14 @@ pub(crate) fn inline(file: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 /// A script as the body of a package, with trained weights or else its own.
-pub(crate) fn export(script: &[u8], weights: Option<&[u8]>, shape: InputShape) -> anyhow::Result<Vec<u8>> {
+pub fn export(script: &[u8], weights: Option<&[u8]>, shape: InputShape) -> anyhow::Result<Vec<u8>> {
     let mut inputs = vec![("script", script)];
     inputs.extend(weights.map(|weights| ("weights", weights)));
     run("export", &sides(shape), &inputs).context("the net cannot be exported to ONNX")
 }
 
 /// A body in 8-bit integers, calibrated on these inputs.
-pub(crate) fn quantise(body: &[u8], pictures: &[f32], shape: InputShape) -> anyhow::Result<Vec<u8>> {
+pub fn quantise(body: &[u8], pictures: &[f32], shape: InputShape) -> anyhow::Result<Vec<u8>> {
     let pictures = Vec::from_iter(pictures.iter().flat_map(|number| number.to_le_bytes()));
     run(
         "quantise",
@@ -119,7 +119,7 @@ fn on_sample(verb: &str, sample: &[Vec<Array>], inputs: &[(&str, &[u8])]) -> any
 }
 
 /// Fails with advice unless these packages are installed.
-pub(crate) fn need(packages: &[&str]) -> anyhow::Result<()> {
+pub fn need(packages: &[&str]) -> anyhow::Result<()> {
     run("need", packages, &[]).map(drop)
 }
 

@@ -5,13 +5,13 @@
 //! stderr. It exits when stdin is closed, even in the middle of a job, so a runner never outlives its agent. It
 //! ignores SIGTERM and SIGINT; see [`ignore_signals`].
 
+pub mod arguments;
 mod inbox;
 mod meter;
 pub mod protocol;
 
-use crate::stages::{self, Attempt, Cadence, Context, Observer, Progress};
+use crate::stages::{Attempt, Cadence, Observer, Progress};
 use imgcalc_data::{Base, Cache, dataset};
-use imgcalc_engine::EngineError;
 use imgcalc_shared::dataset::manifest_key;
 use imgcalc_shared::task::{Failure, FailureClass, Outcome, Task};
 use inbox::Ending;
@@ -21,6 +21,21 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
+
+/// Default time limit for each measurement of a profile. It is short because a design space has thousands of formats.
+pub const MEASURE_LIMIT: Duration = Duration::from_millis(250);
+
+/// The stages of a runner's program, with what they keep between tasks.
+pub trait Stages: Sized {
+    fn open(options: &Options) -> Result<Self, Failure>;
+    fn base(&self) -> &Base;
+    fn run(&mut self, task: &Task, attempt: Attempt, observer: &mut dyn Observer)
+    -> Result<Outcome, Failure>;
+    /// The failure that a panic stands for, if it is no bug.
+    fn failure_of_panic(_message: &str) -> Option<Failure> {
+        None
+    }
+}
 
 #[derive(Debug)]
 pub struct Options {
@@ -41,6 +56,17 @@ pub struct Options {
     pub unfit: Option<String>,
 }
 
+impl Options {
+    pub fn open_base(&self) -> Result<Base, Failure> {
+        // A missing folder means that a disk is not mounted, so the folder must not be created.
+        let mut base = Base::open_existing(&self.base)?;
+        if let Some(cache) = &self.cache {
+            base = base.with_cache(cache.clone());
+        }
+        Ok(base)
+    }
+}
+
 /// Ignores SIGTERM and SIGINT. Slurm, systemd and others send them to every process of a worker. The agent gets
 /// them too, and tells the runner to write a checkpoint first.
 pub fn ignore_signals() -> io::Result<()> {
@@ -54,18 +80,13 @@ pub fn ignore_signals() -> io::Result<()> {
     Ok(())
 }
 
-/// Computes on one device for the runner that started this process.
-pub fn accompany(options: &Options) -> io::Result<()> {
-    stages::accompany(|| open(options))
-}
-
 /// Executes jobs until stdin is closed. The caller must then exit, because the process is killed soon after.
-pub fn run(options: Options) -> io::Result<()> {
+pub fn run<S: Stages>(options: Options) -> io::Result<()> {
     if options.requires_gpu {
         crate::onnx_runtime::require_gpu();
     }
     let inbox = inbox::open();
-    let mut context = None;
+    let mut context: Option<S> = None;
     for received in inbox {
         let result = match received {
             Ok((job, ending)) => attempt(&options, &mut context, &job, ending),
@@ -81,9 +102,9 @@ pub fn run(options: Options) -> io::Result<()> {
     Ok(())
 }
 
-fn attempt(
+fn attempt<S: Stages>(
     options: &Options,
-    context: &mut Option<Context>,
+    context: &mut Option<S>,
     job: &Job,
     ending: Arc<Ending>,
 ) -> Result<Outcome, Failure> {
@@ -93,7 +114,7 @@ fn attempt(
     let result = guarded(|| {
         let context = match context {
             Some(context) => context,
-            None => context.insert(open(options)?),
+            None => context.insert(S::open(options)?),
         };
         let attempt = Attempt {
             token: job.token,
@@ -102,7 +123,7 @@ fn attempt(
         let mut observer = Reporter { ending };
         let base = context.base().clone();
         let result = meter::run(&base, &job.task, || {
-            stages::run(&job.task, attempt, context, &mut observer)
+            context.run(&job.task, attempt, &mut observer)
         });
         result.map_err(|failure| match failure.class {
             FailureClass::BadData if !holds_data(&base, &job.task) => Failure::storage(format!(
@@ -117,9 +138,8 @@ fn attempt(
     result.unwrap_or_else(|panic| {
         // State that a panic may have damaged is discarded.
         *context = None;
-        // Some of tch's functions panic instead of returning libtorch's error.
-        if let Some(error) = EngineError::of_resources(&panic, panic.lines().next().unwrap_or_default()) {
-            return Err(error.into());
+        if let Some(failure) = S::failure_of_panic(&panic) {
+            return Err(failure);
         }
         let message = format!("{} panicked: {panic}", job.task);
         // This error means that the machine allows no more threads, for example because of a container's limits.
@@ -128,17 +148,6 @@ fn attempt(
             false => Failure::application(message),
         })
     })
-}
-
-fn open(options: &Options) -> Result<Context, Failure> {
-    // A missing folder means that a disk is not mounted, so the folder must not be created.
-    let mut base = Base::open_existing(&options.base)?;
-    if let Some(cache) = &options.cache {
-        base = base.with_cache(cache.clone());
-    }
-    Ok(Context::new(base, options.threads, options.cadence)
-        .with_devices(options.devices)
-        .with_measure_limit(options.measure_limit))
 }
 
 /// Whether this machine can see the dataset of a task, or any dataset if the task has none. The coordinators have

@@ -31,7 +31,7 @@ pub fn run(bench: &Bench) -> anyhow::Result<Vec<Table>> {
     sandbox.import_fashion("base", 10_000);
     let mut group = Group::new(&sandbox, 1, &[]);
     let env = [
-        ("RUST_LOG", "info,imgcalc_worker::stages=debug"),
+        ("RUST_LOG", "info,imgcalc_trainer::stages=debug"),
         ("IMGCALC_CHECKPOINT_SECONDS", "10"),
     ];
     group.set_env(env.map(|(name, value)| (name.into(), value.into())).to_vec());

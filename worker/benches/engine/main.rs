@@ -24,7 +24,7 @@ mod shared;
 use anyhow::Context;
 use imgcalc_bench::{Bench, Cut, Peer, Section, number, setting};
 use imgcalc_shared::training::Net;
-use imgcalc_worker::hardware::{self, Device};
+use imgcalc_worker::hardware::Device;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -63,7 +63,7 @@ fn main() -> anyhow::Result<()> {
 
 fn prepare(bench: &mut Bench) -> anyhow::Result<Engine> {
     // Must be called before anything else uses a device.
-    let gpu = hardware::load(Device::Auto)?.is_some();
+    let gpu = imgcalc_trainer::device::load(Device::Auto)?.is_some();
     let threads = number("THREADS", 2)?;
     imgcalc_engine::set_threads(threads.into());
     let mut peer = Peer::start("worker/benches/peers/serve.py", &["pytorch"])?;

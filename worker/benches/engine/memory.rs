@@ -7,7 +7,7 @@ use anyhow::Context;
 use imgcalc_bench::{Bench, Table, mebibytes, ratio, repeated, short};
 use imgcalc_shared::task::Input;
 use imgcalc_shared::training::Net;
-use imgcalc_worker::hardware::{self, Device};
+use imgcalc_worker::hardware::Device;
 use serde::{Deserialize, Serialize};
 use std::process::{Command, Stdio};
 
@@ -95,7 +95,7 @@ pub fn run(bench: &Bench, engine: &mut Engine) -> anyhow::Result<Vec<Table>> {
 /// Runs the requested training and prints one line with the answer.
 pub fn child(ask: &str) -> anyhow::Result<()> {
     let ask: Ask = serde_json::from_str(ask)?;
-    hardware::load(Device::Auto)?;
+    imgcalc_trainer::device::load(Device::Auto)?;
     let free = || imgcalc_engine::device_memory().map(|memory| memory.free_bytes as f64);
     let before = free();
     let mut context = ours::context(&ask.base, ask.training.threads)?;

@@ -7,7 +7,7 @@ use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Input, Start, Task, TrainTask};
 use imgcalc_shared::training::{Hyper, Net};
-use imgcalc_worker::stages::{self, Attempt, Cadence, Context, Observer, Progress};
+use imgcalc_trainer::stages::{self, Attempt, Cadence, Context, Observer, Progress};
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! The device the engine computes on, and a fingerprint of everything that bit-identical results depend on.
 
+use crate::EngineError;
 use crate::native::{to_result, to_text};
-use crate::{CudaVersion, EngineError};
 use std::ffi::{CStr, c_char, c_int, c_long};
 use tch::{Cuda, Device, Kind, Tensor};
 
@@ -89,11 +89,11 @@ mod native {
     }
 }
 
-/// Loads libtorch's CUDA library, and returns the version that it was built for, or the loader's error. From then on, the
-/// engine computes on the first GPU, if there is one. This must come before any use of libtorch: once it has found no
+/// Loads libtorch's CUDA library, and returns the version that it was built for, such as 13000, or the loader's error.
+/// From then on, the engine computes on the first GPU, if there is one. This must come before any use of libtorch: once it has found no
 /// CUDA, it does not look again in this process.
-pub fn load_cuda() -> Result<CudaVersion, String> {
-    native::load_cuda().map(CudaVersion::of)
+pub fn load_cuda() -> Result<u32, String> {
+    native::load_cuda()
 }
 
 /// Runs one of libtorch's own kernels, a convolution and a matrix product on the GPU. Each needs another library.

@@ -8,7 +8,6 @@ mod container;
 mod data;
 mod detector;
 mod device;
-mod driver;
 mod embed;
 mod error;
 mod evaluate;
@@ -32,7 +31,6 @@ pub use device::{
     DeviceMemory, device_memory, device_name, fingerprint, free_unused_memory, gpu_bus, gpus, load_cuda,
     set_threads, try_gpu,
 };
-pub use driver::{CudaVersion, Driver, Gpu};
 pub use embed::embed;
 pub use error::EngineError;
 pub use evaluate::{Predictor, predict};

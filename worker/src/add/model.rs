@@ -1,6 +1,6 @@
 //! Finds out how a model is run, tries that, and adds the model to a base under a name.
 
-pub(crate) mod file;
+pub mod file;
 mod kind;
 mod pattern;
 mod rules;

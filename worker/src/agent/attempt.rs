@@ -134,7 +134,12 @@ async fn death(runner: Runner, stopping: Option<Stopping>, shutdown: &mut Shutdo
         );
     }
     match death.reason {
-        Some(reason) => Failure::machine(format!("no runner can work on this machine ({how}): {reason}")),
+        Some(reason) => {
+            let reason = reason.trim_start_matches("error: ");
+            Failure::machine(format!(
+                "the runner cannot start on this machine ({how}): {reason}"
+            ))
+        }
         None => Failure::new(FailureClass::WorkerLost, format!("the runner is gone ({how})")),
     }
 }

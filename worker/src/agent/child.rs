@@ -46,6 +46,7 @@ pub(super) struct Recipe {
 /// A runner, alive or dead. Dropping it kills the process.
 #[derive(Debug)]
 pub(super) struct Runner {
+    pub(super) is_trainer: bool,
     child: Child,
     stdin: ChildStdin,
     output: mpsc::Receiver<RunnerOutput>,
@@ -75,7 +76,7 @@ pub(super) struct Death {
 }
 
 impl Runner {
-    pub(super) fn spawn(recipe: &Recipe, base: &str) -> io::Result<Runner> {
+    pub(super) fn spawn(recipe: &Recipe, base: &str, is_trainer: bool) -> io::Result<Runner> {
         let threads = recipe.threads.to_string();
         let seconds = |duration: Duration| duration.as_secs_f64().to_string();
         let cache = recipe
@@ -85,6 +86,7 @@ impl Runner {
         let reach = Reach::enforced().into_iter().flat_map(Reach::urls);
         let mut child = Command::new(&recipe.program)
             .arg("runner")
+            .args((!is_trainer).then_some("--without-trainer"))
             .args(cache)
             .args(reach.map(|url| format!("--reach={url}")))
             .args(["--cache-bytes-max", &recipe.cache_bytes_max.to_string()])
@@ -123,6 +125,7 @@ impl Runner {
         tokio::spawn(read_events(stdout, sender.clone()));
         tokio::spawn(read_log(stderr, sender));
         Ok(Runner {
+            is_trainer,
             child,
             stdin,
             output,
@@ -275,7 +278,7 @@ mod tests {
             },
             measure_limit: Duration::ZERO,
         };
-        let mut runner = Runner::spawn(&recipe, "memory://").unwrap();
+        let mut runner = Runner::spawn(&recipe, "memory://", false).unwrap();
         let mut output = Vec::new();
         while let Some(next) = runner.next().await {
             output.push(format!("{next:?}"));

@@ -4,11 +4,11 @@ use std::sync::mpsc::sync_channel;
 
 /// Gives `items` to `consume`, in their order. With a GPU, another thread stays one item ahead. On a CPU, that thread would only
 /// take cores from the net.
-pub(super) fn ahead<T: Send, R>(
+pub fn ahead<T: Send, R>(
     mut items: impl Iterator<Item = T> + Send,
     consume: impl FnOnce(&mut dyn Iterator<Item = T>) -> R,
 ) -> R {
-    if imgcalc_engine::device_name() == "cuda" {
+    if crate::hardware::uses_gpu() {
         on_thread(items, consume)
     } else {
         consume(&mut items)

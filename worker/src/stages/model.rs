@@ -13,7 +13,6 @@ mod variants;
 pub(super) use loaded::Loaded;
 
 use super::{Context, Observer, stop_if_asked};
-use imgcalc_data::attempts;
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::Coder;
 use imgcalc_infer::loss::{self, classes};
@@ -21,7 +20,6 @@ use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::detection::rules::SCORE_MIN;
 use imgcalc_shared::detection::{self, DETECTIONS_MAX, Instance};
-use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::model::Answer;
 use imgcalc_shared::profile::InferenceTime;
@@ -54,31 +52,12 @@ pub(super) fn run(
             )
         };
         let loaded = context.model.insert(known.map_or_else(open, Ok)?);
-        let put = |name: &str, bytes: Vec<u8>| {
-            context.base.put(
-                &attempts::key(id, attempt.token, &format!("{name}-{}", Digest::of(&bytes))),
-                bytes,
-            )
-        };
+        let put = |name: &str, bytes: Vec<u8>| attempt.put(&context.base, id, name, bytes);
         match &task.step {
             ModelStep::Faster(FasterStep::Teach(format)) => {
                 students::teach(loaded, task, *format, &put, observer).map(Outcome::Lesson)
             }
-            ModelStep::Faster(FasterStep::Export {
-                net,
-                classes,
-                training,
-                weights,
-                format,
-            }) => {
-                let package = students::package(task, *classes, *training, *format);
-                Ok(Outcome::Exported {
-                    file: put(
-                        "student",
-                        students::export(&context.base, &package, net, weights)?,
-                    )?,
-                })
-            }
+            ModelStep::Faster(FasterStep::Export { .. }) => Err(super::not_a_trainer().into()),
             ModelStep::Faster(FasterStep::Lighten { int8 }) => {
                 variants::make(loaded, task, *int8, &put).map(Outcome::Lightened)
             }
@@ -122,11 +101,7 @@ pub(super) fn run(
             ModelStep::Time { storages, .. } => time(loaded, task, storages, observer),
         }
     };
-    work().map_err(|error| {
-        error
-            .downcast()
-            .unwrap_or_else(|error: anyhow::Error| Failure::application(format!("{error:#}")))
-    })
+    work().map_err(super::failure_of)
 }
 
 fn compare(

@@ -1,13 +1,12 @@
 //! Counts the bytes that a sample takes in formats and as ordinary files, by really encoding it.
 
-use super::access::FormatSample;
-use super::{Observer, files, stop_if_asked};
+use super::sample::{Transformed, as_files};
+use super::{Observer, stop_if_asked};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture, encoded};
 use imgcalc_data::{Base, baseline, dataset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Encoding, Failure, Files, ImageBytes, Outcome, SizesTask, Storage};
-use imgcalc_shared::training::Representation;
 use rayon::prelude::*;
 use std::slice;
 
@@ -25,7 +24,7 @@ pub(super) fn run(base: &Base, task: &SizesTask, observer: &dyn Observer) -> Res
             Storage::Format(format) => of_format(&pictures, format),
             // Migrated datasets do not know the size of their source.
             Storage::Files(source @ (Files::Source | Files::SourceScaled)) if manifest.source_bytes == 0 => {
-                let (kept, _) = files::made(base, &manifest, source, task.images)?;
+                let (kept, _) = as_files(base, &manifest, source, task.images)?;
                 Ok(of_files(kept.concat().len() as f64 / kept.len() as f64))
             }
             Storage::Files(Files::Source | Files::SourceScaled) => Ok(of_files(
@@ -62,17 +61,12 @@ fn of_format(pictures: &[Picture], format: Format) -> Result<ImageBytes, Failure
 }
 
 /// Bytes per image in one object of columns. Fails if there are no pictures.
-pub(super) fn in_columns(pictures: &[Picture], format: Format) -> Result<f64, Failure> {
-    let sample = FormatSample::new(
-        pictures.to_vec(),
-        format.family(),
-        format.keep(),
-        Representation::default(),
-    )?;
+pub fn in_columns(pictures: &[Picture], format: Format) -> Result<f64, Failure> {
+    let sample = Transformed::new(pictures.to_vec(), format.family(), format.keep())?;
     Ok(sample.columns(format)?.len() as f64 / pictures.len() as f64)
 }
 
-pub(super) fn in_files(pictures: &[Picture], encoding: Encoding) -> Result<f64, Failure> {
+pub fn in_files(pictures: &[Picture], encoding: Encoding) -> Result<f64, Failure> {
     mean_bytes(pictures, |picture| {
         Ok(baseline::encode(slice::from_ref(picture), encoding)?.concat())
     })

@@ -11,7 +11,7 @@ use imgcalc_shared::task::{
     ExecuteTask, Failure, FailureClass, Input, Outcome, Start, Task, TrainTask, Trained,
 };
 use imgcalc_shared::training::{InputShape, Net, Normalisation, Representation};
-use imgcalc_worker::stages::{self, Attempt, Context};
+use imgcalc_trainer::stages::{self, Attempt, Context};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("engine/tests/golden/scripts/{name}.pt"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../engine/tests/golden/scripts/{name}.pt"))
 }
 
 fn tool(words: &[&str]) -> Output {

@@ -7,7 +7,7 @@ use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{AccessTask, Failure, FailureClass, FilesTask, Outcome, Task};
 use imgcalc_shared::training::Representation;
-use imgcalc_worker::stages::{self, Attempt};
+use imgcalc_trainer::stages::{self, Attempt};
 
 fn dataset() -> (tempfile::TempDir, Base, Manifest) {
     let folder = tempfile::tempdir().unwrap();

@@ -7,7 +7,7 @@ use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{EmbedTask, Embedded, Failure, FailureClass, Outcome, Task};
 use imgcalc_shared::training::Embedding;
-use imgcalc_worker::stages::{self, Attempt};
+use imgcalc_trainer::stages::{self, Attempt};
 use tempfile::TempDir;
 
 struct World {

@@ -6,7 +6,7 @@ use imgcalc_data::{Base, columns};
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::task::{FailureClass, Input, Outcome, ProxiesTask, Task};
 use imgcalc_shared::training::{Net, Representation, ResnetStage};
-use imgcalc_worker::stages::{self, Attempt};
+use imgcalc_trainer::stages::{self, Attempt};
 
 const IMAGES: Subset = Subset::first(60, 10, 0);
 

@@ -5,8 +5,8 @@ use crate::agent_support::{World, wait_until};
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{EpochRange, Failure, FailureClass, Outcome, Start, Task, TrainTask, Trained};
+use imgcalc_trainer::stages;
 use imgcalc_worker::runner::protocol::{Event, Request};
-use imgcalc_worker::stages;
 
 /// A leg of a training: the first starts from scratch, all others from the state of the one before.
 fn leg(whole: &Task, after: u32, until: u32, before: Option<&Task>) -> Task {

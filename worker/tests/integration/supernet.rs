@@ -6,7 +6,7 @@ use imgcalc_data::{Base, columns};
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Supernet, SupernetTask, Task};
 use imgcalc_shared::training::{Hyper, Net, ResnetStage};
-use imgcalc_worker::stages::{self, Attempt};
+use imgcalc_trainer::stages::{self, Attempt};
 
 const IMAGES: Subset = Subset::first(40, 10, 0);
 

@@ -8,7 +8,7 @@ use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, FailureClass, Input, Outcome, Start, Task, TrainTask, Trained};
 use imgcalc_shared::training::{Hyper, Net, Representation};
-use imgcalc_worker::stages::{self, Attempt, Context};
+use imgcalc_trainer::stages::{self, Attempt, Context};
 use tempfile::TempDir;
 
 const EPOCHS: u32 = 2;

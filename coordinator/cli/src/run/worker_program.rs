@@ -1,4 +1,4 @@
-//! Starts `imgcalc-worker` for work that needs libtorch.
+//! Starts `imgcalc-worker` for work that needs ONNX Runtime, Python or the trainer.
 
 use crate::show::output::Exit;
 use anyhow::{Context, bail};

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use std::path::Path;
 
 /// The entry that `worker/export/unchanged.py` adds.
-pub(crate) const KEY: &str = "imgcalc-model";
+pub const KEY: &str = "imgcalc-model";
 /// How the entry starts by which an array refers to another file.
 const EXTERNAL: &[u8] = b"\x0a\x08location\x12";
 /// The heads of Ultralytics whose outputs are known.

@@ -53,7 +53,7 @@ impl Loaded {
         threads: u16,
     ) -> anyhow::Result<Loaded> {
         model.check().map_err(Failure::application)?;
-        let runtime = onnx_runtime::load(imgcalc_engine::device_memory().is_some(), threads.into());
+        let runtime = onnx_runtime::load(crate::hardware::uses_gpu(), threads.into());
         let runtime = runtime.map_err(|why| Failure::new(FailureClass::Machine, why.to_string()))?;
         let manifest = dataset::load_manifest(base, dataset)?;
         Ok(Loaded {

@@ -1,21 +1,13 @@
-//! What comes before and after the training of a student: its lessons, and its package.
+//! Records the lessons that a student is trained on.
 
 use imgcalc_codec::{Picture, Transform, batch};
-use imgcalc_data::Base;
-use imgcalc_engine::{Planes, Predictor};
 use imgcalc_infer::prediction::Prediction;
-use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::Model;
-use imgcalc_shared::package::{Package, Variant};
-use imgcalc_shared::task::{Lesson, ModelTask, TaskId};
-use imgcalc_shared::training::Net;
+use imgcalc_shared::task::{Lesson, ModelTask};
 
 use super::{Loaded, Put};
-use crate::python;
-use crate::stages::train::lessons;
-use crate::stages::{Observer, definition, stop_if_asked};
+use crate::stages::{Observer, probabilities, stop_if_asked};
 
 /// The number of decoded images in memory. The first so many are also flipped and turned.
 const AT_ONCE: u32 = 64;
@@ -53,7 +45,7 @@ pub(super) fn teach(
     Ok(Lesson {
         images: values.len() as u32,
         pictures: put("pictures", batch::encode(&values, transform.layout(), format, 0)?)?,
-        answers: put("answers", lessons::seal(&probabilities))?,
+        answers: put("answers", probabilities::seal(&probabilities))?,
         invariance,
     })
 }
@@ -103,47 +95,4 @@ fn invariance_of(
             0.0
         },
     ])
-}
-
-/// The description of a student. The package of its model names the classes, and states the accuracy.
-pub(super) fn package(task: &ModelTask, classes: u16, training: TaskId, format: Format) -> Package {
-    let model = &task.model;
-    Package {
-        name: "student".into(),
-        format,
-        size: model.stored_size(),
-        fit: Fit::Model(model.storing()).with_white(model.white),
-        channels: model.channels,
-        classes: (0..classes).map(|class| class.to_string()).collect(),
-        accuracy: 0.0,
-        images: 0,
-        dataset: task.dataset,
-        task: training,
-        first: None,
-        codebook: None,
-        variant: Variant::default(),
-        model: None,
-        students: None,
-    }
-}
-
-pub(super) fn export(
-    base: &Base,
-    package: &Package,
-    net: &Net,
-    weights: &ObjectRef,
-) -> anyhow::Result<Vec<u8>> {
-    let definition = definition::of(base, net)?;
-    let weights = base.get_verified(weights)?;
-    let shape = package.shape();
-    let like = Planes::new(&vec![0; shape.values()], shape, package.format.into())?;
-    let predictor = Predictor::new(&definition, &weights, &like, package.classes.len() as u16)?;
-    let body = match definition.script() {
-        Some(script) => {
-            super::variants::need(&["torch", "onnx", "safetensors"])?;
-            python::export(script, Some(&weights), shape)?
-        }
-        None => predictor.body(package, net)?,
-    };
-    Ok(predictor.package(package, net, &body)?)
 }

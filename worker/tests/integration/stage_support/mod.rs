@@ -1,7 +1,7 @@
 //! Runs the stages of a worker without an agent.
 
 use imgcalc_data::Base;
-use imgcalc_worker::stages::{Cadence, Context, Observer, Progress};
+use imgcalc_trainer::stages::{Cadence, Context, Observer, Progress};
 use std::cell::Cell;
 use std::time::Duration;
 

@@ -6,7 +6,6 @@
 //! ```
 
 use super::stream::{Reader, RowGroups, Shared};
-use crate::stages::ahead::ahead;
 use crate::stages::stored::{self, PIXEL_SHIFT};
 use imgcalc_data::{Base, columns, dataset};
 use imgcalc_engine::{Blocks, Feed, Feeds, Planes, Window};
@@ -14,6 +13,7 @@ use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::task::{Failure, Input};
 use imgcalc_shared::training::InputShape;
+use imgcalc_worker::stages::ahead::ahead;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a student is trained on: the first frequencies of images, and a model's probabilities in 65,535ths.
+//! What a student is trained on: the first frequencies of images, and a model's probabilities.
 
 use std::sync::Arc;
 
@@ -6,26 +6,13 @@ use imgcalc_codec::batch::Batch;
 use imgcalc_codec::place;
 use imgcalc_data::Base;
 use imgcalc_engine::{Feed, Feeds, Targets, Window};
-use imgcalc_shared::envelope;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::task::{Failure, Input, Lesson, Lessons};
 use imgcalc_shared::training::InputShape;
+use imgcalc_worker::stages::probabilities;
 
 use super::images::in_pieces;
 use super::stream::{Reader, RowGroups, Shared};
-
-const WHAT: &str = "imgcalc-probabilities";
-const VERSION: u32 = 1;
-const CERTAIN: f32 = u16::MAX as f32;
-
-/// The object [`Lesson::answers`].
-pub(in crate::stages) fn seal(probabilities: &[f32]) -> Vec<u8> {
-    let numbers: Vec<u16> = probabilities
-        .iter()
-        .map(|share| (share * CERTAIN).round() as u16)
-        .collect();
-    envelope::seal_densely(WHAT, VERSION, &numbers)
-}
 
 pub(in crate::stages) fn feeds(
     base: &Base,
@@ -51,9 +38,8 @@ pub(in crate::stages) fn feeds(
         for lesson in parts {
             groups.push(images..images + lesson.images);
             images += lesson.images;
-            let numbers: Vec<u16> =
-                envelope::open_long(WHAT, VERSION, &base.get_verified(&lesson.answers)?).map_err(unusable)?;
-            probabilities.extend(numbers.into_iter().map(|number| f32::from(number) / CERTAIN));
+            probabilities
+                .extend(probabilities::open(&base.get_verified(&lesson.answers)?).map_err(unusable)?);
         }
         if probabilities.len() != images as usize * usize::from(lessons.classes) {
             return Err(unusable("they do not have a probability for each class"));

@@ -5,7 +5,6 @@ mod companions;
 mod images;
 mod keys;
 pub(super) mod lessons;
-mod retention;
 mod stream;
 
 use super::{Attempt, Context, Observer, Progress};
@@ -18,14 +17,12 @@ use imgcalc_shared::task::{Failure, FailureClass, Outcome, Start, TaskId, TrainT
 use imgcalc_shared::training::Hyper;
 use std::time::Instant;
 
-pub use checkpoints::Cadence;
 use checkpoints::Checkpoints;
 pub(crate) use companions::Silent;
 pub use companions::accompany;
 pub use images::WINDOW_BYTES;
 pub(crate) use images::blocks;
 pub(super) use images::{ImageCache, row_groups, shape};
-pub use retention::tidy;
 pub(super) use stream::Shared;
 
 /// The batch size is not halved below this: normalisation layers need at least this many images.

@@ -4,30 +4,18 @@ use super::keys;
 use imgcalc_data::{Base, attempts};
 use imgcalc_engine::{EngineError, Position};
 use imgcalc_shared::task::{Failure, FailureClass, TaskId};
+use imgcalc_worker::stages::Cadence;
 use std::time::{Duration, Instant};
 
 /// Number of checkpoints that an attempt keeps: the last one, and the one before it in case the last is
 /// damaged.
 const KEPT: usize = 2;
 
-/// When a training writes a checkpoint. This depends on the work that could be lost, not on the number of
-/// epochs: several short epochs share a checkpoint, and a long one gets several.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cadence {
-    /// At the end of an epoch, if the previous checkpoint is at least this old.
-    pub min: Duration,
-    /// In the middle of an epoch, if the previous checkpoint is at least this old. A crash loses at most this
-    /// much work, plus one step and one write.
-    pub max: Duration,
-}
-
-impl Cadence {
-    /// Whether a checkpoint is due at `position` if the previous one was written this long ago.
-    fn is_due(&self, position: Position, old: Duration) -> bool {
-        match position.step {
-            0 => old >= self.min,
-            _ => old >= self.max.max(self.min),
-        }
+/// Whether a checkpoint is due at `position` if the previous one was written this long ago.
+fn is_due(cadence: Cadence, position: Position, old: Duration) -> bool {
+    match position.step {
+        0 => old >= cadence.min,
+        _ => old >= cadence.max.max(cadence.min),
     }
 }
 
@@ -58,7 +46,7 @@ impl Checkpoints {
     }
 
     pub(in crate::stages) fn is_due(&self, position: Position) -> bool {
-        self.cadence.is_due(position, self.last.elapsed())
+        is_due(self.cadence, position, self.last.elapsed())
     }
 
     pub(in crate::stages) fn write(&mut self, position: Position, bytes: Vec<u8>) -> Result<(), Failure> {
@@ -209,13 +197,13 @@ mod tests {
             max: seconds(60),
         };
         let (end, middle) = (position(3, 0), position(3, 1));
-        assert!(!cadence.is_due(end, seconds(9)) && cadence.is_due(end, seconds(10)));
-        assert!(!cadence.is_due(middle, seconds(59)) && cadence.is_due(middle, seconds(60)));
+        assert!(!is_due(cadence, end, seconds(9)) && is_due(cadence, end, seconds(10)));
+        assert!(!is_due(cadence, middle, seconds(59)) && is_due(cadence, middle, seconds(60)));
         // A large `min` also applies in the middle of an epoch.
         let rare = Cadence {
             min: seconds(600),
             ..cadence
         };
-        assert!(!rare.is_due(middle, seconds(599)) && rare.is_due(middle, seconds(600)));
+        assert!(!is_due(rare, middle, seconds(599)) && is_due(rare, middle, seconds(600)));
     }
 }

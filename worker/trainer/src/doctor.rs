@@ -3,8 +3,8 @@
 
 mod trial;
 
-use crate::gpus;
-use crate::hardware::{self, Device};
+use imgcalc_worker::gpus;
+use imgcalc_worker::hardware::{self, Device};
 use std::io::{Read, Seek};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -25,17 +25,18 @@ pub type Finding = (String, Result<String, String>);
 pub fn check(device: Device, threads: u16) -> Vec<Finding> {
     let (mut findings, mut gpus) = (Vec::<Finding>::new(), Vec::new());
     let mut add = |name: &str, found| findings.push((name.into(), found));
-    match hardware::load(device) {
+    match crate::device::load(device) {
         Ok(cuda) => {
             let found = match &cuda {
-                Some(cuda) => format!(
-                    "the driver supports {}; libtorch was built for {}",
-                    cuda.driver.cuda, cuda.built
+                Some((cuda, built)) => format!(
+                    "the driver supports {}; libtorch was built for {built}",
+                    cuda.driver.cuda
                 ),
                 None if device == Device::Cpu => "not used, as requested".into(),
                 None => "this process was given no GPU".into(),
             };
             add("CUDA", Ok(found));
+            let cuda = cuda.map(|(cuda, _)| cuda);
             add(
                 "hardware class",
                 hardware::class(cuda.as_ref(), threads, 1).map_err(|error| error.to_string()),

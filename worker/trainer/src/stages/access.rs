@@ -5,28 +5,22 @@
 //! cache once they have been read, and are measured that way.
 
 pub(super) mod measure;
-mod sample;
 pub(super) mod scratch;
 
 use super::steady::Steady;
 use super::{Observer, stop_if_asked};
-use imgcalc_codec::column::{self, Footer, Header};
+use imgcalc_codec::column::Footer;
 use imgcalc_codec::encoded;
-use imgcalc_codec::{Layout, Picture, place};
-use imgcalc_data::columns::coefficients;
+use imgcalc_codec::place;
 use imgcalc_data::{Base, dataset};
-use imgcalc_shared::format::{Family, Format};
+use imgcalc_shared::format::Format;
 use imgcalc_shared::profile::{Access, AccessProfile, FormatAccess};
 use imgcalc_shared::task::{AccessTask, Failure, Outcome};
 use imgcalc_shared::training::{InputShape, Representation};
+use imgcalc_worker::stages::sample::{SINGLES, Transformed, sample};
 use measure::Spent;
 use scratch::Scratch;
 use std::time::{Duration, Instant};
-
-pub(super) use sample::sample;
-
-/// Number of images that are measured one at a time.
-pub(super) const SINGLES: usize = 8;
 
 pub fn run(
     base: &Base,
@@ -53,7 +47,10 @@ pub fn run(
     }
     let manifest = dataset::load_manifest(base, dataset)?;
     let keep = formats.iter().map(|format| format.keep()).max().unwrap_or(1);
-    let sample = FormatSample::new(sample(base, &manifest, *batch)?, family, keep, *representation)?;
+    let sample = FormatSample {
+        images: Transformed::new(sample(base, &manifest, *batch)?, family, keep)?,
+        representation: *representation,
+    };
     let mut rows = Vec::with_capacity(formats.len());
     for &format in formats {
         stop_if_asked(observer)?;
@@ -79,56 +76,19 @@ pub(super) fn input_shape(channels: u16, height: u32, width: u32) -> Result<Inpu
     }
 }
 
-/// Pictures and their coefficients for one family, shared by all formats in that family.
+/// A sample, and how a net gets it.
 pub(super) struct FormatSample {
-    pictures: Vec<Picture>,
-    layout: Layout,
-    coefficients: Vec<Vec<i16>>,
-    representation: Representation,
+    pub(super) images: Transformed,
+    pub(super) representation: Representation,
 }
 
 impl FormatSample {
-    pub(super) fn new(
-        pictures: Vec<Picture>,
-        family: Family,
-        keep: u16,
-        representation: Representation,
-    ) -> Result<FormatSample, Failure> {
-        let refused = |error| Failure::application(format!("{family} cannot be measured: {error}"));
-        let first = pictures
-            .first()
-            .ok_or_else(|| Failure::bad_data("the dataset has no images"))?;
-        let layout = Layout::new(family, first.size, first.channels).map_err(refused)?;
-        let mut coefficients = coefficients(&pictures, &[(family, keep)]).map_err(refused)?;
-        Ok(FormatSample {
-            pictures,
-            layout,
-            coefficients: coefficients.swap_remove(0),
-            representation,
-        })
-    }
-
     fn profile(&self, steady: &mut Steady, base: &Base, format: Format) -> Result<AccessProfile, Failure> {
         let mut scratch = Scratch::new(base);
         Ok(AccessProfile {
             batch: self.batch(steady, &mut scratch, format)?,
             single: self.single(steady, &mut scratch, format)?,
         })
-    }
-
-    /// All images in one column object. Its values are divided by the quantisation factor, as in a deployment.
-    pub(super) fn columns(&self, format: Format) -> Result<Vec<u8>, Failure> {
-        let header = Header {
-            family: format.family(),
-            quant: format.quant(),
-            size: self.layout.size(),
-            channels: self.layout.channels(),
-            keep: format.keep(),
-            first_image: 0,
-            images: self.pictures.len() as u32,
-        };
-        column::write_coefficients(&header, &self.coefficients)
-            .map_err(|error| Failure::application(format!("columns {format} cannot be made: {error}")))
     }
 
     /// Measures all images from one column object.
@@ -140,8 +100,8 @@ impl FormatSample {
     ) -> Result<Access, Failure> {
         let failed = |error| Failure::application(format!("columns {format} cannot be measured: {error}"));
         let (keep, quant) = (format.keep(), format.quant());
-        let images = self.pictures.len() as u32;
-        let object = self.columns(format)?;
+        let images = self.images.pictures.len() as u32;
+        let object = self.images.columns(format)?;
         let stored = object.len() as f64 / f64::from(images);
         let key = scratch.put("columns", object)?;
         measure::access(
@@ -173,12 +133,12 @@ impl FormatSample {
         let failed = |error: String| Failure::application(format!("{format} cannot be measured: {error}"));
         let mut keys = Vec::new();
         let mut bytes = 0;
-        for (image, picture) in self.pictures.iter().take(SINGLES).enumerate() {
+        for (image, picture) in self.images.pictures.iter().take(SINGLES).enumerate() {
             let file = encoded::encode(picture, format).map_err(|error| failed(error.to_string()))?;
             bytes += file.len();
             keys.push(scratch.put(&format!("{image}.ic"), file)?);
         }
-        let (layout, keep) = (self.layout, format.keep());
+        let (layout, keep) = (self.images.layout, format.keep());
         measure::access(
             steady,
             1,
@@ -220,8 +180,8 @@ impl FormatSample {
         warmup: usize,
         repeats: usize,
     ) -> Result<Vec<Duration>, Failure> {
-        let plane = self.layout.plane(format.keep());
-        let shape = input_shape(self.layout.channels(), plane.height, plane.width)?;
+        let plane = self.images.layout.plane(format.keep());
+        let shape = input_shape(self.images.layout.channels(), plane.height, plane.width)?;
         Ok(imgcalc_engine::transfer_times(
             planes,
             shape,

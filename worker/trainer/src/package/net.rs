@@ -1,7 +1,6 @@
 //! One trained net or ensemble: its packages, and their answers.
 
 use super::Images;
-use crate::python;
 use crate::stages::evaluate::Predictions;
 use crate::stages::train::blocks;
 use crate::stages::{definition, stored};
@@ -20,6 +19,7 @@ use imgcalc_shared::format::Size;
 use imgcalc_shared::package::order::OrderedNet;
 use imgcalc_shared::package::{InputType, Package, Precision};
 use imgcalc_shared::task::{Answers, Input};
+use imgcalc_worker::python;
 use std::collections::hash_map::{Entry, HashMap};
 
 /// The number of images on which a package is compared with the engine.

@@ -1,13 +1,13 @@
 //! Tries out a TorchScript file, or a model from the Hub, and adds it to a base under a name.
 
 use super::sides::{self, Found};
-use crate::python;
 use anyhow::Context;
 use imgcalc_data::{Base, hub, local_files, nets};
 use imgcalc_engine::{Definition, ScriptCheck};
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::net::{SCRIPT_BYTES_MAX, ScriptFacts};
+use imgcalc_worker::python;
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;

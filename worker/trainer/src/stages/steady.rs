@@ -8,6 +8,7 @@ use counters::Counters;
 use energy::Meter;
 use imgcalc_shared::profile::Timing;
 use imgcalc_shared::task::Failure;
+use imgcalc_worker::runner::MEASURE_LIMIT;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
@@ -16,9 +17,6 @@ const MEASUREMENTS_MAX: usize = 3;
 /// way, a machine that is always busy delays a profile only slightly.
 const AGAIN: Duration = Duration::from_secs(1);
 const AGAIN_SHARE: f64 = 0.2;
-
-/// Default time limit for each measurement of a profile. It is short because a design space has thousands of formats.
-pub const MEASURE_LIMIT: Duration = Duration::from_millis(250);
 
 /// Takes measurements, and tracks the time that this process has spent on them.
 #[derive(Debug)]

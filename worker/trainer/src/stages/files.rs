@@ -1,20 +1,21 @@
 //! Measures a baseline: what it costs to get images from common file formats, such as JPEG, to the input of a net.
 
+use super::access::input_shape;
 use super::access::measure::{self, Spent};
 use super::access::scratch::Scratch;
-use super::access::{SINGLES, input_shape, sample};
 use super::steady::Steady;
 use super::{Observer, stop_if_asked};
 use imgcalc_codec::Picture;
 use imgcalc_data::baseline::dct;
 use imgcalc_data::dataset::append_planes;
-use imgcalc_data::{Base, baseline, dataset, files};
+use imgcalc_data::{Base, baseline, dataset};
 use imgcalc_engine::Blocks;
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::profile::{Access, AccessProfile};
 use imgcalc_shared::task::{Failure, Files, FilesTask, Outcome};
 use imgcalc_shared::training::{InputShape, Representation};
+use imgcalc_worker::stages::sample::as_files;
 use std::time::Instant;
 
 /// Runs a [`FilesTask`]. A remote store gets the requests of a batch in parallel. Decoding happens on one thread.
@@ -34,7 +35,7 @@ pub(super) fn run(
     imgcalc_engine::set_threads(threads.into());
     let manifest = dataset::load_manifest(base, dataset)?;
     let sample = FilesSample::new(&manifest, *measured);
-    let (all, singly) = made(base, &manifest, *measured, *batch)?;
+    let (all, singly) = as_files(base, &manifest, *measured, *batch)?;
     stop_if_asked(observer)?;
     let batch = sample.measure(steady, base, *batch, all)?;
     stop_if_asked(observer)?;
@@ -181,46 +182,4 @@ fn first_channels(planes: &[i16], shape: InputShape, selected: u16) -> Vec<i16> 
         }
     }
     channels
-}
-
-/// The contents of files.
-type Contents = Vec<Vec<u8>>;
-
-/// Files holding exactly `batch` images, and a few single-image files. If there are too few images, they are repeated.
-pub(crate) fn made(
-    base: &Base,
-    manifest: &Manifest,
-    files: Files,
-    batch: u32,
-) -> Result<(Contents, Contents), Failure> {
-    let encoding = match files {
-        Files::Encoded(encoding) => encoding,
-        Files::Source | Files::SourceScaled => {
-            let files = source(base, manifest, batch)?;
-            let singly = files[..SINGLES.min(files.len())].to_vec();
-            return Ok((files, singly));
-        }
-    };
-    let pictures = sample(base, manifest, batch)?;
-    let singly = pictures.chunks(1).take(SINGLES);
-    let singly = singly.map(|picture| baseline::encode(picture, encoding).map(|files| files.concat()));
-    let singly = singly.collect::<Result<_, Failure>>()?;
-    Ok((baseline::encode(&pictures, encoding)?, singly))
-}
-
-fn source(base: &Base, manifest: &Manifest, batch: u32) -> Result<Vec<Vec<u8>>, Failure> {
-    let object = manifest.jpeg_files.as_ref().ok_or_else(|| {
-        Failure::bad_data(format!(
-            "the dataset {} keeps no JPEG files from its source; measure other files instead",
-            manifest.digest
-        ))
-    })?;
-    let bytes = base.get_verified(object)?;
-    let kept = files::read(&object.key, &bytes)?;
-    let files = kept.iter().cycle().take(batch as usize);
-    let files: Vec<Vec<u8>> = files.map(|file| file.to_vec()).collect();
-    match files.is_empty() {
-        true => Err(Failure::bad_data(format!("{} contains no files", object.key))),
-        false => Ok(files),
-    }
 }

@@ -2,15 +2,16 @@
 //!
 //! Both are short and depend on nothing but their task, so they write no checkpoints.
 
-use super::ahead::ahead;
 use super::train::{blocks, shape};
-use super::{Attempt, Observer, definition, sizes, stop_if_asked, stored};
+use super::{Attempt, Observer, definition, stop_if_asked, stored};
 use imgcalc_codec::Picture;
 use imgcalc_data::{Base, dataset};
 use imgcalc_engine::{Planes, TableLearner};
 use imgcalc_shared::dataset::{Manifest, Truth, class_sizes};
 use imgcalc_shared::detection::{GUESSED_MAP, mean_precision};
 use imgcalc_shared::task::{Failure, Input, Outcome, ScoreTask, Scores, SharedNet, TableTask};
+use imgcalc_worker::stages::ahead::ahead;
+use imgcalc_worker::stages::sizes;
 use std::ops::Range;
 
 /// The images of a design.

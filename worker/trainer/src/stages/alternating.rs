@@ -1,12 +1,13 @@
 //! Measures the inference times of several formats and files in turn, with the code of their own profiles.
 
-use super::access::{FormatSample, sample, scratch::Scratch};
+use super::access::{FormatSample, scratch::Scratch};
 use super::steady::Steady;
 use super::{Observer, definition, files, stop_if_asked, train};
 use imgcalc_data::{Base, dataset};
 use imgcalc_shared::dataset::Manifest;
 use imgcalc_shared::profile::{Access, InferenceTime, Timing};
 use imgcalc_shared::task::{AlternatingTask, Failure, Outcome, Storage};
+use imgcalc_worker::stages::sample::{Transformed, as_files, sample};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
@@ -66,12 +67,15 @@ fn prepare<'a>(
     Ok(match storage {
         Storage::Format(format) => {
             let pictures = sample(base, manifest, batch)?;
-            let sample = FormatSample::new(pictures, format.family(), format.keep(), task.representation)?;
+            let sample = FormatSample {
+                images: Transformed::new(pictures, format.family(), format.keep())?,
+                representation: task.representation,
+            };
             Box::new(move |steady| sample.batch(steady, &mut Scratch::new(base), format))
         }
         Storage::Files(files) => {
             let sample = files::FilesSample::new(manifest, files);
-            let (contents, _) = files::made(base, manifest, files, batch)?;
+            let (contents, _) = as_files(base, manifest, files, batch)?;
             Box::new(move |steady| sample.measure(steady, base, batch, contents.clone()))
         }
     })

@@ -56,6 +56,8 @@ pub(super) fn position_and_token(task: TaskId, key: &str) -> Option<(Position, u
 #[cfg(test)]
 mod tests {
     use super::*;
+    use imgcalc_data::Base;
+    use imgcalc_worker::stages::tidy;
 
     #[test]
     fn position_and_token_are_read_back_from_a_key() {
@@ -79,5 +81,31 @@ mod tests {
             let key = format!("{}/attempt-1/{odd}{END}", folder(task));
             assert!(position_and_token(task, &key).is_none(), "{key}");
         }
+    }
+
+    #[test]
+    fn after_a_commit_only_checkpoints_are_deleted() {
+        let base = Base::open("memory://").unwrap();
+        let task = TaskId(Digest::of(b"task"));
+        let position = |epoch, step| Position { epoch, step };
+        let stay = [
+            weights(task, 1, &Digest::of(b"1")),
+            weights(task, 2, &Digest::of(b"2")),
+            state(task, 2, &Digest::of(b"2")),
+            weights(TaskId(Digest::of(b"other")), 1, &Digest::of(b"1")),
+            checkpoint(TaskId(Digest::of(b"other")), 1, position(3, 0)),
+            checkpoint(task, 1 << 40, position(3, 4)),
+            format!("{}/attempt-1/notes", folder(task)),
+        ];
+        let go = [
+            checkpoint(task, 1, position(3, 0)),
+            checkpoint(task, 2, position(3, 4)),
+        ];
+        for key in stay.iter().chain(&go) {
+            base.put(key, b"x".to_vec()).unwrap();
+        }
+        assert_eq!(tidy(&base, task, 2).unwrap(), 2);
+        assert!(stay.iter().all(|key| base.exists(key).unwrap()));
+        assert!(go.iter().all(|key| !base.exists(key).unwrap()));
     }
 }

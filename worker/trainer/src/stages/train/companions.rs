@@ -8,10 +8,10 @@
 //! ```
 
 use super::super::Context;
-use crate::runner::protocol::{self, Event};
 use imgcalc_engine::{Course, Init, Position, Team, Wish};
 use imgcalc_shared::attempt::Progress;
 use imgcalc_shared::task::{Failure, FailureClass, TrainTask};
+use imgcalc_worker::runner::protocol::{self, Event};
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
@@ -108,11 +108,11 @@ impl Companions {
         };
         for number in 1..devices {
             part.number = number;
-            let gpu = (part.kind == "cuda").then(|| crate::gpus::select(number..number + 1));
+            let gpu = (part.kind == "cuda").then(|| imgcalc_worker::gpus::select(number..number + 1));
             let mut child = Command::new(std::env::current_exe()?)
                 .args(std::env::args_os().skip(1))
                 .arg(ARGUMENT)
-                .envs(gpu.map(|gpu| (crate::gpus::VISIBLE, gpu)))
+                .envs(gpu.map(|gpu| (imgcalc_worker::gpus::VISIBLE, gpu)))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()?;

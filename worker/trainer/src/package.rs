@@ -4,8 +4,6 @@
 mod net;
 mod timing;
 
-use crate::python;
-use crate::stages::files;
 use anyhow::Context;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
@@ -17,6 +15,8 @@ use imgcalc_shared::model::Source;
 use imgcalc_shared::package::order::{Cost, Delivery, Measured, Order, OrderedNet};
 use imgcalc_shared::package::{Hex, Package, Precision};
 use imgcalc_shared::task::{Files, Storage};
+use imgcalc_worker::onnx_runtime;
+use imgcalc_worker::stages::sample::as_files;
 use net::LoadedNet;
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -40,13 +40,6 @@ pub struct Export {
     file: PathBuf,
 }
 
-/// What `imgcalc deploy` is about to need. It asks before it spends hours on a training.
-#[derive(Debug, clap::Args)]
-pub struct Needs {
-    /// `export`, `run` or `quantise`.
-    work: String,
-}
-
 /// The dataset that the nets were trained on.
 struct Images {
     base: Base,
@@ -55,30 +48,13 @@ struct Images {
     sample: Vec<Picture>,
 }
 
-pub fn check(needs: &Needs) -> anyhow::Result<()> {
-    if needs.work == "export" {
-        return python::need(&["torch", "onnx", "safetensors"]).context("this net needs PyTorch's exporter");
-    }
-    if needs.work == "run" {
-        return runtime().map(drop);
-    }
-    let tools = python::need(&["onnx", "onnxruntime"]).and_then(|()| runtime());
-    tools
-        .map(drop)
-        .context("--precision int8 needs ONNX Runtime's quantiser")
-}
-
-fn runtime() -> anyhow::Result<Runtime> {
-    crate::onnx_runtime::load(false, std::thread::available_parallelism().map_or(1, usize::from))
-}
-
 /// Writes a classifier that reads pictures as a model, whose metadata holds the settings.
 pub fn export(args: &Export) -> anyhow::Result<()> {
     let (ordered, source): (OrderedNet, Source) = serde_json::from_slice(&std::fs::read(&args.file)?)?;
     let images = Images::open(&source.base, &ordered.package)?;
-    let body = LoadedNet::new(&images, &ordered)?.checked_body(&runtime()?, &images.sample)?;
+    let body = LoadedNet::new(&images, &ordered)?.checked_body(&onnx_runtime::on_cpu()?, &images.sample)?;
     let entry = (
-        crate::add::model::file::KEY,
+        imgcalc_worker::add::model::file::KEY,
         serde_json::to_string(&source.settings)?,
     );
     let model = ordered
@@ -92,7 +68,7 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
     let order: Order = serde_json::from_slice(&std::fs::read(&args.file)?)?;
     let last = order.nets.first().context("the order has no net")?;
     let images = Images::open(&order.base, &last.package)?;
-    let runtime = runtime()
+    let runtime = onnx_runtime::on_cpu()
         .inspect_err(|why| note!("the package is neither checked nor timed: {why}"))
         .ok();
     let (mut packages, mut timed) = (Vec::new(), Vec::new());
@@ -218,9 +194,7 @@ impl Images {
 
     fn sent(&self, kind: Files) -> anyhow::Result<Sent> {
         let count = self.sample.len().min(timing::SENT_IMAGES) as u32;
-        Ok(Sent::Files(
-            files::made(&self.base, &self.manifest, kind, count)?.0,
-        ))
+        Ok(Sent::Files(as_files(&self.base, &self.manifest, kind, count)?.0))
     }
 
     fn codebook(&self, package: &Package) -> anyhow::Result<Hex> {

@@ -1,0 +1,248 @@
+//! One function for each kind of task that needs the engine. The others are passed on to [`imgcalc_worker::stages`].
+
+mod access;
+mod alternating;
+pub(crate) mod definition;
+mod design;
+mod embed;
+pub(crate) mod evaluate;
+mod execute;
+mod files;
+mod proxies;
+mod steady;
+mod steps;
+pub(crate) mod stored;
+mod student;
+mod supernet;
+pub(crate) mod train;
+
+use imgcalc_data::{Base, dataset};
+use imgcalc_engine::{Definition, EngineError, Feeds};
+use imgcalc_shared::dataset::{Manifest, Subset};
+use imgcalc_shared::digest::Digest;
+use imgcalc_shared::task::{
+    Failure, FailureClass, FasterStep, Input, ModelStep, ModelTask, Outcome, Task, TrainTask,
+};
+use imgcalc_shared::training::Net;
+use imgcalc_worker::runner::{Options, Stages};
+use imgcalc_worker::stages::{failure_of, stop_if_asked};
+use std::sync::Arc;
+use steady::Steady;
+
+pub use imgcalc_worker::stages::{Attempt, Cadence, Observer, Progress, tidy};
+pub(crate) use train::Silent;
+pub use train::accompany;
+
+/// Settings and loaded images that are kept between tasks.
+#[derive(Debug)]
+pub struct Context {
+    base: Base,
+    threads: u16,
+    /// More than 1 only in a runner, because each additional device gets a process with the same arguments.
+    devices: u16,
+    cadence: Cadence,
+    /// The dataset of the most recent training, with its labels. The next one usually needs them too.
+    dataset: Option<(Manifest, Vec<u16>)>,
+    images: train::ImageCache,
+    steady: Steady,
+    window_bytes: u64,
+    /// For the tasks that need no engine.
+    worker: imgcalc_worker::stages::Context,
+}
+
+impl Context {
+    /// For tasks whose data is in `base`. Profiles use `threads` threads; each training sets its own
+    /// number. Trainings write checkpoints at this cadence.
+    pub fn new(base: Base, threads: u16, cadence: Cadence) -> Self {
+        Context {
+            worker: imgcalc_worker::stages::Context::new(base.clone(), threads),
+            base,
+            threads,
+            devices: 1,
+            cadence,
+            dataset: None,
+            images: train::ImageCache::default(),
+            steady: Steady::default(),
+            window_bytes: train::WINDOW_BYTES,
+        }
+    }
+
+    /// The same context with a different window size. Only for tests and measurements, because the window affects
+    /// the results of trainings.
+    pub fn with_window_bytes(self, window_bytes: u64) -> Self {
+        Context { window_bytes, ..self }
+    }
+
+    pub fn base(&self) -> &Base {
+        &self.base
+    }
+
+    /// A net for the classes of the most recent feeds.
+    fn definition(&self, net: &Net) -> Result<Definition, Failure> {
+        let classes = self
+            .dataset
+            .iter()
+            .flat_map(|(manifest, _)| manifest.classes.clone());
+        Ok(definition::of(&self.base, net)?.for_classes(classes.collect()))
+    }
+
+    /// Like [`Context::feeds`], with the task's mix.
+    fn feeds_of(&mut self, task: &TrainTask) -> Result<(Feeds, Arc<train::Shared>), Failure> {
+        if let (Some(lessons), Input::Format(format)) = (&task.lessons, task.input) {
+            // The classes of an earlier training must not shape the student's head.
+            self.dataset = None;
+            self.images.clear();
+            return train::lessons::feeds(&self.base, lessons, format, self.window_bytes);
+        }
+        let (mut feeds, shared) =
+            self.feeds(&task.dataset, task.images, task.input, task.hyper.window_mib)?;
+        if let Some((manifest, _)) = self.dataset.as_ref().filter(|_| !task.mix.is_empty()) {
+            feeds.train.mix = Some(Arc::new(stored::mix(manifest, &task.mix)?));
+        }
+        Ok((feeds, shared))
+    }
+
+    /// The images of a training, and what their readers report.
+    fn feeds(
+        &mut self,
+        dataset: &Digest,
+        images: Subset,
+        input: Input,
+        window_mib: Option<u32>,
+    ) -> Result<(Feeds, Arc<train::Shared>), Failure> {
+        let known = self.dataset.take();
+        let known = match known.filter(|(manifest, _)| manifest.digest == *dataset) {
+            Some(known) => known,
+            None => {
+                let manifest = dataset::load_manifest(&self.base, dataset)?;
+                let labels = dataset::load_labels(&self.base, &manifest)?;
+                (manifest, labels)
+            }
+        };
+        let known = &*self.dataset.insert(known);
+        let window_bytes = window_mib.map_or(self.window_bytes, |mib| u64::from(mib) << 20);
+        let (mut feeds, shared) = self
+            .images
+            .feeds(&self.base, known, images, input, window_bytes)?;
+        if let Some(instances) = dataset::load_instances(&self.base, &known.0)? {
+            let splits = [&mut feeds.train, &mut feeds.validation]
+                .into_iter()
+                .chain(&mut feeds.test);
+            for (feed, range) in splits.zip(known.0.subset(images)) {
+                feed.annotate(&instances[range.start as usize..range.end as usize]);
+            }
+        }
+        Ok((feeds, shared))
+    }
+}
+
+impl Stages for Context {
+    fn open(options: &Options) -> Result<Self, Failure> {
+        let mut context = Context::new(options.open_base()?, options.threads, options.cadence);
+        context.devices = options.devices;
+        context.steady.limit = options.measure_limit;
+        Ok(context)
+    }
+
+    fn base(&self) -> &Base {
+        &self.base
+    }
+
+    fn run(
+        &mut self,
+        task: &Task,
+        attempt: Attempt,
+        observer: &mut dyn Observer,
+    ) -> Result<Outcome, Failure> {
+        run(task, attempt, self, observer)
+    }
+
+    /// Some of tch's functions panic instead of returning libtorch's error.
+    fn failure_of_panic(message: &str) -> Option<Failure> {
+        EngineError::of_resources(message, message.lines().next().unwrap_or_default()).map(Failure::from)
+    }
+}
+
+pub fn run(
+    task: &Task,
+    attempt: Attempt,
+    context: &mut Context,
+    observer: &mut dyn Observer,
+) -> Result<Outcome, Failure> {
+    let result = run_once(task, attempt, context, observer);
+    let is_short = result
+        .as_ref()
+        .is_err_and(|failure| failure.class == FailureClass::OutOfMemory);
+    if is_short && context.images.is_large() {
+        context.images.use_windows();
+        tracing::info!("the GPU is out of memory; trying again with one window of images at a time");
+        return run_once(task, attempt, context, observer);
+    }
+    result
+}
+
+fn run_once(
+    task: &Task,
+    attempt: Attempt,
+    context: &mut Context,
+    observer: &mut dyn Observer,
+) -> Result<Outcome, Failure> {
+    let id = task.id();
+    context.worker.make_room_for(task);
+    match task {
+        Task::ProfileAccess(task) => access::run(
+            &context.base,
+            task,
+            context.threads,
+            &mut context.steady,
+            observer,
+        ),
+        Task::ProfileExecute(task) => {
+            let net = definition::of(&context.base, &task.net)?;
+            execute::run(&net, task, context.threads, &mut context.steady, observer)
+        }
+        Task::ProfileFiles(task) => files::run(
+            &context.base,
+            task,
+            context.threads,
+            &mut context.steady,
+            observer,
+        ),
+        Task::ProfileTraining(task) => steps::run(&context.base, task, &mut context.steady, observer),
+        Task::Proxies(task) => proxies::run(task, context, observer),
+        Task::Supernet(task) => supernet::run(task, id, attempt, context, observer),
+        Task::Train(task) => train::run(task, id, attempt, context, observer),
+        Task::Embed(task) => embed::run(task, id, attempt, context, observer),
+        Task::Evaluate(task) => evaluate::run(&context.base, task, attempt, observer),
+        Task::Score(task) => design::score(&context.base, task, attempt, observer),
+        Task::Table(task) => design::learn(&context.base, task, attempt, observer),
+        Task::Model(
+            task @ ModelTask {
+                step:
+                    ModelStep::Faster(FasterStep::Export {
+                        net,
+                        classes,
+                        training,
+                        weights,
+                        format,
+                    }),
+                ..
+            },
+        ) => {
+            let package = student::package(task, *classes, *training, *format);
+            let bytes = student::export(&context.base, &package, net, weights).map_err(failure_of)?;
+            let file = attempt.put(&context.base, id, "student", bytes)?;
+            Ok(Outcome::Exported { file })
+        }
+        Task::ProfileAlternating(task) => alternating::run(
+            &context.base,
+            task,
+            context.threads,
+            &mut context.steady,
+            observer,
+        ),
+        Task::Columns(_) | Task::Convert(_) | Task::Sizes(_) | Task::Model(_) => {
+            context.worker.run(task, attempt, observer)
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Writes the package of a trained student.
+
+use super::definition;
+use imgcalc_data::Base;
+use imgcalc_engine::{Planes, Predictor};
+use imgcalc_shared::dataset::ObjectRef;
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Format;
+use imgcalc_shared::package::{Package, Variant};
+use imgcalc_shared::task::{Failure, ModelTask, TaskId};
+use imgcalc_shared::training::Net;
+use imgcalc_worker::python;
+
+/// The description of a student. The package of its model names the classes, and states the accuracy.
+pub(super) fn package(task: &ModelTask, classes: u16, training: TaskId, format: Format) -> Package {
+    let model = &task.model;
+    Package {
+        name: "student".into(),
+        format,
+        size: model.stored_size(),
+        fit: Fit::Model(model.storing()).with_white(model.white),
+        channels: model.channels,
+        classes: (0..classes).map(|class| class.to_string()).collect(),
+        accuracy: 0.0,
+        images: 0,
+        dataset: task.dataset,
+        task: training,
+        first: None,
+        codebook: None,
+        variant: Variant::default(),
+        model: None,
+        students: None,
+    }
+}
+
+pub(super) fn export(
+    base: &Base,
+    package: &Package,
+    net: &Net,
+    weights: &ObjectRef,
+) -> anyhow::Result<Vec<u8>> {
+    let definition = definition::of(base, net)?;
+    let weights = base.get_verified(weights)?;
+    let shape = package.shape();
+    let like = Planes::new(&vec![0; shape.values()], shape, package.format.into())?;
+    let predictor = Predictor::new(&definition, &weights, &like, package.classes.len() as u16)?;
+    let body = match definition.script() {
+        Some(script) => {
+            // Another worker may have the packages that this one lacks.
+            python::need(&["torch", "onnx", "safetensors"])
+                .map_err(|why| Failure::machine(why.to_string()))?;
+            python::export(script, Some(&weights), shape)?
+        }
+        None => predictor.body(package, net)?,
+    };
+    Ok(predictor.package(package, net, &body)?)
+}
