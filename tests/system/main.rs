@@ -33,6 +33,7 @@ mod serve;
 mod shape;
 mod space;
 mod steps;
+mod trainer;
 mod wheel;
 mod whole_columns;
 mod workers;

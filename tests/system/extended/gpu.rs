@@ -96,6 +96,12 @@ fn a_worker_that_cannot_use_its_gpu_refuses_to_start_and_says_why() {
         .ok()
         .stdout;
     assert_eq!(slice, format!("gpu-a100-mig-1g-5gb-8sm-{cpu}"));
+    // Models need neither.
+    let no_libtorch = broken("libtorch_cpu.so");
+    for setting in [("IMGCALC_TRAINER", "./absent"), ("LD_LIBRARY_PATH", &no_libtorch)] {
+        let found = class(setting, "--device=auto").ok().stdout;
+        assert_eq!(found, format!("gpu-stand-in-8sm-{cpu}"));
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::agent_support::agent::{Agent, ENDLESS, outcome, wait_for_training};
 use crate::agent_support::coordinator::{Coordinator, epoch};
 use crate::agent_support::{World, is_alive, measurement, program, signal, wait_until};
 use imgcalc_shared::attempt::Progress;
-use imgcalc_shared::task::{FailureClass, Task, TrainTask};
+use imgcalc_shared::task::{FailureClass, SizesTask, Task, TrainTask};
 use rustix::process::Signal;
 use std::fs;
 
@@ -78,6 +78,36 @@ fn a_training_is_reported_and_completed_and_the_runner_stays_for_the_build_only(
     assert_ne!(agent.runner(), runner, "another build gets another runner");
     assert!(!is_alive(runner));
     assert!(coordinator.book().failed.is_empty());
+}
+
+#[test]
+fn libtorch_is_loaded_for_the_first_task_that_needs_it_and_then_stays() {
+    let world = World::new();
+    let coordinator = Coordinator::start();
+    let agent = Agent::start(&coordinator, "");
+    let sizes = Task::Sizes(SizesTask {
+        dataset: world.manifest.digest,
+        storages: Vec::new(),
+        images: 2,
+    });
+    let runner_of = |token: u64, task: &Task| {
+        coordinator.assign("one", token, &world.url(), task);
+        wait_until("the task is completed", || {
+            coordinator.book().completed.len() as u64 == token
+        });
+        agent.runner()
+    };
+    let has_libtorch = |pid: u32| {
+        fs::read_to_string(format!("/proc/{pid}/maps"))
+            .unwrap()
+            .contains("libtorch_cpu")
+    };
+    let first = runner_of(1, &sizes);
+    assert!(!has_libtorch(first) && !has_libtorch(agent.pid()));
+    assert_eq!(runner_of(2, &sizes), first);
+    let trainer = runner_of(3, &world.training(1));
+    assert!(has_libtorch(trainer) && !is_alive(first));
+    assert_eq!(runner_of(4, &sizes), trainer);
 }
 
 #[test]
