@@ -5,7 +5,7 @@ In pools.toml:
 
     command = ["./ec2.py", "workers"]
 
-The argument is the name of a launch template, which sets the image (which contains imgcalc-worker), the
+The argument is the name of a launch template, which sets the image (which contains the programs), the
 instance type, the network and the role. Instances shut themselves down when the worker exits, which terminates them. Needs
 boto3, which reads the region and the keys in the same way as the AWS CLI.
 

@@ -5,7 +5,8 @@ In pools.toml:
 
     command = ["./pbs.py", "-q gpu -l select=1:ncpus=8:ngpus=1 -l walltime=12:00:00"]
 
-The argument is passed on to `qsub`. The nodes need imgcalc-worker in their PATH. PBS gives a job 10 s to shut down, unless
+The argument is passed on to `qsub`. The nodes need imgcalc-worker and imgcalc-trainer in their PATH.
+PBS gives a job 10 s to shut down, unless
 the server's `kill_delay` says otherwise, so add "--grace-seconds", "8" to `worker` in pools.toml.
 """
 

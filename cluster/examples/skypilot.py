@@ -5,7 +5,7 @@ In pools.toml:
 
     command = ["./skypilot.py", "worker.yaml"]
 
-The argument is a SkyPilot task file. Its `resources` select the machine, and its `setup` installs imgcalc-worker. With `--pools`,
+The argument is a SkyPilot task file. Its `resources` select the machine, and its `setup` installs the programs. With `--pools`,
 this script copies the worker's credentials; otherwise the task must. It sets `run`. SkyPilot deletes the machine when the worker exits.
 """
 
