@@ -1,16 +1,9 @@
 //! Finds ONNX Runtime for this program.
 
 use anyhow::{Context, ensure};
-use imgcalc_infer::runtime::{Device, Runtime};
-use std::path::PathBuf;
+use imgcalc_infer::{Device, Error, Runtime};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{LazyLock, OnceLock};
-
-/// It is kept, because it cannot be loaded again for the next model.
-static LOADED: LazyLock<Option<Runtime>> = LazyLock::new(|| {
-    let library = std::env::var_os("ORT_DYLIB_PATH").map(PathBuf::from);
-    Runtime::load(library.as_deref(), Device::Cpu, 1).ok()
-});
 
 /// The result of the trial on the GPU. There is only one, so that all answers and times of a process come from one device.
 static TRIAL: OnceLock<Result<(), String>> = OnceLock::new();
@@ -33,10 +26,10 @@ pub(crate) fn fallback() -> Option<String> {
 /// On the GPU if that is wanted and the installed runtime can use it, and otherwise on the CPU.
 pub(crate) fn load(wants_gpu: bool, threads: usize) -> anyhow::Result<Runtime> {
     let extra = if wants_gpu { "gpu" } else { "host" };
-    let loaded = LOADED.as_ref().with_context(|| {
+    let loaded = Runtime::load(None, Device::Cpu, threads).ok().with_context(|| {
         format!("ONNX Runtime cannot be loaded; install imgcalc with the extra `{extra}`, or set ORT_DYLIB_PATH to its library")
     })?;
-    let device = match wants_gpu.then(|| TRIAL.get_or_init(|| try_gpu(loaded))) {
+    let device = match wants_gpu.then(|| TRIAL.get_or_init(|| try_gpu(&loaded))) {
         Some(Ok(())) => Device::Cuda(0),
         Some(Err(why)) => {
             ensure!(
@@ -48,7 +41,7 @@ pub(crate) fn load(wants_gpu: bool, threads: usize) -> anyhow::Result<Runtime> {
         }
         None => Device::Cpu,
     };
-    Ok(loaded.on(device)?.with_threads(threads))
+    Ok(loaded.on(device)?)
 }
 
 /// With all cores.
@@ -59,9 +52,13 @@ pub fn on_cpu() -> anyhow::Result<Runtime> {
 fn try_gpu(loaded: &Runtime) -> Result<(), String> {
     let tried = loaded.on(Device::Cuda(0)).and_then(|runtime| runtime.check());
     tried.map_err(|why| {
+        let cause = match why {
+            Error::Gpu { cause, .. } | Error::Trial { cause } => cause,
+            other => other.to_string(),
+        };
         format!(
             "ONNX Runtime cannot use the GPU; it needs the extra `gpu`, CUDA 13, and one of the GPUs in docs/guide/gpu.md ({})",
-            why.root_cause().to_string().trim()
+            cause.trim()
         )
-})
+    })
 }

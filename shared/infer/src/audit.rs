@@ -7,11 +7,13 @@ mod evidence;
 
 pub use evidence::Evidence;
 
+use crate::Error;
+use crate::loss::Difference;
 use imgcalc_shared::random::Random;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// The rate is logged after this many audited images, and then whenever that many more have come.
 const LOGGED: [u64; 2] = [100, 1000];
@@ -27,6 +29,7 @@ pub struct Audit {
     tally: Mutex<Tally>,
     /// By number. Whoever also needs `tally` locks that first.
     classes: Mutex<Vec<ClassTally>>,
+    alarm: OnceLock<String>,
 }
 
 /// The audited images to which the model has given one class.
@@ -58,13 +61,19 @@ pub struct Tally {
 #[derive(Debug)]
 pub struct Sample {
     audit: Arc<Audit>,
-    answers: Option<[Vec<u16>; 2]>,
+    difference: Option<Difference>,
 }
 
 /// Reads the value of `--audit`.
-pub fn parse_share(text: &str) -> Result<f64, &'static str> {
-    let share = text.parse().ok().filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or("must be a number from 0 to 1, such as 0.01 for one image in a hundred")
+pub fn parse_share(text: &str) -> Result<f64, Error> {
+    check_share(text.parse().or(Err(Error::AuditShare))?)
+}
+
+pub(crate) fn check_share(share: f64) -> Result<f64, Error> {
+    (0.0..=1.0)
+        .contains(&share)
+        .then_some(share)
+        .ok_or(Error::AuditShare)
 }
 
 impl Audit {
@@ -91,6 +100,7 @@ impl Audit {
                 effort: 1.0,
             }),
             classes: Mutex::default(),
+            alarm: OnceLock::new(),
         }
     }
 
@@ -124,6 +134,17 @@ impl Audit {
         *self.locked()
     }
 
+    /// What raised the alarm, and what to do about it.
+    pub fn alarm(&self) -> Option<&str> {
+        self.alarm.get().map(String::as_str)
+    }
+
+    /// Takes over the [`Audit::alarm`] of another process.
+    pub fn adopt_alarm(&self, message: String) {
+        self.alarm.get_or_init(|| message);
+        self.locked().is_alarmed = true;
+    }
+
     /// Tosses the coin for each of some new images.
     pub fn draw(self: &Arc<Audit>, images: usize) -> Vec<Option<Sample>> {
         let mut coin = self.coin.lock().unwrap_or_else(PoisonError::into_inner);
@@ -139,7 +160,7 @@ impl Audit {
             tally.owed -= u64::from(makes_up);
             (number < share || makes_up).then(|| Sample {
                 audit: Arc::clone(self),
-                answers: None,
+                difference: None,
             })
         };
         (0..images).map(toss).collect()
@@ -149,13 +170,14 @@ impl Audit {
         self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn count(&self, [of_model, unaudited]: [Vec<u16>; 2]) {
+    fn count(&self, difference: Difference) {
+        let [of_model, unaudited] = difference.classes;
         let tally = &mut *self.locked();
         if tally.is_alarmed {
             return;
         }
         let evidence = &mut tally.evidence;
-        evidence.add(of_model != unaudited);
+        evidence.add(difference.is_changed);
         let mut alarm = evidence.is_alarming().then(|| summary(evidence));
         let mut classes = self.classes.lock().unwrap_or_else(PoisonError::into_inner);
         for number in of_model {
@@ -180,12 +202,13 @@ impl Audit {
         tally.effort = watched.map(Evidence::effort).fold(evidence.effort(), f64::max);
         if let Some(why) = alarm {
             tally.is_alarmed = true;
-            tracing::error!(
-                package = self.package,
+            let message = format!(
                 "audit alarm: the students have lately changed clearly too many answers, so the model now answers every image, which \
                  is slower. Run `imgcalc find --faster` on recent images and deploy again; reloading the package ends the alarm. \
                  Since it was loaded, {why}"
             );
+            tracing::error!(package = self.package, "{message}");
+            self.alarm.get_or_init(|| message);
         } else if evidence.images == LOGGED[0] || evidence.images.is_multiple_of(LOGGED[1]) {
             tracing::info!(package = self.package, "audit: {}", summary(evidence));
         }
@@ -224,16 +247,16 @@ impl fmt::Debug for Audit {
 }
 
 impl Sample {
-    /// Takes the classes of the model's answer, and of the answer that the image would have got without the audit.
-    pub fn settle(mut self, answers: [Vec<u16>; 2]) {
-        self.answers = Some(answers);
+    /// Takes what the image would have lost without the audit.
+    pub fn settle(mut self, difference: Difference) {
+        self.difference = Some(difference);
     }
 }
 
 impl Drop for Sample {
     fn drop(&mut self) {
-        match self.answers.take() {
-            Some(answers) => self.audit.count(answers),
+        match self.difference.take() {
+            Some(difference) => self.audit.count(difference),
             None => self.audit.abandon(),
         }
     }
@@ -243,6 +266,13 @@ impl Drop for Sample {
 mod tests {
     use super::*;
 
+    fn taken_for_the_first(class: u16) -> Difference {
+        Difference {
+            is_changed: class != 0,
+            classes: [vec![class], vec![0]],
+        }
+    }
+
     #[test]
     fn a_lost_class_within_the_overall_limit_raises_the_alarm_only_if_it_is_protected() {
         for (protected, is_alarmed, lost) in [(vec![], false, 30), (vec![(1, 0.95)], true, 9)] {
@@ -251,7 +281,7 @@ mod tests {
             for (image, sample) in audit.draw(6000).into_iter().enumerate() {
                 sample
                     .unwrap()
-                    .settle([vec![u16::from(image % 200 == 0)], vec![0]]);
+                    .settle(taken_for_the_first(u16::from(image % 200 == 0)));
             }
             let changes: Vec<u64> = audit.classes().iter().map(|class| class.changes).collect();
             assert_eq!((audit.tally().is_alarmed, changes), (is_alarmed, vec![0, lost]));
@@ -269,7 +299,7 @@ mod tests {
             [drawn, 0]
         );
         for sample in audit.draw(50) {
-            sample.unwrap().settle([vec![0], vec![0]]);
+            sample.unwrap().settle(taken_for_the_first(0));
         }
         assert_eq!(
             [audit.tally().abandoned, audit.tally().evidence.images],

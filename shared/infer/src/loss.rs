@@ -2,6 +2,7 @@
 
 pub mod classes;
 
+use crate::Error;
 use crate::prediction::{ClassMap, Prediction};
 use imgcalc_shared::detection::Detection;
 use imgcalc_shared::model::{Answer, Model};
@@ -27,6 +28,34 @@ pub struct Change {
     pub gained: u32,
 }
 
+/// What the audit keeps of a [`Change`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct Difference {
+    pub is_changed: bool,
+    /// The [classes](Model::classes_in) of the model's answer, and of the other one.
+    pub classes: [Vec<u16>; 2],
+}
+
+impl Difference {
+    /// From the model's prediction and another one, by the rules of the proof.
+    pub fn of(both: [&Prediction; 2], model: &Model) -> Result<Difference, Error> {
+        let width = probabilities(both[0], model)?.len();
+        let reader = Reader::new(model, &[]);
+        let answers = both.map(|own| reader.answer(0, own));
+        Ok(Difference {
+            is_changed: reader.change(both, answers.each_ref()).share > 0.0,
+            classes: answers.map(|answer| model.classes_in(&answer, width).into()),
+        })
+    }
+}
+
+/// What a student learns, and from which its confidence comes. Other kinds of answers need rules of their own.
+pub fn probabilities<'a>(prediction: &'a Prediction, model: &Model) -> Result<&'a [f32], Error> {
+    prediction
+        .probabilities()
+        .ok_or(Error::NoProbabilities(model.kind))
+}
+
 impl<'a> Reader<'a> {
     pub fn new(model: &'a Model, gallery: &[Prediction]) -> Reader<'a> {
         Reader {
@@ -38,9 +67,9 @@ impl<'a> Reader<'a> {
     /// An image of the gallery is never its own neighbour.
     pub fn answer(&self, image: u32, prediction: &Prediction) -> ModelAnswer {
         let model = self.model;
-        match model.answer() {
-            Answer::Class | Answer::Labels => model.decision(prediction.probabilities()),
-            Answer::Neighbour => {
+        match prediction {
+            Prediction::Probabilities(all) => model.decision(all),
+            Prediction::Vector(_) => {
                 let own = direction(prediction);
                 let others = (0..=u16::MAX)
                     .zip(&self.gallery)
@@ -50,13 +79,13 @@ impl<'a> Reader<'a> {
                     .min_by(|a, b| a.1.total_cmp(&b.1));
                 Vec::from_iter(nearest.map(|(other, _)| other))
             }
-            Answer::Objects => {
+            Prediction::Objects(..) => {
                 let classes = counted(prediction, model.threshold).iter().map(|one| one.class);
                 classes.take(Compared::OBJECTS_MAX).collect()
             }
-            Answer::Numbers => Vec::new(),
-            Answer::Regions => {
-                let mut classes = prediction.map().map_or(Vec::new(), |map| map.classes.clone());
+            Prediction::Numbers(..) => Vec::new(),
+            Prediction::Regions(map) => {
+                let mut classes = map.classes.clone();
                 // Merging the runs first leaves little to sort.
                 classes.dedup();
                 classes.sort_unstable();
@@ -64,7 +93,7 @@ impl<'a> Reader<'a> {
                 classes.truncate(Compared::OBJECTS_MAX);
                 classes
             }
-            Answer::Text => prediction.text().into(),
+            Prediction::Text(classes, _) => classes.clone(),
         }
     }
 
@@ -100,10 +129,16 @@ pub fn distance(before: &Prediction, after: &Prediction, model: &Model) -> f64 {
     let both = [before, after];
     let between = |[a, b]: [Vec<f64>; 2]| (squares(&a, &b) / 2.0).sqrt().min(1.0);
     match model.answer() {
-        Answer::Text if before.probabilities().is_empty() => f64::from(before != after),
+        Answer::Text if matches!(before, Prediction::Text(_, shares) if shares.is_empty()) => {
+            f64::from(before != after)
+        }
         Answer::Class | Answer::Neighbour | Answer::Text => between(both.map(direction)),
         Answer::Labels => between(both.map(|own| {
-            let shares = own.probabilities().iter().flat_map(|&share| [share, 1.0 - share]);
+            let shares = own
+                .probabilities()
+                .into_iter()
+                .flatten()
+                .flat_map(|&share| [share, 1.0 - share]);
             direction(&Prediction::Probabilities(shares.collect()))
         })),
         Answer::Numbers => 1.0 - FAR / (FAR + tolerances(both, model)),
@@ -122,11 +157,13 @@ pub fn distance(before: &Prediction, after: &Prediction, model: &Model) -> f64 {
 }
 
 fn direction(prediction: &Prediction) -> Vec<f64> {
-    let roots = prediction
-        .probabilities()
-        .iter()
-        .map(|&share| f64::from(share).sqrt());
-    let values = Vec::from_iter(roots.chain(prediction.vector().iter().copied().map(f64::from)));
+    let values: Vec<f64> = match prediction {
+        Prediction::Probabilities(all) | Prediction::Text(_, all) => {
+            all.iter().map(|&share| f64::from(share).sqrt()).collect()
+        }
+        Prediction::Vector(all) | Prediction::Numbers(all, _) => all.iter().copied().map(f64::from).collect(),
+        Prediction::Objects(..) | Prediction::Regions(_) => Vec::new(),
+    };
     let length = values
         .iter()
         .map(|value| value * value)

@@ -1,4 +1,4 @@
-//! A user's model in ONNX Runtime: from pictures to predictions. Builds and hosts both run it through this code.
+//! A user's model in ONNX Runtime: from pictures to predictions. Proofs and packages both run it through this code.
 
 mod objects;
 mod outputs;
@@ -9,7 +9,7 @@ pub use outputs::{Array, Element, softmax};
 pub use parts::Part;
 
 use crate::prediction::Prediction;
-use anyhow::{Context, bail, ensure};
+use crate::{Error, InputError};
 use imgcalc_codec::Picture;
 use imgcalc_shared::fit::{Filter, Resize};
 use imgcalc_shared::format::Size;
@@ -123,18 +123,13 @@ pub fn normalise(picture: &Picture, model: &Model, is_interleaved: bool, values:
 }
 
 impl ModelSession {
-    pub(crate) fn new(session: Session, keeps_shape: bool) -> anyhow::Result<ModelSession> {
+    pub(crate) fn new(session: Session, keeps_shape: bool) -> Result<ModelSession, Error> {
         let Some(input) = ImageInput::of(&session) else {
-            let inputs = Vec::from_iter(
-                session
-                    .inputs()
-                    .iter()
-                    .map(|input| format!("{:?} {}", input.name(), input.dtype())),
-            );
-            bail!(
-                "its inputs are {}; export it with one input of float32, float16, uint8, int8 or int32, such as images × 3 × height × width",
-                inputs.join(", ")
-            );
+            let inputs = session
+                .inputs()
+                .iter()
+                .map(|input| format!("{:?} {}", input.name(), input.dtype()));
+            return Err(Error::ModelInputs(inputs.collect()));
         };
         Ok(ModelSession {
             session,
@@ -168,7 +163,7 @@ impl ModelSession {
     }
 
     /// One prediction for each picture, which has been resized already. Objects are listed down to [`Model::score_min`].
-    pub fn predict(&mut self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<Prediction>> {
+    pub fn predict(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<Prediction>, Error> {
         let shrink = |picture: &&Picture| {
             model
                 .rules
@@ -231,7 +226,7 @@ impl ModelSession {
     }
 
     /// The outputs that `model` names, or all if it names none, for one batch. A short batch is filled with repeats.
-    pub fn outputs(&mut self, model: &Model, pictures: &[&Picture]) -> anyhow::Result<Vec<Array>> {
+    pub fn outputs(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<Array>, Error> {
         let images = self.batch_size(model, pictures[0]).max(pictures.len());
         let inputs = self.inputs(model, pictures, images)?;
         let outputs = self.session.run(inputs)?;
@@ -245,18 +240,17 @@ impl ModelSession {
             let array = outputs
                 .get(name)
                 .and_then(|value| Array::of(name, value))
-                .with_context(|| format!("the model has no output {name:?}"))?;
-            ensure!(
-                !array.values.iter().any(|value| value.is_nan()),
-                "the model's output {name:?} is not a number; check --mean, --std and --range"
-            );
+                .ok_or_else(|| Error::MissingOutput(name.clone()))?;
+            if array.values.iter().any(|value| value.is_nan()) {
+                return Err(Error::NotANumber(name.clone()));
+            }
             Ok(array)
         };
         model.outputs.iter().map(named).collect()
     }
 
     /// All that the model gets for one picture.
-    pub fn input_arrays(&self, model: &Model, picture: &Picture) -> anyhow::Result<Vec<Array>> {
+    pub fn input_arrays(&self, model: &Model, picture: &Picture) -> Result<Vec<Array>, Error> {
         Ok(self
             .inputs(model, &[picture], 1)?
             .iter()
@@ -270,16 +264,15 @@ impl ModelSession {
         model: &Model,
         pictures: &[&Picture],
         images: usize,
-    ) -> anyhow::Result<Vec<(String, DynValue)>> {
+    ) -> Result<Vec<(String, DynValue)>, Error> {
         let input = &self.input;
         let images = self.fixed_batch().unwrap_or(images);
         let sides = |size: Size| [size.height as usize, size.width as usize];
         let own = sides(pictures[0].size);
         let [height, width] = model.padded.map_or(own, sides);
-        ensure!(
-            own[0] <= height && own[1] <= width,
-            "the picture is larger than the size that it is padded to"
-        );
+        if own[0] > height || own[1] > width {
+            return Err(InputError::BeyondPadding.into());
+        }
         let channels = usize::from(model.channels);
         let sides = if input.is_interleaved {
             [height, width, channels]

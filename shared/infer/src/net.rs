@@ -1,10 +1,10 @@
-//! The net of one package in ONNX Runtime: from the planes of a batch to predictions.
+//! The net of one package in ONNX Runtime: from a batch of prepared images to predictions.
 
 use crate::model::{ModelSession, sigmoid, softmax};
-use crate::planes;
+use crate::planes::{self, Prepared};
 use crate::prediction::Prediction;
-use anyhow::{Context, bail, ensure};
-use imgcalc_codec::{Layout, Picture, PixelDecoder};
+use crate::{Error, InputError};
+use imgcalc_codec::{Picture, PixelDecoder};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
 use imgcalc_shared::fit::Fit;
@@ -32,12 +32,43 @@ pub struct Net {
 #[derive(Debug)]
 enum Body {
     /// A graph that starts from planes.
-    Graph(Session),
-    Model(Box<(ModelSession, Model)>),
+    Graph(Session, Reading),
+    Model(Box<PackagedModel>),
+}
+
+/// How a graph's outputs become predictions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reading {
+    AsPackaged,
+    /// A student's logits, for classes that exclude each other.
+    Softmax,
+    /// A student's logits, for labels.
+    Sigmoid,
+}
+
+#[derive(Debug)]
+struct PackagedModel {
+    session: ModelSession,
+    model: Model,
+    /// `None` if it takes only ordinary files.
+    decoder: Option<PixelDecoder>,
+}
+
+impl Reading {
+    /// For the students of a model.
+    pub(crate) fn like(model: &Model) -> Result<Reading, Error> {
+        match model.answer() {
+            Answer::Class => Ok(Reading::Softmax),
+            Answer::Labels => Ok(Reading::Sigmoid),
+            Answer::Neighbour | Answer::Objects | Answer::Numbers | Answer::Regions | Answer::Text => {
+                Err(Error::NoProbabilities(model.kind))
+            }
+        }
+    }
 }
 
 impl Net {
-    pub(crate) fn new(session: Session, package: Package, keeps_shape: bool) -> Net {
+    pub(crate) fn new(session: Session, package: Package, reading: Reading, keeps_shape: bool) -> Net {
         Net {
             batch: if keeps_shape {
                 BATCH_MAX
@@ -45,29 +76,71 @@ impl Net {
                 CACHED_VALUES.div_ceil(package.shape().values())
             },
             keeps_shape,
-            body: Body::Graph(session),
+            body: Body::Graph(session, reading),
             package,
         }
     }
 
-    pub(crate) fn of_model(session: ModelSession, model: Model, package: Package) -> Net {
-        Net {
+    pub(crate) fn of_model(session: ModelSession, model: Model, package: Package) -> Result<Net, Error> {
+        let decoder = if package.reads_pixels() {
+            None
+        } else {
+            Some(PixelDecoder::new(planes::layout(&package)?, package.format).map_err(InputError::from)?)
+        };
+        Ok(Net {
             batch: BATCH_MAX,
             keeps_shape: false,
-            body: Body::Model((session, model).into()),
+            body: Body::Model(
+                PackagedModel {
+                    session,
+                    model,
+                    decoder,
+                }
+                .into(),
+            ),
             package,
+        })
+    }
+
+    /// One result for each image. If the batch fails, its images run one by one, so that a bad one fails alone.
+    pub fn predict_each(&mut self, images: &[Prepared]) -> Vec<Result<Prediction, Error>> {
+        match self.predict_all(images) {
+            Ok(all) => all.into_iter().map(Ok).collect(),
+            Err(why) if images.len() == 1 => vec![Err(why)],
+            Err(_) => images
+                .chunks(1)
+                .flat_map(|image| self.predict_each(image))
+                .collect(),
         }
     }
 
-    /// One prediction for each image. There must be at least one.
-    pub fn predict(&mut self, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
+    /// One prediction for each image, or the first error.
+    pub fn predict_all(&mut self, images: &[Prepared]) -> Result<Vec<Prediction>, Error> {
         if let Body::Model(own) = &mut self.body {
-            return by_model(&mut own.0, &own.1, &self.package, planes);
+            return own.predict(images, &self.package);
         }
+        let values = self.package.shape().values();
+        let mut planes = Vec::with_capacity(images.len() * values);
+        for image in images {
+            match image {
+                Prepared::Planes(own) if own.len() == values => planes.extend_from_slice(own),
+                Prepared::Planes(_) | Prepared::Values(_) | Prepared::Picture(_) => {
+                    return Err(InputError::OtherNet.into());
+                }
+            }
+        }
+        self.predict(&planes)
+    }
+
+    /// The same for one of our own nets, from the planes of all images.
+    pub fn predict(&mut self, planes: &[i16]) -> Result<Vec<Prediction>, Error> {
+        let Body::Graph(_, reading) = self.body else {
+            return Err(InputError::OtherNet.into());
+        };
         let mut all = Vec::new();
         for planes in planes.chunks(self.batch * self.package.shape().values()) {
             let batch = self.filled(planes);
-            all.extend(self.by_graph(&batch)?);
+            all.extend(self.by_graph(&batch, reading)?);
         }
         all.truncate(planes.len() / self.package.shape().values());
         Ok(all)
@@ -83,56 +156,42 @@ impl Net {
         batch
     }
 
-    fn by_graph(&mut self, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
+    fn by_graph(&mut self, planes: &[i16], reading: Reading) -> Result<Vec<Prediction>, Error> {
         let (finds, classes) = (self.package.variant.finds, self.package.classes.len());
         let images = planes.len() / self.package.shape().values();
         let outputs = self.run(planes)?;
         if finds != Truth::Classes {
             return objects(&outputs, images, classes, finds == Truth::Masks);
         }
-        let all = output::<f32>(&outputs, "probabilities")?;
-        ensure!(
-            classes > 0 && all.len() == images * classes,
-            "its net does not have one output per class"
-        );
+        let name = if reading == Reading::AsPackaged {
+            "probabilities"
+        } else {
+            "logits"
+        };
+        let all = output::<f32>(&outputs, name)?;
+        if classes == 0 || all.len() != images * classes {
+            return Err(Error::Classes);
+        }
+        let probabilities = |own: &[f32]| match reading {
+            Reading::AsPackaged => own.into(),
+            Reading::Softmax => softmax(own),
+            Reading::Sigmoid => own.iter().copied().map(sigmoid).collect(),
+        };
         Ok(all
             .chunks(classes)
-            .map(|own| Prediction::Probabilities(own.into()))
+            .map(probabilities)
+            .map(Prediction::Probabilities)
             .collect())
     }
 
-    /// The predictions of a student, read like those of its model.
-    pub fn predict_for(&mut self, model: &Model, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
-        let values = self.package.shape().values();
-        let classes = self.package.classes.len();
-        let mut all = Vec::new();
-        for planes in planes.chunks(self.batch * values) {
-            let batch = self.filled(planes);
-            let logits = self.logits(&batch)?;
-            ensure!(
-                classes > 0 && logits.len() == batch.len() / values * classes,
-                "a student does not have one output per class"
-            );
-            all.extend(logits.chunks(classes).map(|own| {
-                Prediction::Probabilities(if model.answer() == Answer::Labels {
-                    own.iter().copied().map(sigmoid).collect()
-                } else {
-                    softmax(own)
-                })
-            }));
-        }
-        all.truncate(planes.len() / values);
-        Ok(all)
-    }
-
     /// A classifier's logits: images × classes.
-    pub fn logits(&mut self, planes: &[i16]) -> anyhow::Result<Vec<f32>> {
+    pub fn logits(&mut self, planes: &[i16]) -> Result<Vec<f32>, Error> {
         Ok(output(&self.run(planes)?, "logits")?.to_vec())
     }
 
-    fn run(&mut self, planes: &[i16]) -> anyhow::Result<SessionOutputs<'_>> {
-        let Body::Graph(session) = &mut self.body else {
-            bail!("a model does not read planes")
+    fn run(&mut self, planes: &[i16]) -> Result<SessionOutputs<'_>, Error> {
+        let Body::Graph(session, _) = &mut self.body else {
+            return Err(InputError::OtherNet.into());
         };
         let shape = self.package.shape();
         let sides = [
@@ -153,44 +212,45 @@ impl Net {
     }
 }
 
-/// Runs a model on the pictures that its build gave it.
-fn by_model(
-    session: &mut ModelSession,
-    model: &Model,
-    package: &Package,
-    values: &[i16],
-) -> anyhow::Result<Vec<Prediction>> {
-    let pictures = if package.reads_pixels() {
-        planes::pictures(values, model.channels)?
-    } else {
-        let layout = Layout::new(package.format.family(), package.size, package.channels)?;
-        let pixels = PixelDecoder::new(layout, package.format)?;
-        let read = |values| Ok(pixels.picture(values)?.resized(model.reading(), model.size));
-        values
-            .chunks(package.shape().values())
-            .map(read)
-            .collect::<anyhow::Result<Vec<Picture>>>()?
-    };
-    let mut predictions = session.predict(model, &Vec::from_iter(&pictures))?;
-    for prediction in &mut predictions {
-        if let Prediction::Objects(objects, _) = prediction {
-            objects.retain(|one| f64::from(one.score) >= model.threshold);
-            objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
-        }
-        if !package.reads_pixels() {
-            prediction.undo(Fit::Model(model.reading()), package.size, model.size);
+impl PackagedModel {
+    fn picture<'a>(&self, image: &'a Prepared) -> Result<Cow<'a, Picture>, InputError> {
+        match (image, &self.decoder) {
+            (Prepared::Picture(picture), _) => Ok(Cow::Borrowed(picture)),
+            (Prepared::Values(values), Some(decoder)) => {
+                planes::picture(values, decoder, &self.model).map(Cow::Owned)
+            }
+            (Prepared::Values(_), None) | (Prepared::Planes(_), _) => Err(InputError::OtherNet),
         }
     }
-    Ok(predictions)
+
+    fn predict(&mut self, images: &[Prepared], package: &Package) -> Result<Vec<Prediction>, Error> {
+        let pictures: Vec<_> = images
+            .iter()
+            .map(|image| self.picture(image))
+            .collect::<Result<_, _>>()?;
+        let pictures: Vec<&Picture> = pictures.iter().map(Cow::as_ref).collect();
+        let model = &self.model;
+        let mut predictions = self.session.predict(model, &pictures)?;
+        for (prediction, image) in predictions.iter_mut().zip(images) {
+            if let Prediction::Objects(objects, _) = prediction {
+                objects.retain(|one| f64::from(one.score) >= model.threshold);
+                objects.iter_mut().for_each(|one| one.edges = one.edges.clipped());
+            }
+            if matches!(image, Prepared::Values(_)) {
+                prediction.undo(Fit::Model(model.reading()), package.size, model.size);
+            }
+        }
+        Ok(predictions)
+    }
 }
 
 fn output<'a, T: PrimitiveTensorElementType>(
     outputs: &'a SessionOutputs,
     name: &str,
-) -> anyhow::Result<&'a [T]> {
+) -> Result<&'a [T], Error> {
     let output = outputs
         .get(name)
-        .with_context(|| format!("its net has no output `{name}`"))?;
+        .ok_or_else(|| Error::MissingOutput(name.into()))?;
     Ok(output.try_extract_tensor()?.1)
 }
 
@@ -200,7 +260,7 @@ fn objects(
     images: usize,
     classes: usize,
     has_masks: bool,
-) -> anyhow::Result<Vec<Prediction>> {
+) -> Result<Vec<Prediction>, Error> {
     let (scores, labels) = (
         output::<f32>(outputs, "scores")?,
         output::<i64>(outputs, "labels")?,
@@ -212,11 +272,11 @@ fn objects(
         &[]
     };
     let (masks, _) = masks.as_chunks::<{ MASK_SIDE * MASK_SIDE }>();
-    ensure!(
-        [boxes.len(), labels.len()] == [scores.len(); 2]
-            && labels.iter().all(|label| (0..classes as i64).contains(label)),
-        "its net does not return a box and a known class for each score"
-    );
+    if [boxes.len(), labels.len()] != [scores.len(); 2]
+        || !labels.iter().all(|label| (0..classes as i64).contains(label))
+    {
+        return Err(Error::Objects);
+    }
     let detection = |at: usize| Detection {
         class: labels[at] as u16,
         score: scores[at],

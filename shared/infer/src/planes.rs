@@ -1,118 +1,126 @@
-//! Turns images into planes, the input of the nets.
+//! Lays pixels and values out as a net reads them.
 
 use imgcalc_codec::batch::Batch;
-use imgcalc_codec::{Picture, encoded, place, prepare};
-use imgcalc_native::avif::decode_fitted;
-use imgcalc_native::jpeg::decode_for_model;
+use imgcalc_codec::{Layout, Picture, PixelDecoder, place, prepare};
 use imgcalc_shared::dataset::SIDE_MAX;
-use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
 
-const ONLY_FILES: &str = "this net was deployed with --files, and takes only ordinary image files";
+use crate::InputError;
 
-/// The planes of an image file, and the size of its image. A model on ordinary files gets its input's height, width and
-/// samples instead, because their number can differ from image to image.
-pub fn of_file(file: &[u8], package: &Package) -> Result<(Vec<i16>, Size), String> {
-    if !package.reads_pixels() {
-        let (values, size) = prepare::prefix_with(decode_fitted, file, package, package.format.keep())?;
-        return Ok((of_values(&values, package)?, size));
+/// One image, ready for a net.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Prepared {
+    /// For one of our own nets.
+    Planes(Vec<i16>),
+    /// For a model, in storage order. They take less room in a queue than their picture.
+    Values(Vec<i16>),
+    /// A model's input.
+    Picture(Picture),
+}
+
+/// From an image's values in storage order.
+pub fn of_values(values: &[i16], package: &Package) -> Result<Prepared, InputError> {
+    if package.model.is_some() {
+        return Ok(Prepared::Values(values.into()));
     }
-    if encoded::is_encoded(file) {
-        return Err(ONLY_FILES.into());
-    }
-    if let Some(model) = &package.model {
-        return for_model(file, model);
-    }
-    let decoded = decode_fitted(file, Some(package.size), package.fit, Some(package.channels))?;
-    let samples = &decoded.picture.samples;
-    let mut planes = Vec::with_capacity(samples.len());
-    for channel in 0..usize::from(package.channels) {
+    let format = package.format;
+    let mut planes = vec![0; package.shape().values()];
+    place(
+        values,
+        format.family(),
+        package.size,
+        package.channels,
+        format.keep(),
+        &mut planes,
+    )?;
+    Ok(Prepared::Planes(planes))
+}
+
+/// From the picture that the package's format stores.
+pub fn of_stored(picture: &Picture, package: &Package) -> Result<Prepared, InputError> {
+    let values = prepare::prefix_of_picture(picture, package, package.format.keep());
+    of_values(&values.map_err(InputError::Undecodable)?, package)
+}
+
+/// For one of our own nets on ordinary files, from a picture of its size.
+pub(crate) fn of_pixels(picture: &Picture) -> Prepared {
+    let channels = usize::from(picture.channels);
+    let mut planes = Vec::with_capacity(picture.samples.len());
+    for channel in 0..channels {
         planes.extend(
-            samples
-                .chunks_exact(package.channels.into())
+            picture
+                .samples
+                .chunks_exact(channels)
                 .map(|pixel| i16::from(pixel[channel]) - 128),
         );
     }
-    Ok((planes, decoded.source_size))
+    Prepared::Planes(planes)
 }
 
-/// [`of_file`] for a model on ordinary files.
-pub fn for_model(file: &[u8], model: &Model) -> Result<(Vec<i16>, Size), String> {
-    let fit = Fit::Stretch.with_white(model.white);
-    let picture = decode_for_model(file, None, fit, Some(model.channels))?.picture;
+/// For a model, from the upright picture of an ordinary file.
+pub(crate) fn for_model(picture: &Picture, model: &Model) -> Result<Prepared, InputError> {
     let resize = model.reading_files();
-    let Size { height, width } = resize.frame.steps(picture.size, model.size).result;
-    if height.max(width) > SIDE_MAX {
-        return Err(format!(
-            "the model would get {height}x{width} pixels; the limit is {SIDE_MAX} a side"
-        ));
+    let size = resize.frame.steps(picture.size, model.size).result;
+    if size.height.max(size.width) > SIDE_MAX {
+        return Err(InputError::TooManyPixels(size));
     }
-    Ok((of_input(&picture.resized(resize, model.size)), picture.size))
+    Ok(Prepared::Picture(picture.resized(resize, model.size)))
 }
 
-/// The height, width and samples of such a model's input.
-pub fn of_input(input: &Picture) -> Vec<i16> {
-    let sides = [input.size.height as i16, input.size.width as i16];
-    sides
-        .into_iter()
-        .chain(input.samples.iter().copied().map(i16::from))
-        .collect()
+/// A model's input, from all values of a format.
+pub fn picture(values: &[i16], decoder: &PixelDecoder, model: &Model) -> Result<Picture, InputError> {
+    Ok(decoder.picture(values)?.resized(model.reading(), model.size))
 }
 
-/// The planes of an image, from its values in storage order. For a model, they stay in that order until they are decoded.
-pub fn of_values(values: &[i16], package: &Package) -> Result<Vec<i16>, String> {
-    if package.model.is_some() {
-        return Ok(values.into());
+/// An image of one colour.
+pub fn blank(package: &Package) -> Prepared {
+    let Some(Model { size, channels, .. }) = package.model else {
+        return Prepared::Planes(vec![0; package.shape().values()]);
+    };
+    let samples = vec![128; (size.height * size.width) as usize * usize::from(channels)];
+    Prepared::Picture(Picture {
+        size,
+        channels,
+        samples,
+    })
+}
+
+pub(crate) fn layout(package: &Package) -> Result<Layout, InputError> {
+    Ok(Layout::new(
+        package.format.family(),
+        package.size,
+        package.channels,
+    )?)
+}
+
+/// Refuses a package whose last net must not get a format's values.
+pub fn check_converted(package: &Package) -> Result<(), InputError> {
+    if package.reads_pixels() {
+        return Err(InputError::NeedsOrdinaryFile);
     }
-    let (family, keep) = (package.format.family(), package.format.keep());
-    let mut planes = vec![0; package.shape().values()];
-    let placed = place(values, family, package.size, package.channels, keep, &mut planes);
-    placed.map_err(|error| error.to_string())?;
-    Ok(planes)
+    package.check_converted().or(Err(InputError::NeedsOriginal))
 }
 
 /// Refuses a batch that the net of this package cannot use.
-pub fn check(batch: &Batch<'_>, package: &Package) -> Result<(), String> {
+pub fn check(batch: &Batch<'_>, package: &Package) -> Result<(), InputError> {
     if package.reads_pixels() {
-        return Err(ONLY_FILES.into());
+        return Err(InputError::NeedsOrdinaryFile);
     }
     let found = (batch.format, batch.layout.size(), batch.layout.channels());
     let needed = (package.format, package.size, package.channels);
+    if found == needed {
+        return Ok(());
+    }
     let text = |(format, size, channels): (Format, Size, u16)| {
         format!(
             "{}x{} in {format} (channels: {channels})",
             size.height, size.width
         )
     };
-    match found == needed {
-        true => Ok(()),
-        false => Err(format!(
-            "its images are {}, but the net needs {}",
-            text(found),
-            text(needed)
-        )),
-    }
-}
-
-/// The inputs of such a model, from the values of several images.
-pub(crate) fn pictures(mut values: &[i16], channels: u16) -> anyhow::Result<Vec<Picture>> {
-    let mut pictures = Vec::new();
-    while let Some(&[height, width]) = values.split_off(..2) {
-        let [height, width] = [height, width].map(|side| u32::from(side.unsigned_abs()));
-        let own = values.split_off(..(height * width) as usize * usize::from(channels));
-        let samples = own.unwrap_or_default().iter().map(|&level| level as u8);
-        pictures.push(Picture::new(Size { height, width }, channels, samples.collect())?);
-    }
-    Ok(pictures)
-}
-
-/// The planes of an image of one colour.
-pub fn blank(package: &Package) -> Vec<i16> {
-    let mut values = vec![0; package.shape().values()];
-    if package.reads_pixels() && package.model.is_some() {
-        values.splice(..0, [package.size.height as i16, package.size.width as i16]);
-    }
-    values
+    Err(InputError::OtherFormat {
+        found: text(found),
+        needed: text(needed),
+    })
 }

@@ -4,6 +4,8 @@ use crate::model::Part;
 use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
+use imgcalc_shared::package::Package;
+use std::borrow::Cow;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Prediction {
@@ -41,11 +43,24 @@ impl ClassMap {
 
 /// Each accessor gives nothing for the other variants.
 impl Prediction {
-    pub fn probabilities(&self) -> &[f32] {
-        let (Prediction::Probabilities(all) | Prediction::Text(_, all)) = self else {
-            return &[];
+    /// Those of a classifier's classes or labels.
+    pub fn probabilities(&self) -> Option<&[f32]> {
+        let Prediction::Probabilities(all) = self else {
+            return None;
         };
-        all
+        Some(all)
+    }
+
+    /// About the bytes that its numbers take.
+    pub fn memory(&self) -> usize {
+        match self {
+            Prediction::Probabilities(all)
+            | Prediction::Vector(all)
+            | Prediction::Numbers(all, _)
+            | Prediction::Text(_, all) => size_of_val(&all[..]),
+            Prediction::Objects(all, _) => size_of_val(&all[..]),
+            Prediction::Regions(map) => size_of_val(&map.classes[..]),
+        }
     }
 
     pub fn objects(&self) -> &[Detection] {
@@ -91,18 +106,35 @@ impl Prediction {
         classes
     }
 
+    /// Its text in the package's alphabet. Without one, the classes' numbers stand apart.
+    pub fn spelled(&self, package: &Package) -> String {
+        let all: Vec<_> = self
+            .text()
+            .iter()
+            .map(|&class| class_name(package, class))
+            .collect();
+        all.join(if package.classes.is_empty() { " " } else { "" })
+    }
+
     /// A classifier's most probable class, with its probability.
     pub fn best(&self) -> Option<(u16, f32)> {
         (0..=u16::MAX)
-            .zip(self.probabilities().iter().copied())
+            .zip(self.probabilities()?.iter().copied())
             .max_by(|a, b| a.1.total_cmp(&b.1))
     }
 
     /// The labels that reach a threshold.
     pub fn labels(&self, threshold: f64) -> Vec<u16> {
-        let all = (0..=u16::MAX).zip(self.probabilities());
+        let all = (0..=u16::MAX).zip(self.probabilities().unwrap_or_default());
         all.filter_map(|(label, &share)| (f64::from(share) >= threshold).then_some(label))
             .collect()
+    }
+
+    /// [`Prediction::undo`] for what the last net of a package has found.
+    pub fn restore(&mut self, package: &Package, original: Size) {
+        let model = package.model.as_ref().filter(|_| package.reads_pixels());
+        let fit = model.map_or(package.fit, |model| Fit::Model(model.reading_files()));
+        self.undo(fit, original, package.size);
     }
 
     /// Moves objects and maps back to the image of the size `original`. Objects in the padding are dropped.
@@ -137,4 +169,12 @@ impl Prediction {
             | Prediction::Text(..) => {}
         }
     }
+}
+
+/// A class's name, or its number if the model does not name it.
+pub fn class_name(package: &Package, class: u16) -> Cow<'_, str> {
+    package
+        .classes
+        .get(usize::from(class))
+        .map_or_else(|| class.to_string().into(), Cow::from)
 }

@@ -2,6 +2,7 @@
 //! only the missing components. If the values have been discarded, clients send everything.
 
 use imgcalc_infer::audit::Sample;
+use imgcalc_infer::cascade::Progress;
 use imgcalc_proto::security::Token;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -29,19 +30,7 @@ pub struct Remainder {
     /// Of the others, one after the other.
     pub values: Vec<i16>,
     /// For each of those, if the steps are students.
-    pub progress: Vec<Progress>,
-}
-
-/// How far an image has come among a model's students.
-#[derive(Debug, Default)]
-pub struct Progress {
-    /// Number of students that have seen it.
-    pub steps: usize,
-    /// The latest answer.
-    pub probabilities: Vec<f32>,
-    /// Whether a student was sure. It then goes on only for the audit, or because that answer is deferred.
-    pub is_sure: bool,
-    pub sample: Option<Sample>,
+    pub progress: Vec<Progress<Sample>>,
 }
 
 #[derive(Debug)]
@@ -100,9 +89,9 @@ impl Doubts {
 impl Doubt {
     fn bytes(&self) -> usize {
         let Remainder { values, progress, .. } = &self.remainder;
-        let each = progress
-            .first()
-            .map_or(0, |own| size_of_val(own) + size_of_val(&own.probabilities[..]));
+        let each = progress.first().map_or(0, |own| {
+            size_of_val(own) + own.latest().map_or(0, |(_, answer)| answer.memory())
+        });
         size_of_val(&values[..]) + progress.len() * each
     }
 

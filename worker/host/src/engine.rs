@@ -7,13 +7,14 @@
 use crate::admission::{Admission, ServingError, Ticket};
 use crate::doubts::Doubts;
 use anyhow::Context;
-use imgcalc_codec::{Layout, PixelDecoder};
 use imgcalc_infer::audit::Audit;
+use imgcalc_infer::cascade::Cascade;
 use imgcalc_infer::net::{BATCH_MAX, Net};
+use imgcalc_infer::planes::{self, Prepared};
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_infer::runtime::Runtime;
-use imgcalc_shared::model::Model;
-use imgcalc_shared::package::{InputType, Package, Students};
+use imgcalc_infer::steps::{Step, Steps};
+use imgcalc_shared::package::Package;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,25 +37,20 @@ const WARM_UPS: usize = 4;
 /// A net that is being served.
 #[derive(Debug)]
 pub struct Served {
-    pub package: Package,
+    pub package: Arc<Package>,
     queue: UnboundedSender<Job>,
     pub admission: Arc<Admission>,
     pub counts: Arc<Counts>,
     pub doubts: Doubts,
-    pub cascade: Option<Arc<Cascade>>,
+    pub students: Option<Students>,
 }
 
-/// The students that answer before a model, and what they share with it.
+/// The students that answer before a model.
 #[derive(Debug)]
-pub struct Cascade {
-    pub students: Vec<Served>,
-    pub threshold: f32,
-    /// See [`Students::deferred`].
-    pub deferred: Vec<Vec<u16>>,
+pub struct Students {
+    pub nets: Vec<Served>,
+    pub cascade: Cascade,
     pub audit: Arc<Audit>,
-    pub model: Model,
-    pub layout: Layout,
-    pub pixels: PixelDecoder,
 }
 
 /// What a net has done so far.
@@ -70,8 +66,6 @@ pub struct Counts {
 /// The state of the task that runs a net.
 struct Batcher {
     net: Net,
-    /// The model whose student the net is.
-    teacher: Option<Model>,
     jobs: UnboundedReceiver<Job>,
     batch: Vec<Job>,
     /// When the previous batch ended.
@@ -82,7 +76,7 @@ struct Batcher {
 
 #[derive(Debug)]
 struct Job {
-    planes: Vec<i16>,
+    image: Prepared,
     admitted: Instant,
     due: Option<Instant>,
     reply: oneshot::Sender<Result<Prediction, ServingError>>,
@@ -97,64 +91,47 @@ impl Served {
     }
 
     fn of_file(runtime: &Runtime, file: &[u8], audit_share: f64) -> anyhow::Result<Served> {
-        let mut net = runtime.open(file)?;
-        let package = net.package.clone();
-        let (Some(students), Some(model)) = (&package.students, &package.model) else {
-            return Served::start(net, None, capacity(&package));
+        let Steps {
+            early,
+            last,
+            cascade,
+            audit,
+        } = Steps::open(runtime, file, audit_share)?;
+        let capacity = capacity(&last.package);
+        let start = |mut student: Net| {
+            student.package.name = format!(
+                "{}/{}",
+                last.package.name,
+                Step::Early(student.package.format.keep())
+            );
+            Served::start(student, capacity)
         };
-        // Originals and converted images share the model's queue, so both join it as pixels.
-        net.package.variant.input = InputType::Pixels;
-        net.package.size = model.size;
-        // An image that waits for a student may hold its whole picture too.
-        let capacity = capacity(&package).min(capacity(&net.package));
-        let start = |file: &Vec<u8>| {
-            let mut student = runtime.open(file)?;
-            student.package.name = format!("{}/keep-{}", package.name, student.package.format.keep());
-            Served::start(student, Some(model.clone()), capacity)
-        };
-        let layout = Layout::new(package.format.family(), package.size, package.channels)?;
-        let cascade = Cascade {
-            students: Students::files(file)?
-                .iter()
-                .map(start)
-                .collect::<anyhow::Result<_>>()?,
-            threshold: students.threshold,
-            deferred: students.deferred.clone(),
-            audit: Arc::new(
-                Audit::new(package.name.clone(), audit_share, students.changes_max)
-                    .by_class(&package.classes, &students.protected),
-            ),
-            model: model.clone(),
-            layout,
-            pixels: PixelDecoder::new(layout, package.format)?,
-        };
+        let nets = early.into_iter().map(start).collect::<anyhow::Result<_>>()?;
         Ok(Served {
-            package,
-            cascade: Some(Arc::new(cascade)),
-            ..Served::start(net, None, capacity)?
+            students: audit.map(|audit| Students { nets, cascade, audit }),
+            ..Served::start(last, capacity)?
         })
     }
 
-    fn start(mut net: Net, teacher: Option<Model>, capacity: usize) -> anyhow::Result<Served> {
-        let image = imgcalc_infer::planes::blank(&net.package);
+    fn start(mut net: Net, capacity: usize) -> anyhow::Result<Served> {
+        let image = [planes::blank(&net.package)];
         let mut alone = Duration::MAX;
         for _ in 0..WARM_UPS {
             let begin = Instant::now();
-            predict(&mut net, teacher.as_ref(), &image)?;
+            net.predict_all(&image)?;
             alone = alone.min(begin.elapsed());
         }
         let (queue, jobs) = unbounded_channel();
         let served = Served {
-            package: net.package.clone(),
+            package: Arc::new(net.package.clone()),
             queue,
             admission: Arc::new(Admission::new(capacity, alone)),
             counts: Arc::default(),
             doubts: Doubts::default(),
-            cascade: None,
+            students: None,
         };
         let batcher = Batcher {
             net,
-            teacher,
             jobs,
             batch: Vec::new(),
             ended: Instant::now(),
@@ -165,10 +142,10 @@ impl Served {
         Ok(served)
     }
 
-    /// A prediction for each of an admitted request's images, which are given as planes.
+    /// A prediction for each of an admitted request's images.
     pub async fn predict(
         &self,
-        images: Vec<Vec<i16>>,
+        images: Vec<Prepared>,
         ticket: Ticket,
     ) -> Result<Vec<Prediction>, ServingError> {
         let predicted = self.queued(images, ticket).await;
@@ -178,13 +155,13 @@ impl Served {
         predicted
     }
 
-    async fn queued(&self, images: Vec<Vec<i16>>, ticket: Ticket) -> Result<Vec<Prediction>, ServingError> {
+    async fn queued(&self, images: Vec<Prepared>, ticket: Ticket) -> Result<Vec<Prediction>, ServingError> {
         let Ticket { admitted, due, .. } = ticket;
-        let queued = images.into_iter().map(|planes| {
+        let queued = images.into_iter().map(|image| {
             let (reply, answer) = oneshot::channel();
             // If the net has stopped, there will be no answer, which is reported as an error below.
             let _ = self.queue.send(Job {
-                planes,
+                image,
                 admitted,
                 due,
                 reply,
@@ -204,15 +181,13 @@ impl Served {
 
 /// Maximum number of images that wait for the net of a package.
 fn capacity(package: &Package) -> usize {
-    (WAITING_BYTES_MAX / size_of_val(&imgcalc_infer::planes::blank(package)[..]))
-        .clamp(BATCH_MAX, WAITING_MAX)
-}
-
-fn predict(net: &mut Net, teacher: Option<&Model>, planes: &[i16]) -> anyhow::Result<Vec<Prediction>> {
-    match teacher {
-        Some(model) => net.predict_for(model, planes),
-        None => net.predict(planes),
-    }
+    // An image that waits for a student may hold the model's picture too.
+    let teacher = package.model.as_ref().filter(|_| package.students.is_some());
+    let samples = teacher.map_or(0, |model| {
+        (model.size.height * model.size.width) as usize * usize::from(model.channels)
+    });
+    let bytes = size_of::<i16>() * package.shape().values().max(samples);
+    (WAITING_BYTES_MAX / bytes).clamp(BATCH_MAX, WAITING_MAX)
 }
 
 impl Batcher {
@@ -262,12 +237,13 @@ impl Batcher {
     fn run(&mut self, first: Job, most: usize) {
         let (begin, busy_since) = (Instant::now(), self.ended.max(first.admitted));
         self.fill(first, most, begin);
-        let planes: Vec<&[i16]> = self.batch.iter().map(|job| job.planes.as_slice()).collect();
-        if planes.is_empty() {
+        let (inputs, replies): (Vec<_>, Vec<_>) =
+            self.batch.drain(..).map(|job| (job.image, job.reply)).unzip();
+        if inputs.is_empty() {
             return;
         }
-        let images = planes.len();
-        let predicted = predict(&mut self.net, self.teacher.as_ref(), &planes.concat());
+        let images = inputs.len();
+        let predicted = self.net.predict_each(&inputs);
         self.ended = Instant::now();
         let took = self.ended - begin;
         self.counts.images.fetch_add(images as u64, Ordering::Relaxed);
@@ -275,19 +251,14 @@ impl Batcher {
         self.counts
             .busy_ns
             .fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
-        match predicted {
-            Ok(all) => {
-                self.admission.record(images, took, self.ended - busy_since);
-                for (job, own) in self.batch.drain(..).zip(all) {
-                    let _ = job.reply.send(Ok(own));
-                }
-            }
-            Err(why) => {
-                tracing::error!(package = self.net.package.name, "the net failed: {why}");
-                for job in self.batch.drain(..) {
-                    let _ = job.reply.send(Err(ServingError::Failed(why.to_string())));
-                }
-            }
+        if predicted.iter().all(Result::is_ok) {
+            self.admission.record(images, took, self.ended - busy_since);
+        }
+        if let Some(Err(why)) = predicted.iter().find(|own| own.is_err()) {
+            tracing::error!(package = self.net.package.name, "the net failed: {why}");
+        }
+        for (reply, own) in replies.into_iter().zip(predicted) {
+            let _ = reply.send(own.map_err(|why| ServingError::Failed(why.to_string())));
         }
     }
 }

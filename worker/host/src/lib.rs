@@ -1,4 +1,5 @@
-//! Serves packages: trained nets with their formats, over the Open Inference Protocol.
+//! Serves packages: trained nets with their formats, over the Open Inference Protocol. These are the queues and routes around
+//! the parts of [`imgcalc_infer`].
 //!
 //! - [`arrival`]: when the machine received a request.
 //! - [`admission`]: which requests can be answered in time, and when the others are refused.

@@ -88,7 +88,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     let tokens = cli.token_file.as_deref().map(AcceptedTokens::read).transpose()?;
     let runtime = Runtime::load(cli.onnxruntime.as_deref(), cli.device, cli.threads.into())?;
     if cli.check {
-        return runtime.check();
+        return Ok(runtime.check()?);
     }
     // This scheduler runs tasks strictly in order, so requests are accepted or refused before a net takes the only core.
     let mut scheduler = match std::thread::available_parallelism().map(usize::from) {

@@ -156,7 +156,7 @@ pub fn write(args: &Args) -> anyhow::Result<Delivery> {
         let runtime = runtime.with_threads(1);
         let timed = timed
             .into_iter()
-            .map(|(bytes, sent)| Timed::new(runtime.open(&bytes)?, sent));
+            .map(|(bytes, sent)| Timed::new(&runtime, &bytes, sent));
         let costs = packages
             .iter_mut()
             .flatten()

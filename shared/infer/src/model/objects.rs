@@ -1,9 +1,9 @@
 //! The objects in a detector's outputs, as each family's own library reads them.
 
-use super::outputs::{Array, SHAPES, sigmoid, softmax};
+use super::outputs::{Array, sigmoid, softmax};
 use super::parts::{Part, turned_overlap};
+use crate::OutputError;
 use crate::prediction::Prediction;
-use anyhow::{Context, ensure};
 use imgcalc_shared::detection::{Detection, Edges};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Kind, Model, Parts};
@@ -25,35 +25,31 @@ pub(super) fn read(
     arrays: &[Array],
     outputs: &[&[f32]],
     size: Size,
-) -> anyhow::Result<Prediction> {
+) -> Result<Prediction, OutputError> {
     let last = &arrays[arrays.len() - 1].shape[..];
     let more = match (model.rules.parts, last) {
         (None, _) => 0,
         (Some(Parts::Masks), &[_, _, height, width]) if model.kind == Kind::Torchvision => height * width,
-        (Some(Parts::Masks), _) => last.get(1).copied().context(SHAPES)?,
+        (Some(Parts::Masks), _) => last.get(1).copied().ok_or(OutputError::Shapes)?,
         (Some(Parts::Points(count, each)), _) => usize::from(count) * usize::from(each),
         (Some(Parts::Angle), _) => 1,
     };
-    let all = candidates(model, &arrays[0].shape, outputs, more, size).context(SHAPES)?;
+    let all = candidates(model, &arrays[0].shape, outputs, more, size).ok_or(OutputError::Shapes)?;
     let are_most =
         |is_odd: fn(Edges) -> bool| 2 * all.iter().filter(|one| is_odd(one.object.edges)).count() > all.len();
-    ensure!(
-        all.iter().all(|one| one.object.score <= 1.01),
-        "a score is above 1"
-    );
-    ensure!(
-        !are_most(|edges| edges.sides().iter().any(|side| *side < 0.0)),
-        "the corners of the boxes are out of order"
-    );
-    ensure!(
-        !are_most(|edges| edges.0[2].min(edges.0[3]) > SHARE_MAX),
-        "the boxes lie far outside the picture"
-    );
+    if !all.iter().all(|one| one.object.score <= 1.01) {
+        return Err(OutputError::Score);
+    }
+    if are_most(|edges| edges.sides().iter().any(|side| *side < 0.0)) {
+        return Err(OutputError::Corners);
+    }
+    if are_most(|edges| edges.0[2].min(edges.0[3]) > SHARE_MAX) {
+        return Err(OutputError::Outside);
+    }
     // Clipping can leave a single box without an area.
-    ensure!(
-        all.len() < 3 || !are_most(|edges| edges.area() == 0.0),
-        "the boxes have no area"
-    );
+    if all.len() >= 3 && are_most(|edges| edges.area() == 0.0) {
+        return Err(OutputError::NoArea);
+    }
     let mut objects = Vec::new();
     let mut parts = Vec::new();
     for Candidate { mut object, rest } in suppressed(all, model, size) {
@@ -77,7 +73,7 @@ pub(super) fn read(
                     parts.push(part);
                 }
             }
-            (Some(Parts::Masks), _) => anyhow::bail!(SHAPES),
+            (Some(Parts::Masks), _) => return Err(OutputError::Shapes),
             (Some(Parts::Points(_, each)), _) => parts.push(Part::of_points(&rest, each.into(), size)),
             (Some(Parts::Angle), _) => {
                 let turned = turned(&object, rest[0], size);

@@ -2,7 +2,7 @@
 
 use super::objects;
 use crate::prediction::{ClassMap, Prediction};
-use anyhow::{Context, bail, ensure};
+use crate::{Error, OutputError};
 use imgcalc_shared::dataset::CLASSES_MAX;
 use imgcalc_shared::detection::Edges;
 use imgcalc_shared::format::Size;
@@ -12,8 +12,6 @@ use std::borrow::Cow;
 use std::fmt;
 
 pub use ort::value::TensorElementType as Element;
-
-pub(super) const SHAPES: &str = "their shapes do not fit";
 
 /// One output.
 #[derive(Clone, Debug, PartialEq)]
@@ -93,7 +91,7 @@ pub(super) fn read(
     arrays: &[Array],
     images: usize,
     size: Size,
-) -> anyhow::Result<Vec<Prediction>> {
+) -> Result<Vec<Prediction>, Error> {
     let one = |image: usize| {
         let own = Vec::from_iter(arrays.iter().map(|array| {
             let each = array.values.len() / images;
@@ -102,16 +100,17 @@ pub(super) fn read(
         let first = arrays
             .first()
             .filter(|first| images == 1 || first.shape.first() == Some(&images));
-        let first =
-            first.context("their first axis must count the images; export the model for one image")?;
+        let first = first.ok_or(OutputError::FirstAxis)?;
         let vector = || {
             Some(own[0])
                 .filter(|own| Some(own.len()) == first.vector_length())
-                .context(SHAPES)
+                .ok_or(OutputError::Shapes)
         };
         Ok(match (model.answer(), &first.shape[..]) {
             (Answer::Class, _) => {
-                ensure!(first.has_scores(own[0].len()), SHAPES);
+                if !first.has_scores(own[0].len()) {
+                    return Err(OutputError::Shapes);
+                }
                 Prediction::Probabilities(exclusive(model, own[0])?)
             }
             (Answer::Neighbour, &[_, 1..=usize::MAX, length @ 2..=CLASSES_MAX]) => {
@@ -129,14 +128,11 @@ pub(super) fn read(
     };
     (0..images)
         .map(one)
-        .collect::<anyhow::Result<_>>()
-        .with_context(|| {
-            let all: Vec<_> = arrays.iter().map(Array::to_string).collect();
-            format!(
-                "the outputs {} are not those of the kind {}",
-                all.join(", "),
-                model.kind.name()
-            )
+        .collect::<Result<_, OutputError>>()
+        .map_err(|cause| Error::Outputs {
+            outputs: arrays.iter().map(Array::to_string).collect(),
+            kind: model.kind,
+            cause,
         })
 }
 
@@ -147,7 +143,7 @@ fn unscaled<'a>(model: &Model, values: &'a [f32]) -> Cow<'a, [f32]> {
 }
 
 /// The probabilities of a classifier's scores.
-fn exclusive(model: &Model, values: &[f32]) -> anyhow::Result<Vec<f32>> {
+fn exclusive(model: &Model, values: &[f32]) -> Result<Vec<f32>, OutputError> {
     if model.rules.scale.is_none() {
         return Ok(probabilities(values));
     }
@@ -165,26 +161,22 @@ fn exclusive(model: &Model, values: &[f32]) -> anyhow::Result<Vec<f32>> {
 }
 
 /// The probabilities of scores that do not exclude each other.
-fn independent(model: &Model, values: &[f32]) -> anyhow::Result<Vec<f32>> {
+fn independent(model: &Model, values: &[f32]) -> Result<Vec<f32>, OutputError> {
     let values = unscaled(model, values);
     if model.rules.scores == Some(Scores::Logits) {
         return Ok(values.iter().copied().map(sigmoid).collect());
     }
     if let Some(value) = values.iter().find(|value| !(-1e-3..=1.001).contains(*value)) {
-        bail!(
-            "{value} is no probability; they may be logits (--scores logits), percentages (--scores percentages) or plain numbers (--tolerance)"
-        );
+        return Err(OutputError::Probability(*value));
     }
     Ok(values.iter().map(|value| value.clamp(0.0, 1.0)).collect())
 }
 
-fn class_numbers(values: &[f32]) -> anyhow::Result<Vec<u16>> {
+fn class_numbers(values: &[f32]) -> Result<Vec<u16>, OutputError> {
     let number = |&value: &f32| {
-        ensure!(
-            f32::from(value as u16) == value,
-            "{value} is not the number of a class"
-        );
-        Ok(value as u16)
+        (f32::from(value as u16) == value)
+            .then_some(value as u16)
+            .ok_or(OutputError::Class(value))
     };
     values.iter().map(number).collect()
 }
@@ -206,17 +198,16 @@ fn best_classes(values: &[f32], classes: usize, are_last: bool) -> Vec<u16> {
     (0..positions).map(best).collect()
 }
 
-fn regions(model: &Model, shape: &[usize], values: &[f32]) -> anyhow::Result<ClassMap> {
+fn regions(model: &Model, shape: &[usize], values: &[f32]) -> Result<ClassMap, OutputError> {
     let [classes, height, width] = match *shape {
         [_, height, width, classes] if model.rules.classes_last => [classes, height, width],
         [_, classes, height, width] => [classes, height, width],
         [_, height, width] | [height, width] => [1, height, width],
-        _ => bail!(SHAPES),
+        _ => return Err(OutputError::Shapes),
     };
-    ensure!(
-        !values.is_empty() && values.len() == classes * height * width,
-        SHAPES
-    );
+    if values.is_empty() || values.len() != classes * height * width {
+        return Err(OutputError::Shapes);
+    }
     let classes = if model.rules.scores == Some(Scores::Classes) {
         class_numbers(values)?
     } else if classes == 1 {
@@ -236,14 +227,16 @@ fn regions(model: &Model, shape: &[usize], values: &[f32]) -> anyhow::Result<Cla
 }
 
 /// Decodes greedily.
-fn text(model: &Model, shape: &[usize], values: &[f32]) -> anyhow::Result<Prediction> {
+fn text(model: &Model, shape: &[usize], values: &[f32]) -> Result<Prediction, OutputError> {
     let are_last = model.rules.classes_last;
     let mut shares = Vec::new();
     let mut steps = if model.rules.scores == Some(Scores::Classes) {
         class_numbers(values)?
     } else {
         let classes = if are_last { shape.last() } else { shape.get(1) };
-        let classes = *classes.filter(|classes| **classes > 1).context(SHAPES)?;
+        let classes = *classes
+            .filter(|classes| **classes > 1)
+            .ok_or(OutputError::Shapes)?;
         let steps = values.len() / classes;
         let [across, between] = if are_last { [classes, 1] } else { [1, steps] };
         for step in 0..steps {

@@ -13,10 +13,11 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use imgcalc_codec::batch::{Batch, is_batch};
 use imgcalc_codec::encoded::is_encoded;
-use imgcalc_infer::planes;
+use imgcalc_infer::planes::{self, Prepared};
 use imgcalc_infer::prediction::Prediction;
-use imgcalc_shared::fit::Fit;
+use imgcalc_infer::{Image, Input, InputError};
 use imgcalc_shared::format::Size;
+use imgcalc_shared::model::is_sure;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -37,8 +38,8 @@ pub(super) struct Answer {
 }
 
 /// The images in a request, ready for a net.
-struct Prepared {
-    planes: Vec<Vec<i16>>,
+struct Admitted {
+    planes: Vec<Prepared>,
     /// For each image in a batch, its values in storage order.
     values: Vec<Vec<i16>>,
     /// For each file, the size of its image.
@@ -57,10 +58,10 @@ pub(super) async fn answer(
     outputs::check(&served.package, &request.outputs).map_err(bad)?;
     let due = request.timeout.and_then(|timeout| arrived.checked_add(timeout));
     let (deadline, files) = (due.map(|due| Deadline { arrived, due }), request.files.clone());
-    if let Some(cascade) = served.cascade.clone() {
+    if let Some(students) = &served.students {
         let steps = Steps {
-            last: served,
-            cascade,
+            last: &served,
+            students,
         };
         return steps.answer(request, deadline).await;
     }
@@ -76,11 +77,12 @@ pub(super) async fn answer(
             let net = Arc::clone(&served);
             let prepare = move || {
                 let each = files.iter().enumerate().map(|(at, file)| {
-                    let planes = planes::of_file(file, &net.package);
-                    planes.map_err(|why| format!("image {at} cannot be used: {why}"))
+                    let image = Image::new(Input::File(file.clone()), &net.package);
+                    let planes = image.prepare(&net.package).map_err(|why| bad_image(at, &why))?;
+                    Ok((planes, image.size().unwrap_or(net.package.size)))
                 });
                 let (planes, sizes) = each.collect::<Result<_, String>>()?;
-                Ok(Prepared {
+                Ok(Admitted {
                     planes,
                     sizes,
                     values: Vec::new(),
@@ -103,11 +105,8 @@ pub(super) async fn answer(
     if let Some(text) = &request.sizes {
         sizes = parse_sizes(text, answer.predictions.len())?;
     }
-    let package = &answer.net.package;
-    let model = package.model.as_ref().filter(|_| package.reads_pixels());
-    let fit = model.map_or(package.fit, |model| Fit::Model(model.reading_files()));
     for (prediction, size) in answer.predictions.iter_mut().zip(sizes) {
-        prediction.undo(fit, size, package.size);
+        prediction.restore(&answer.net.package, size);
     }
     Ok(answer)
 }
@@ -144,7 +143,7 @@ async fn of_batch(
     request: &Request,
     deadline: Option<Deadline>,
 ) -> Result<Answer, HttpError> {
-    let batch = Batch::open(&bytes).map_err(|error| unusable(error.to_string()))?;
+    let batch = Batch::open(&bytes).map_err(unusable)?;
     tensor::check_count(batch.images.into()).map_err(bad)?;
     check_ids(request)?;
     let first = nets.step(&last, batch.format.keep());
@@ -166,7 +165,7 @@ async fn of_batch(
     }
     let is_small = usize::from(batch.images) * net.package.shape().values() <= VALUES_AT_ONCE_MAX;
     let for_batch = Arc::clone(&net);
-    let Prepared {
+    let Admitted {
         planes,
         values,
         ticket,
@@ -176,8 +175,8 @@ async fn of_batch(
         let values = values.map_err(|error| error.to_string())?;
         let package = &for_batch.package;
         let planes = values.iter().map(|values| planes::of_values(values, package));
-        Ok(Prepared {
-            planes: planes.collect::<Result<_, String>>()?,
+        Ok(Admitted {
+            planes: planes.collect::<Result<_, _>>().map_err(|why| why.to_string())?,
             values,
             ticket,
             sizes: Vec::new(),
@@ -191,12 +190,12 @@ async fn of_batch(
         doubts: None,
     };
     if let Some(first) = first {
-        let is_sure = answer
+        let sure: Vec<bool> = answer
             .predictions
             .iter()
             .filter_map(Prediction::best)
-            .map(|(_, confidence)| confidence >= first.threshold);
-        let sure: Vec<bool> = is_sure.collect();
+            .map(|(_, confidence)| is_sure(confidence, first.threshold))
+            .collect();
         let unsure = values.into_iter().zip(&sure).filter(|(_, sure)| !**sure);
         let unsure: Vec<i16> = unsure.flat_map(|(values, _)| values).collect();
         if !unsure.is_empty() || request.step.is_some() {
@@ -261,7 +260,12 @@ pub(super) async fn left_by_step(
     Ok((images, known))
 }
 
-pub(super) fn unusable(why: String) -> HttpError {
+/// The protocol has no error for a single image, so its request fails.
+pub(super) fn bad_image(at: usize, why: &InputError) -> String {
+    format!("image {at} cannot be used: {why}")
+}
+
+pub(super) fn unusable(why: impl std::fmt::Display) -> HttpError {
     bad(format!("the batch cannot be used: {why}"))
 }
 

@@ -1,11 +1,12 @@
 //! Metrics for Prometheus. Names and units follow its conventions.
 
-use crate::engine::{Cascade, Served};
+use crate::engine::{Served, Students};
 use crate::nets::Nets;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
 use imgcalc_infer::audit::Tally;
+use imgcalc_infer::steps::Step;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -18,11 +19,11 @@ type Labels = [(&'static str, String); 1];
 
 pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     let all = nets.all();
-    let cascades: Vec<(&Served, &Cascade)> = all
+    let cascades: Vec<(&Served, &Students)> = all
         .iter()
-        .filter_map(|last| Some((&**last, last.cascade.as_deref()?)))
+        .filter_map(|last| Some((&**last, last.students.as_ref()?)))
         .collect();
-    let students = cascades.iter().flat_map(|(_, cascade)| &cascade.students);
+    let students = cascades.iter().flat_map(|(_, students)| &students.nets);
     let nets: Vec<&Served> = all.iter().map(Arc::as_ref).chain(students).collect();
     let mut registry = Registry::with_prefix("imgcalc_host");
     let mut counter = |name: &str, help: &str, value: fn(&Served) -> f64| {
@@ -67,15 +68,15 @@ pub(super) async fn answer(State(nets): State<Arc<Nets>>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, kind)], text)
 }
 
-fn register_answers(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
+fn register_answers(registry: &mut Registry, cascades: &[(&Served, &Students)]) {
     let family = Family::<[(&'static str, String); 2], Counter>::default();
-    for &(last, cascade) in cascades {
-        let students = cascade
-            .students
+    for &(last, students) in cascades {
+        let students = students
+            .nets
             .iter()
-            .map(|own| (format!("keep-{}", own.package.format.keep()), own));
-        for (step, net) in students.chain([("model".into(), last)]) {
-            let labels = [("model", last.package.name.clone()), ("step", step)];
+            .map(|own| (Step::Early(own.package.format.keep()), own));
+        for (step, net) in students.chain([(Step::Last, last)]) {
+            let labels = [("model", last.package.name.clone()), ("step", step.to_string())];
             family
                 .get_or_create(&labels)
                 .inc_by(net.counts.answers.load(Ordering::Relaxed));
@@ -84,10 +85,10 @@ fn register_answers(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
     registry.register("answers", "Final answers of a student or its model", family);
 }
 
-fn register_audits(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
+fn register_audits(registry: &mut Registry, cascades: &[(&Served, &Students)]) {
     let tallies: Vec<(Labels, Tally)> = cascades
         .iter()
-        .map(|(last, cascade)| ([("model", last.package.name.clone())], cascade.audit.tally()))
+        .map(|(last, students)| ([("model", last.package.name.clone())], students.audit.tally()))
         .collect();
     let mut counter = |name: &str, help: &str, value: fn(&Tally) -> u64| {
         let family = Family::<Labels, Counter>::default();
@@ -125,12 +126,12 @@ fn register_audits(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
     });
 }
 
-fn register_classes(registry: &mut Registry, cascades: &[(&Served, &Cascade)]) {
+fn register_classes(registry: &mut Registry, cascades: &[(&Served, &Students)]) {
     let images = Family::<_, Counter>::default();
     let changes = Family::<_, Counter>::default();
     let limits = Family::<_, Gauge<f64, AtomicU64>>::default();
-    for (last, cascade) in cascades {
-        for class in cascade.audit.classes() {
+    for (last, students) in cascades {
+        for class in students.audit.classes() {
             let labels = [("model", last.package.name.clone()), ("class", class.name)];
             images.get_or_create(&labels).inc_by(class.images);
             changes.get_or_create(&labels).inc_by(class.changes);

@@ -2,7 +2,7 @@
 
 use super::answer::Answer;
 use super::tensor::{self, Request, Requested};
-use imgcalc_infer::prediction::Prediction;
+use imgcalc_infer::prediction::{Prediction, class_name};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::detection::{Detection, MASK_SIDE};
 use imgcalc_shared::format::Size;
@@ -213,13 +213,8 @@ impl Answer {
         request.outputs.iter().filter_map(one).collect()
     }
 
-    /// A model may not name its classes.
     pub(super) fn class(&self, class: u16) -> Cow<'_, str> {
-        self.net
-            .package
-            .classes
-            .get(usize::from(class))
-            .map_or_else(|| class.to_string().into(), Cow::from)
+        class_name(&self.net.package, class)
     }
 
     fn threshold(&self) -> f64 {
@@ -228,16 +223,6 @@ impl Answer {
             .model
             .as_ref()
             .map_or(0.0, |model| model.threshold)
-    }
-
-    /// Without names, the classes' numbers stand apart.
-    fn text(&self, image: &Prediction) -> String {
-        let all: Vec<_> = image.text().iter().map(|&class| self.class(class)).collect();
-        all.join(if self.net.package.classes.is_empty() {
-            " "
-        } else {
-            ""
-        })
     }
 
     /// The answer to the first image, as `/classify` gives it.
@@ -274,7 +259,7 @@ impl Answer {
                 let rows: Vec<_> = map.classes.chunks(map.size.width as usize).collect();
                 json!({ "map": rows, "extent": map.edges })
             }),
-            model::Answer::Text => json!({ "text": self.text(image) }),
+            model::Answer::Text => json!({ "text": image.spelled(&self.net.package) }),
         }
     }
 
@@ -298,7 +283,7 @@ impl Answer {
             Kind::Class => Data::Strings(best.map(|(class, _)| self.class(class)).collect()),
             Kind::Confidence => Data::Numbers(best.map(|(_, confidence)| confidence).collect()),
             Kind::Probabilities => {
-                Data::Numbers(Vec::from_iter(images().map(Prediction::probabilities)).concat())
+                Data::Numbers(Vec::from_iter(images().filter_map(Prediction::probabilities)).concat())
             }
             Kind::Sure => Data::Flags(self.sure.clone().unwrap_or_else(|| vec![true; images().len()])),
             Kind::ObjectClasses => Data::Strings(
@@ -328,14 +313,14 @@ impl Answer {
                 )
             }
             Kind::Labels => {
-                let shares = images().flat_map(Prediction::probabilities);
+                let shares = images().filter_map(Prediction::probabilities).flatten();
                 Data::Flags(
                     shares
                         .map(|&share| f64::from(share) >= self.threshold())
                         .collect(),
                 )
             }
-            Kind::Text => Data::Strings(images().map(|image| self.text(image).into()).collect()),
+            Kind::Text => Data::Strings(images().map(|image| image.spelled(package).into()).collect()),
             Kind::Points => {
                 let parts = images().flat_map(|image| {
                     (0..most).map(|at| image.part(at).filter(|_| at < image.objects().len()))
@@ -365,7 +350,8 @@ impl Answer {
     /// The most probable classes of each image as `probability:index:name`, as in Triton's classification extension.
     fn ranked(&self, count: usize) -> Data<'_> {
         let of_image = |image: &Prediction| {
-            let mut ranked = Vec::from_iter((0..=u16::MAX).zip(image.probabilities().iter().copied()));
+            let mut ranked =
+                Vec::from_iter((0..=u16::MAX).zip(image.probabilities().into_iter().flatten().copied()));
             ranked.sort_by(|a, b| b.1.total_cmp(&a.1));
             let text =
                 |(class, probability)| format!("{probability:.6}:{class}:{}", self.class(class)).into();

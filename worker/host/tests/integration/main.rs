@@ -6,6 +6,7 @@ mod incremental;
 mod load;
 mod pages;
 mod pictures;
+mod predictor;
 mod protocol;
 mod refusals;
 mod students;

@@ -5,7 +5,8 @@ use crate::support::{Host, SIZE, infer, output, package, post};
 use image::{ImageFormat, Rgb, RgbImage};
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture, encoded, image_file};
-use imgcalc_infer::planes;
+use imgcalc_infer::planes::Prepared;
+use imgcalc_infer::{Image, Input};
 use imgcalc_native::avif::Chroma;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::{Hex, InputType, Package};
@@ -82,7 +83,9 @@ fn avif_is_read_within_the_limits_if_libavif_is_there() {
 
     packages[0].variant.input = InputType::Pixels;
     let levels = Vec::from_iter(picture.samples.iter().map(|&level| i16::from(level) - 128));
-    assert_eq!(planes::of_file(&avif, &packages[0]), Ok((levels, SIZE)));
+    let image = Image::new(Input::File(avif.into()), &packages[0].clone().into());
+    assert_eq!(image.prepare(&packages[0]).unwrap(), Prepared::Planes(levels));
+    assert_eq!(image.size(), Some(SIZE));
 }
 
 #[test]

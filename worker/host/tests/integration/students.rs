@@ -15,7 +15,7 @@ use std::io::{Cursor, Read, Write};
 use std::ops::Range;
 
 /// For the first student, the second and the model. The format rounds the last to 128.
-const LEVELS: [u8; 3] = [248, 96, 130];
+pub const LEVELS: [u8; 3] = [248, 96, 130];
 
 fn plain(keep: u16) -> Package {
     Package {
@@ -53,7 +53,7 @@ fn student(keep: u16, weight: f32) -> Vec<u8> {
     plain(keep).assemble(&input, &body(keep, weight), None).unwrap()
 }
 
-fn described(kind: Kind, takes_converted: bool) -> Package {
+pub fn described(kind: Kind, takes_converted: bool) -> Package {
     let model = Model {
         digest: Digest::of(b"m"),
         kind,
@@ -91,14 +91,14 @@ fn described(kind: Kind, takes_converted: bool) -> Package {
 }
 
 /// With a sign of −1, the second student is always wrong.
-fn file(package: &Package, sign: f32) -> Vec<u8> {
+pub fn file(package: &Package, sign: f32) -> Vec<u8> {
     package.around_with(
         &body(8, 1.0 / 1024.0),
         &[&student(1, 1.0 / 128.0), &student(2, sign / 32.0)],
     )
 }
 
-fn png(level: u8) -> Vec<u8> {
+pub fn png(level: u8) -> Vec<u8> {
     let mut file = Cursor::new(Vec::new());
     GrayImage::from_pixel(40, 50, Luma([level]))
         .write_to(&mut file, ImageFormat::Png)
@@ -106,7 +106,7 @@ fn png(level: u8) -> Vec<u8> {
     file.into_inner()
 }
 
-fn converted(level: u8) -> Vec<u8> {
+pub fn converted(level: u8) -> Vec<u8> {
     encoded::encode(
         &Picture::new(SIZE, 1, vec![level; 1024]).unwrap(),
         plain(8).format,
@@ -125,14 +125,14 @@ fn part(levels: &[u8], rings: Range<u16>) -> [Vec<u8>; 1] {
     [batch::encode_packed(&values, layout, format, rings.start).unwrap()]
 }
 
-fn ask(host: &Host, files: &[Vec<u8>], before: Option<&Value>) -> Value {
+pub fn ask(host: &Host, files: &[Vec<u8>], before: Option<&Value>) -> Value {
     let files: Vec<_> = files.iter().map(Vec::as_slice).collect();
     let doubts = before.map(|answer| format!(r#""doubts": {}"#, answer["parameters"]["doubts"]));
     host.ask(&infer("net", &files, &doubts.unwrap_or_default(), "")).1
 }
 
 /// The values of all series of a metric, sorted by their labels.
-fn metric(host: &Host, name: &str) -> Vec<f64> {
+pub fn metric(host: &Host, name: &str) -> Vec<f64> {
     let mut stream = host.connect();
     stream
         .write_all(b"GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
@@ -305,8 +305,7 @@ fn batches_for_a_gpu_keep_their_shape_and_change_no_answer() {
     let mut padded = gpu.open(&student(1, 1.0 / 128.0)).unwrap();
     assert_eq!(padded.filled(&planes[..values]).len(), 32 * values);
     assert_eq!(padded.predict(&planes).unwrap(), exact.predict(&planes).unwrap());
-    assert_eq!(
-        padded.predict_for(&model, &planes).unwrap(),
-        exact.predict_for(&model, &planes).unwrap()
-    );
+    let [mut exact, mut padded] =
+        [cpu, gpu].map(|runtime| runtime.open_student(&student(1, 1.0 / 128.0), &model).unwrap());
+    assert_eq!(padded.predict(&planes).unwrap(), exact.predict(&planes).unwrap());
 }

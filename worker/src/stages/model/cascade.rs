@@ -1,4 +1,4 @@
-//! Times the steps that a cascade can have, with the code of the host.
+//! Times the steps that a cascade can have, with the code of the predictor.
 
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::{Coder, Original};
@@ -8,10 +8,9 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::Error;
 use imgcalc_codec::encoded::{self, Head};
-use imgcalc_codec::{Layout, Picture, PixelDecoder, Transform};
-use imgcalc_infer::planes;
+use imgcalc_codec::{Layout, Picture, PixelDecoder};
+use imgcalc_infer::planes::{self, Prepared};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
 use imgcalc_shared::task::{CascadeStep, ModelTask, StepTime};
@@ -48,13 +47,13 @@ pub(super) fn time(
     for step in steps {
         timers.push(match step {
             CascadeStep::Student(file) => {
-                let mut net = runtime.open(&loaded.base.get_verified(file)?)?;
+                let mut net = runtime.open_student(&loaded.base.get_verified(file)?, model)?;
                 let planes = transformed(originals, &net.package)?;
                 Box::new(move || {
                     Ok(StepTime {
                         source_us: each_us(images, || transformed(originals, &net.package))?,
                         converted_us: each_us(images, || prefixes(files, &net.package))?,
-                        net_us: each_us(images, || net.predict_for(model, &planes))?,
+                        net_us: each_us(images, || Ok(net.predict_all(&planes)?))?,
                     })
                 })
             }
@@ -65,7 +64,7 @@ pub(super) fn time(
                     // The other steps have pushed its weights out of the caches.
                     session.predict(&variant, &inputs[..inputs.len().min(1)])?;
                     Ok(StepTime {
-                        net_us: each_us(inputs.len(), || session.predict(&variant, inputs))?,
+                        net_us: each_us(inputs.len(), || Ok(session.predict(&variant, inputs)?))?,
                         source_us: each_us(images, || {
                             sources
                                 .iter()
@@ -106,24 +105,22 @@ fn each_us<T>(images: usize, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow
 }
 
 /// The planes that a student gets of originals.
-pub(super) fn transformed(originals: &[Arc<Original>], student: &Package) -> anyhow::Result<Vec<i16>> {
-    let mut transform = Transform::new(student.format.family(), student.size, student.channels)?;
-    let mut all = Vec::new();
-    for original in originals {
-        all.extend(
-            planes::of_values(&transform.values(original.in_format(), student.format)?, student)
-                .map_err(Error::msg)?,
-        );
-    }
-    Ok(all)
+pub(super) fn transformed(originals: &[Arc<Original>], student: &Package) -> anyhow::Result<Vec<Prepared>> {
+    originals
+        .iter()
+        .map(|original| Ok(planes::of_stored(original.in_format(), student)?))
+        .collect()
 }
 
 /// The same from converted files.
-fn prefixes(files: &[Vec<u8>], student: &Package) -> anyhow::Result<Vec<Vec<i16>>> {
+fn prefixes(files: &[Vec<u8>], student: &Package) -> anyhow::Result<Vec<Prepared>> {
     files
         .iter()
         .map(|file| {
-            planes::of_values(&Head::open(file)?.prefix(student.format.keep())?, student).map_err(Error::msg)
+            Ok(planes::of_values(
+                &Head::open(file)?.prefix(student.format.keep())?,
+                student,
+            )?)
         })
         .collect()
 }
@@ -151,10 +148,6 @@ pub(super) fn decoded(
     )?;
     files
         .iter()
-        .map(|file| {
-            Ok(decoder
-                .picture(&Head::open(file)?.values()?)?
-                .resized(model.reading(), model.size))
-        })
+        .map(|file| Ok(planes::picture(&Head::open(file)?.values()?, &decoder, model)?))
         .collect()
 }

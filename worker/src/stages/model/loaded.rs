@@ -86,7 +86,7 @@ impl Loaded {
         &mut self,
         pictures: impl IntoIterator<Item = &'a Picture>,
     ) -> anyhow::Result<Vec<Prediction>> {
-        self.session.predict(&self.model, &Vec::from_iter(pictures))
+        Ok(self.session.predict(&self.model, &Vec::from_iter(pictures))?)
     }
 
     pub(super) fn originals(&mut self, images: Range<u32>) -> anyhow::Result<Vec<Arc<Original>>> {
@@ -175,12 +175,7 @@ impl Loaded {
             return Ok(known);
         }
         let predictions = self.predict(originals.iter().map(|original| &original.input))?;
-        let bytes = |own: &Prediction| {
-            size_of_val(own.vector())
-                + size_of_val(own.probabilities())
-                + own.map().map_or(0, |map| size_of_val(&map.classes[..]))
-        };
-        let kept: usize = self.references.values().map(bytes).sum();
+        let kept: usize = self.references.values().map(Prediction::memory).sum();
         if images.end <= self.manifest.splits.train && kept < KEPT_BYTES_MAX {
             self.references.extend(images.zip(predictions.clone()));
         }

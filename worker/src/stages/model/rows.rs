@@ -5,8 +5,10 @@ use crate::stages::ahead::ahead;
 use crate::stages::{Observer, stop_if_asked};
 use imgcalc_codec::Picture;
 use imgcalc_data::files::for_model::{Coder, Original};
+use imgcalc_infer::loss;
 use imgcalc_infer::model::ModelSession;
 use imgcalc_infer::net::Net;
+use imgcalc_infer::planes::Prepared;
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
@@ -17,8 +19,8 @@ use rayon::prelude::*;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-/// So many images share the set-up of a transform.
-const PER_TRANSFORM: usize = 4;
+/// So many images share the set-up of a decoder.
+const PER_DECODER: usize = 4;
 
 /// What is compared with the model's answers to the originals.
 pub(super) enum Row<'a> {
@@ -38,7 +40,7 @@ enum Encoder {
 struct Encoded {
     pictures: Vec<Picture>,
     /// For a student, instead of pictures.
-    planes: Vec<i16>,
+    planes: Vec<Prepared>,
     bytes: u64,
     file_bytes: u64,
 }
@@ -61,7 +63,7 @@ pub(super) fn each(
         } else {
             loaded.at_once(originals.len())
         };
-        encoders.push((Encoder::of(loaded, row)?, at_once));
+        encoders.push((Encoder::of(loaded, model, row)?, at_once));
     }
     let encoded = encoders.iter().flat_map(|(encoder, at_once)| {
         originals
@@ -92,11 +94,12 @@ pub(super) fn each(
                         variant(loaded, model, last)?.predict(&model.shrinking(last.shrink), &pictures)?
                     }
                     Row::Step(CascadeStep::Student(file)) => {
-                        let all = student(loaded, file)?.predict_for(model, &input.planes)?;
-                        changes.confidences.extend(
-                            all.iter()
-                                .map(|own| model.confidence(own.probabilities()).clamp(0.0, 1.0)),
-                        );
+                        let all = student(loaded, model, file)?.predict_all(&input.planes)?;
+                        for own in &all {
+                            changes
+                                .confidences
+                                .push(model.confidence(loss::probabilities(own, model)?).clamp(0.0, 1.0));
+                        }
                         all
                     }
                 });
@@ -108,12 +111,12 @@ pub(super) fn each(
 }
 
 impl Encoder {
-    fn of(loaded: &mut Loaded, row: &Row) -> anyhow::Result<Encoder> {
+    fn of(loaded: &mut Loaded, model: &Model, row: &Row) -> anyhow::Result<Encoder> {
         Ok(match row {
             Row::Stored(storage) => Encoder::Stored(loaded.coder(*storage)?),
             Row::Step(CascadeStep::Last(_, format)) => format.map_or(Encoder::Unchanged, Encoder::Converted),
             Row::Step(CascadeStep::Student(file)) => {
-                Encoder::Student(Box::new(student(loaded, file)?.package.clone()))
+                Encoder::Student(Box::new(student(loaded, model, file)?.package.clone()))
             }
         })
     }
@@ -123,7 +126,7 @@ impl Encoder {
         let together = if matches!(self, Encoder::Stored(_)) {
             1
         } else {
-            PER_TRANSFORM
+            PER_DECODER
         };
         let pieces = originals
             .par_chunks(together)
@@ -167,10 +170,14 @@ impl Encoder {
     }
 }
 
-fn student<'a>(loaded: &'a mut Loaded, file: &ObjectRef) -> anyhow::Result<&'a mut Net> {
+fn student<'a>(loaded: &'a mut Loaded, model: &Model, file: &ObjectRef) -> anyhow::Result<&'a mut Net> {
     Ok(match loaded.students.entry(file.digest) {
         Entry::Occupied(known) => known.into_mut(),
-        Entry::Vacant(place) => place.insert(loaded.runtime.open(&loaded.base.get_verified(file)?)?),
+        Entry::Vacant(place) => place.insert(
+            loaded
+                .runtime
+                .open_student(&loaded.base.get_verified(file)?, model)?,
+        ),
     })
 }
 

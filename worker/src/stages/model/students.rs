@@ -1,6 +1,7 @@
 //! Records the lessons that a student is trained on.
 
 use imgcalc_codec::{Picture, Transform, batch};
+use imgcalc_infer::loss::{self, Reader};
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::Model;
@@ -33,7 +34,7 @@ pub(super) fn teach(
             let predictions = loaded.predict(inputs.iter().copied())?;
             for (original, own) in originals.iter().zip(&predictions) {
                 values.push(transform.values(original.in_format(), format)?);
-                probabilities.extend(own.probabilities());
+                probabilities.extend(loss::probabilities(own, model)?);
             }
             if part.start == 0 {
                 invariance = Some(invariance_of(loaded, model, &inputs, &predictions)?);
@@ -57,6 +58,7 @@ fn invariance_of(
     inputs: &[&Picture],
     before: &[Prediction],
 ) -> anyhow::Result<[f64; 3]> {
+    let reader = Reader::new(model, &[]);
     let mut share = |source: fn(Size, u32, u32) -> [u32; 2]| {
         let moved = |picture: &&Picture| {
             let Picture { size, channels, .. } = **picture;
@@ -78,7 +80,7 @@ fn invariance_of(
         let same = before
             .iter()
             .zip(&after)
-            .filter(|(a, b)| model.decision(a.probabilities()) == model.decision(b.probabilities()));
+            .filter(|(a, b)| reader.answer(0, a) == reader.answer(0, b));
         anyhow::Ok(same.count() as f64 / inputs.len() as f64)
     };
     let are_square = inputs

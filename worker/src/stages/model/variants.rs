@@ -41,8 +41,8 @@ pub(super) fn make(loaded: &mut Loaded, task: &ModelTask, int8: bool, put: Put) 
             loaded
                 .runtime
                 .open_model(&file)?
-                .predict(model, &[&first.input])
-                .map(|_| file)
+                .predict(model, &[&first.input])?;
+            Ok(file)
         });
         match tried {
             Ok(file) => found.int8 = Some(put("int8", file)?),

@@ -1,10 +1,11 @@
-//! Times packages as a host runs them: from the bytes that a client sends to the answers, in batches, on one thread.
+//! Times packages in the predictor: from the bytes that a client sends to the answers, in batches, on one thread.
 
 use imgcalc_codec::batch::Batch;
 use imgcalc_codec::{Picture, Transform, prepare};
 
-use imgcalc_infer::net::{BATCH_MAX, Net};
-use imgcalc_infer::planes;
+use imgcalc_infer::net::BATCH_MAX;
+use imgcalc_infer::steps::Steps;
+use imgcalc_infer::{Input, Predictor, Runtime};
 use imgcalc_shared::package::Package;
 use imgcalc_shared::package::order::Cost;
 
@@ -26,7 +27,7 @@ pub(super) enum Sent {
 }
 
 pub(super) struct Timed {
-    net: Net,
+    predictor: Predictor,
     sent: Sent,
     batch: usize,
 }
@@ -76,8 +77,13 @@ impl Sent {
 
 impl Timed {
     /// Chooses the size of the batches, and warms the net up.
-    pub(super) fn new(net: Net, sent: Sent) -> anyhow::Result<Timed> {
-        let mut timed = Timed { net, sent, batch: 1 };
+    pub(super) fn new(runtime: &Runtime, file: &[u8], sent: Sent) -> anyhow::Result<Timed> {
+        let predictor = Predictor::new(Steps::open(runtime, file, 0.0)?, 1)?;
+        let mut timed = Timed {
+            predictor,
+            sent,
+            batch: 1,
+        };
         let fitting = BATCH_TIME.div_duration_f64(timed.run(1)?.min(timed.run(1)?)) as usize;
         timed.batch = fitting.clamp(1, BATCH_MAX.min(timed.sent.len()));
         timed.run(timed.batch)?;
@@ -86,18 +92,20 @@ impl Timed {
 
     /// The time per image in one batch.
     fn run(&mut self, images: usize) -> anyhow::Result<Duration> {
-        let (request, package) = (self.sent.request(images)?, &self.net.package);
-        let (begin, mut all) = (Instant::now(), Vec::new());
-        for file in &request {
-            if package.reads_pixels() {
-                all.extend(planes::of_file(file, package).map_err(anyhow::Error::msg)?.0);
-            } else {
-                for values in Batch::open(file)?.complete(&[])? {
-                    all.extend(planes::of_values(&values, package).map_err(anyhow::Error::msg)?);
+        let request = self.sent.request(images)?;
+        let begin = Instant::now();
+        let mut inputs = Vec::new();
+        for file in request {
+            match self.sent {
+                Sent::Files(_) => inputs.push(Input::File(file.into())),
+                Sent::Encoded(..) => {
+                    inputs.extend(Batch::open(&file)?.complete(&[])?.into_iter().map(Input::Values))
                 }
             }
         }
-        self.net.predict(&all)?;
+        for result in self.predictor.predict(inputs) {
+            result?;
+        }
         Ok(begin.elapsed() / images as u32)
     }
 }

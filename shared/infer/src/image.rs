@@ -1,0 +1,242 @@
+//! An image on its way to the nets of one package. It is read and decoded only as far as a step needs.
+//!
+//! ```text
+//! path ─▶ file ─▶ pixels ─┬──────────────────────────────────────▶ a net on ordinary files, or a model after students
+//!          │              └▶ stored picture ─┐
+//!          └▶ .ic file ──────────────────────┼▶ values to a keep ─▶ a student, or a net behind a format
+//! column values ─────────────────────────────┘
+//! ```
+
+use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use imgcalc_codec::encoded::is_encoded;
+use imgcalc_codec::{Picture, prepare};
+use imgcalc_native::avif::decode_fitted;
+use imgcalc_native::jpeg::decode_for_model;
+use imgcalc_shared::fit::Fit;
+use imgcalc_shared::format::Size;
+use imgcalc_shared::model::Model;
+use imgcalc_shared::package::Package;
+
+use crate::InputError;
+use crate::planes::{self, Prepared};
+
+pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// An image, in whichever form the caller has it.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// An ordinary image file or an `.ic` file.
+    Path(PathBuf),
+    /// The contents of such a file.
+    File(Bytes),
+    /// An upright picture of any size.
+    Pixels(Picture),
+    /// All values of the package's format, in storage order, as its columns hold them.
+    Values(Vec<i16>),
+    /// The first of those values, and the file that is read only if a step needs more.
+    Prefix(Vec<i16>, PathBuf),
+}
+
+/// What an [`Input`] turns out to hold.
+#[derive(Clone, Copy, Debug)]
+pub enum Contents<'a> {
+    Original(&'a [u8]),
+    /// An `.ic` file.
+    Converted(&'a [u8]),
+    Pixels(&'a Picture),
+    Values(&'a [i16]),
+}
+
+#[derive(Debug)]
+pub struct Image {
+    package: Arc<Package>,
+    input: Input,
+    /// From [`Image::decode_ahead`].
+    first: Vec<i16>,
+    /// The contents of its path.
+    file: OnceLock<Vec<u8>>,
+    stored: OnceLock<Picture>,
+    size: OnceLock<Size>,
+}
+
+impl Image {
+    pub fn new(input: Input, package: &Arc<Package>) -> Image {
+        Image {
+            package: Arc::clone(package),
+            input,
+            first: Vec::new(),
+            file: OnceLock::new(),
+            stored: OnceLock::new(),
+            size: OnceLock::new(),
+        }
+    }
+
+    /// The size of its upright picture, once that has been decoded. An `.ic` file has the package's.
+    pub fn size(&self) -> Option<Size> {
+        self.size.get().copied()
+    }
+
+    /// Reads a path, but decodes nothing.
+    pub fn contents(&self) -> Result<Contents<'_>, InputError> {
+        let file: &[u8] = match &self.input {
+            Input::Path(path) | Input::Prefix(_, path) => cached(&self.file, || read(path))?,
+            Input::File(file) => file,
+            Input::Pixels(picture) => return Ok(Contents::Pixels(picture)),
+            Input::Values(values) => return Ok(Contents::Values(values)),
+        };
+        Ok(if is_encoded(file) {
+            Contents::Converted(file)
+        } else {
+            Contents::Original(file)
+        })
+    }
+
+    /// Refuses values that could not reach the last step. Otherwise, only the audit's coin would decide whether they fail.
+    pub(crate) fn check_values(&self) -> Result<(), InputError> {
+        let (values, is_prefix) = match &self.input {
+            Input::Values(values) => (values, false),
+            Input::Prefix(values, _) => (values, true),
+            Input::Path(_) | Input::File(_) | Input::Pixels(_) => return Ok(()),
+        };
+        if !is_prefix || self.package.reads_pixels() {
+            planes::check_converted(&self.package)?;
+        }
+        let layout = planes::layout(&self.package)?;
+        let last = self.package.format.keep();
+        let first = if is_prefix { 1 } else { last };
+        if (first..=last).any(|keep| layout.values(keep) == values.len()) {
+            return Ok(());
+        }
+        Err(InputError::Values {
+            found: values.len(),
+            needed: layout.values(last),
+        })
+    }
+
+    /// Its values up to a keep of the package's format, in storage order.
+    pub fn prefix(&self, keep: u16) -> Result<Cow<'_, [i16]>, InputError> {
+        let package = &*self.package;
+        let needed = planes::layout(package)?.values(keep);
+        let known = match &self.input {
+            Input::Values(values) | Input::Prefix(values, _) => values,
+            Input::Path(_) | Input::File(_) | Input::Pixels(_) => &self.first,
+        };
+        if let Some(values) = known.get(..needed) {
+            return Ok(values.into());
+        }
+        let values = match self.contents()? {
+            Contents::Values(values) => {
+                return Err(InputError::Values {
+                    found: values.len(),
+                    needed,
+                });
+            }
+            Contents::Converted(file) => {
+                planes::check_converted(package)?;
+                self.size.get_or_init(|| package.size);
+                prepare::prefix_and_size(file, package, keep).map(|(values, _)| values)
+            }
+            Contents::Original(_) | Contents::Pixels(_) => {
+                prepare::prefix_of_picture(self.stored()?, package, keep)
+            }
+        };
+        let mut values = values.map_err(InputError::Undecodable)?;
+        // A file with a codebook is decoded whole.
+        values.truncate(needed);
+        Ok(values.into())
+    }
+
+    /// Keeps its values up to this keep, so that a client finds a bad file before it forms a batch.
+    pub fn decode_ahead(&mut self, keep: u16) -> Result<(), InputError> {
+        self.first = self.prefix(keep)?.into_owned();
+        Ok(())
+    }
+
+    /// What a step gets of it. `step` describes an early net of its package, or is that package.
+    pub fn prepare(&self, step: &Package) -> Result<Prepared, InputError> {
+        let takes_pixels = step.reads_pixels()
+            || step.students.is_some()
+                && matches!(self.contents()?, Contents::Original(_) | Contents::Pixels(_));
+        if !takes_pixels {
+            return planes::of_values(&self.prefix(step.format.keep())?, step);
+        }
+        let Some(model) = &step.model else {
+            return Ok(planes::of_pixels(self.stored()?));
+        };
+        match self
+            .stored
+            .get()
+            .filter(|_| step.students.is_some() && model.whole.is_none())
+        {
+            // The students' picture is the model's input.
+            Some(input) => Ok(Prepared::Picture(input.clone())),
+            None => planes::for_model(&self.upright(model)?, model),
+        }
+    }
+
+    /// Its picture at the package's size: as a proof makes it for a model, and as an import does for other nets.
+    pub fn stored(&self) -> Result<&Picture, InputError> {
+        let Package {
+            size, fit, channels, ..
+        } = *self.package;
+        cached(&self.stored, || {
+            if let Some(model) = &self.package.model {
+                return Ok(self.upright(model)?.fitted(size, fit)?);
+            }
+            let (picture, source_size) = match self.contents()? {
+                Contents::Original(file) => {
+                    let decoded = decode_fitted(file, Some(size), fit, Some(channels))
+                        .map_err(InputError::Undecodable)?;
+                    (decoded.picture, decoded.source_size)
+                }
+                Contents::Pixels(picture) => (
+                    picture.clone().fitted(size, fit)?.with_channels(channels)?,
+                    picture.size,
+                ),
+                Contents::Converted(_) | Contents::Values(_) => return Err(InputError::NeedsOrdinaryFile),
+            };
+            self.size.get_or_init(|| source_size);
+            Ok(picture)
+        })
+    }
+
+    /// Its whole picture, with the pixels that Pillow reads. It is too large to keep.
+    fn upright(&self, model: &Model) -> Result<Picture, InputError> {
+        let picture = match self.contents()? {
+            Contents::Original(file) => {
+                let fit = Fit::Stretch.with_white(model.white);
+                decode_for_model(file, None, fit, Some(model.channels))
+                    .map_err(InputError::Undecodable)?
+                    .picture
+            }
+            Contents::Pixels(picture) => picture.clone().with_channels(model.channels)?,
+            Contents::Converted(_) | Contents::Values(_) => return Err(InputError::NeedsOrdinaryFile),
+        };
+        self.size.get_or_init(|| picture.size);
+        Ok(picture)
+    }
+}
+
+fn cached<T>(cell: &OnceLock<T>, make: impl FnOnce() -> Result<T, InputError>) -> Result<&T, InputError> {
+    if let Some(known) = cell.get() {
+        return Ok(known);
+    }
+    let made = make()?;
+    Ok(cell.get_or_init(|| made))
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, InputError> {
+    let metadata = std::fs::metadata(path)?;
+    // A pipe or a device might never end.
+    if !metadata.is_file() {
+        return Err(InputError::NotAFile);
+    }
+    if metadata.len() > FILE_BYTES_MAX {
+        return Err(InputError::FileTooLarge(metadata.len()));
+    }
+    Ok(std::fs::read(path)?)
+}
