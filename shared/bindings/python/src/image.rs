@@ -4,12 +4,14 @@ use crate::data_error;
 use crate::format::PyFormat;
 use imgcalc_codec::encoded::{self, EncodedError, PlanesDecoder};
 use imgcalc_codec::{Layout, Picture, Transform, batch, image_file};
+use imgcalc_data::files::decode_for_model;
+use imgcalc_infer::Input;
 use imgcalc_shared::format::Size;
 use numpy::{
     PyArray1, PyArray2, PyArray3, PyArrayMethods, PyReadonlyArray1, PyReadonlyArray2, PyReadonlyArray3,
 };
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
+use pyo3::types::{PyBytes, PyString};
 
 /// Planes, format, and the number of rows and columns of the image.
 type Decoded<'py> = (Bound<'py, PyArray3<i16>>, PyFormat, (u32, u32));
@@ -59,6 +61,19 @@ pub fn read_image<'py>(
     let fit = fit.parse().map_err(data_error)?;
     let size = size.map(|(height, width)| Size { height, width });
     let decoded = py.detach(|| image_file::decode_fitted(file, size, fit, channels));
+    pixels(py, decoded.map_err(data_error)?.picture)
+}
+
+/// Decodes a whole image file as the proof of a model does.
+#[pyfunction]
+pub fn read_for_model<'py>(
+    py: Python<'py>,
+    file: &[u8],
+    channels: u16,
+    fit: &str,
+) -> PyResult<Bound<'py, PyArray3<u8>>> {
+    let fit = fit.parse().map_err(data_error)?;
+    let decoded = py.detach(|| decode_for_model(file, None, fit, Some(channels)));
     pixels(py, decoded.map_err(data_error)?.picture)
 }
 
@@ -143,6 +158,17 @@ pub(crate) fn pixels(py: Python<'_>, picture: Picture) -> PyResult<Bound<'_, PyA
     let Size { height, width } = picture.size;
     let shape = [height as usize, width as usize, picture.channels.into()];
     PyArray1::from_vec(py, picture.samples).reshape(shape)
+}
+
+/// From a path as `str`, the contents of a file, or pixels.
+pub(crate) fn input(given: &Bound<'_, PyAny>) -> PyResult<Input> {
+    Ok(if given.is_instance_of::<PyString>() {
+        Input::Path(given.extract()?)
+    } else if let Ok(file) = given.extract::<&[u8]>() {
+        Input::File(file.to_vec().into())
+    } else {
+        Input::Pixels(picture(&given.extract::<PyReadonlyArray3<'_, u8>>()?)?)
+    })
 }
 
 pub fn picture(image: &PyReadonlyArray3<'_, u8>) -> PyResult<Picture> {

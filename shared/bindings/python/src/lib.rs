@@ -41,7 +41,7 @@ mod _imgcalc {
     use super::format::PyFormat;
     #[pymodule_export]
     use super::image::{
-        decode, decode_image, encode, encode_batch, fit_image, is_encoded, read_image, values,
+        decode, decode_image, encode, encode_batch, fit_image, is_encoded, read_for_model, read_image, values,
     };
     #[pymodule_export]
     use super::loader::{PyBatch, PyEpoch, PySource, named_format, steps};

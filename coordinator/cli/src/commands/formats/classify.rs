@@ -8,13 +8,14 @@ use anyhow::{Context, anyhow, bail, ensure};
 use futures::StreamExt;
 use imgcalc_client::units::percent;
 use imgcalc_data::{image_file, local_files};
+use imgcalc_infer::Image;
 use imgcalc_program::{note, printable, printable_path};
 use imgcalc_proto::inference::RepositoryIndexRequest;
 use imgcalc_proto::inference::grpc_inference_service_client::GrpcInferenceServiceClient;
 use imgcalc_proto::security::{Bearer, Line, Token};
 use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::model;
-use net::{Image, Net};
+use net::Net;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -152,7 +153,7 @@ async fn classify(
     timeout: Option<Duration>,
 ) -> anyhow::Result<Vec<Classified>> {
     let read = |path: PathBuf| {
-        let image = image_file::read(&path).and_then(|file| Image::of(file, &net));
+        let image = image_file::read(&path).and_then(|file| net.image(file).map_err(|why| why.to_string()));
         let image = image
             .map_err(|why| note!("error: {} cannot be used: {why}", printable_path(&path)))
             .ok()?;

@@ -177,6 +177,8 @@ def is_encoded(file: bytes) -> bool:
 def fit_image(image: npt.NDArray[np.uint8], size: tuple[int, int], fit: str) -> npt.NDArray[np.uint8]:
     """Stretches, crops or pads pixels (rows x columns x channels) to a size (rows, columns)."""
 
+def read_for_model(file: bytes, channels: int, fit: str) -> npt.NDArray[np.uint8]:
+    """Decodes a whole image file as the proof of a model does."""
 def read_image(file: bytes, size: tuple[int, int] | None, channels: int | None, fit: str = "stretch") -> npt.NDArray[np.uint8]:
     """Decodes an image file to pixels (rows x columns x channels), then scales and converts them, exactly as an import does."""
 

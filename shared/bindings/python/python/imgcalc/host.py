@@ -352,7 +352,11 @@ def _shape(package: dict[str, Any]) -> tuple[tuple[int, int], int]:
 
 def _pixels(images: list, at: int, package: dict[str, Any]) -> np.ndarray:
     try:
-        return as_pixels(images[at], *_shape(package), package.get("fit", "stretch"))
+        image = images[at]
+        fit = package.get("fit", "stretch")
+        if "model" in package and isinstance(image, bytes):
+            image = _imgcalc.read_for_model(image, package["channels"], fit)
+        return as_pixels(image, *_shape(package), fit)
     except _imgcalc.DataError as error:
         raise _imgcalc.DataError(f"image {at} cannot be used: {error}") from None
 

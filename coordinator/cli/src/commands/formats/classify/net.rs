@@ -2,10 +2,8 @@
 
 use super::{Client, Found, Label, refused};
 use anyhow::{Context, bail, ensure};
-use imgcalc_codec::encoded::{Head, is_encoded};
-use imgcalc_codec::{Picture, prepare};
-use imgcalc_data::files::decode_for_model;
-use imgcalc_data::image_file::decode_fitted;
+use imgcalc_codec::prepare;
+use imgcalc_infer::{Contents, Image, Input, InputError};
 use imgcalc_proto::inference::infer_parameter::ParameterChoice;
 use imgcalc_proto::inference::{
     InferParameter, InputTensor, ModelInferRequest, ModelInferResponse, ModelMetadataRequest,
@@ -16,8 +14,8 @@ use imgcalc_shared::dataset::Truth;
 use imgcalc_shared::envelope;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::package::Package;
-use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::{JoinHandle, block_in_place};
 use tokio::time::timeout;
@@ -29,21 +27,10 @@ const LATE: &str =
 
 pub(super) struct Net {
     client: Client,
-    pub(super) package: Package,
+    pub(super) package: Arc<Package>,
     /// 0, and then the keep of each step.
     keeps: Vec<u16>,
     prefetches: bool,
-}
-
-pub(super) enum Image {
-    /// With the size that it had before it was fitted.
-    Values(Vec<i16>, Size),
-    /// A self-contained `.ic` file with the values of the first step. Most images never need the rest.
-    Begun { file: Vec<u8>, first: Vec<i16> },
-    /// For a net on ordinary files.
-    File(Vec<u8>),
-    /// An ordinary file for a model, with the picture whose values its students get.
-    Original { file: Vec<u8>, stored: Picture },
 }
 
 /// A request that is under way. Dropping it cancels it.
@@ -67,28 +54,6 @@ enum Reply {
     Late,
 }
 
-impl Image {
-    pub(super) fn of(file: Vec<u8>, net: &Net) -> Result<Image, String> {
-        if net.package.reads_pixels() {
-            return Ok(Image::File(file));
-        }
-        let has_students = net.package.students.is_some();
-        if has_students && !is_encoded(&file) {
-            let stored = prepare::stored_picture(decode_for_model, &file, &net.package)?;
-            return Ok(Image::Original { file, stored });
-        }
-        net.package.check_converted()?;
-        let (values, size) = prepare::prefix_with(decode_fitted, &file, &net.package, net.keeps[1])?;
-        Ok(
-            if (has_students || net.keeps.len() > 2) && Head::open(&file).is_ok() {
-                Image::Begun { file, first: values }
-            } else {
-                Image::Values(values, size)
-            },
-        )
-    }
-}
-
 impl Net {
     pub(super) async fn of(mut client: Client, name: String, prefetches: bool) -> anyhow::Result<Net> {
         let package = package_of(&mut client, name).await?;
@@ -107,10 +72,19 @@ impl Net {
         }
         Ok(Net {
             client,
-            package,
+            package: Arc::new(package),
             keeps,
             prefetches,
         })
+    }
+
+    /// Decodes what the first step needs of a file.
+    pub(super) fn image(&self, file: Vec<u8>) -> Result<Image, InputError> {
+        let mut image = Image::new(Input::File(file.into()), &self.package);
+        if !self.package.reads_pixels() {
+            image.decode_ahead(self.keeps[1])?;
+        }
+        Ok(image)
     }
 
     /// The answers are needed by `due`.
@@ -217,23 +191,18 @@ impl Net {
         let mut files = Vec::new();
         let mut values = Vec::new();
         let mut sizes = Vec::new();
-        let needs_files = self.package.students.is_some() && diagonals.end == self.package.format.keep();
+        let needs_files = self.package.reads_pixels()
+            || self.package.students.is_some() && diagonals.end == self.package.format.keep();
         for image in images {
-            match image {
-                Image::File(file) => files.push(file.clone()),
-                Image::Original { file, .. } | Image::Begun { file, .. } if needs_files => {
-                    files.push(file.clone())
-                }
-                Image::Original { stored, .. } => {
-                    let own = prepare::prefix_of_picture(stored, &self.package, diagonals.end);
-                    values.push(Cow::from(own.map_err(anyhow::Error::msg)?));
-                }
-                Image::Begun { first, .. } if diagonals.end == self.keeps[1] => values.push(Cow::from(first)),
-                Image::Begun { file, .. } => values.push(Head::open(file)?.prefix(diagonals.end)?.into()),
-                Image::Values(own, Size { height, width }) => {
-                    values.push(own.into());
-                    sizes.push(format!("{height}x{width}"));
-                }
+            if needs_files && let Contents::Original(file) | Contents::Converted(file) = image.contents()? {
+                files.push(file.to_vec());
+            } else {
+                values.push(image.prefix(diagonals.end)?);
+                sizes.extend(
+                    image
+                        .size()
+                        .map(|Size { height, width }| format!("{height}x{width}")),
+                );
             }
         }
         if !values.is_empty() {
