@@ -1,8 +1,9 @@
 //! The native part of the Python package `imgcalc`: formats, manifests, columns and single
-//! images. Only the loader, object stores and a host's client do I/O; the Python part reads folders.
+//! images. Only the loader, object stores, the predictor and a host's client do I/O; the Python part reads folders.
 //!
 //! An error in the data becomes an `imgcalc.DataError` with the same message. Other Python threads can run during decoding.
 
+mod answer;
 mod codebook;
 mod columns;
 mod format;
@@ -10,6 +11,7 @@ mod image;
 mod loader;
 mod location;
 mod manifest;
+mod predictor;
 mod stepwise;
 mod store;
 
@@ -49,6 +51,8 @@ mod _imgcalc {
     use super::location::{folder_url, location};
     #[pymodule_export]
     use super::manifest::{PyManifest, manifest_key, name_key, named_digest};
+    #[pymodule_export]
+    use super::predictor::{PyPredictor, read_package};
     #[pymodule_export]
     use super::stepwise::PyStepwise;
     #[pymodule_export]

@@ -1,10 +1,11 @@
-"""Reads Image Calculator's columns and single images as NumPy arrays and PyTorch datasets, and starts builds.
+"""Reads Image Calculator's columns and single images as NumPy arrays and PyTorch datasets, starts builds, and runs packages.
 
 An image is represented as *planes*: an int16 array of channels x rows x columns with the quantised coefficients that
 the format keeps. The channels are Y, Cb and Cr, or just grey. :meth:`Format.shape` returns the shape.
 """
 
 from ._imgcalc import DataError, Format
+from .answer import Answer, Audit, DetectedObject
 from .base import Base, StorageError, open_base
 from .client import Build, BuildError, Client, Report
 from .codebook import Codebook
@@ -13,8 +14,11 @@ from .host import Classified, Detected, Host, HostError, Labelled
 from .image import Image, decode, decode_image, encode
 from .loader import Loader
 from .pictures import Pictures
+from .predictor import Predictor
 
 __all__ = [
+    "Answer",
+    "Audit",
     "Base",
     "Build",
     "BuildError",
@@ -24,6 +28,7 @@ __all__ = [
     "DataError",
     "Dataset",
     "Detected",
+    "DetectedObject",
     "Format",
     "Host",
     "HostError",
@@ -31,6 +36,7 @@ __all__ = [
     "Labelled",
     "Loader",
     "Pictures",
+    "Predictor",
     "Report",
     "StorageError",
     "decode",
