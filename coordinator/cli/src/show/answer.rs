@@ -315,7 +315,13 @@ pub(crate) fn print_confirmation(
 /// The changes to the user's code, and the commands that act on a confirmation.
 fn next(view: &BuildView, found: &Confirmation, source: &[String], target: &Target) -> String {
     let out = reading::suggested_out(&view.build, target);
-    let commands = lead::commands(&reading::next_steps(view, found, source, target));
+    let mut commands = lead::commands(&reading::next_steps(view, found, source, target));
+    if found.model.is_some() && !commands.is_empty() {
+        commands += &format!(
+            "\nThen, in Python: {}",
+            reading::predictor(&format!("{}.onnx", view.build.name))
+        );
+    }
     let faster = found
         .model
         .as_ref()

@@ -1,8 +1,8 @@
 //! The answer of a search for a faster model, its table of labels, and the commands that act on it.
 
 use imgcalc_client::label_table;
-use imgcalc_client::lead::Summary;
 use imgcalc_client::lead::faster::about_labels;
+use imgcalc_client::lead::{Summary, reading};
 use imgcalc_client::target::Target;
 use imgcalc_coordinator::view::BuildView;
 use imgcalc_planning::confirm::faster::{Proved, Speedup};
@@ -58,7 +58,11 @@ fn commands(
 ) -> String {
     let id = &view.id;
     let flag = target.flag();
-    let mut text = format!("To serve it:\n  imgcalc deploy {id}{flag}");
+    let package = format!("{}.onnx", view.build.name);
+    let python = reading::predictor(&package);
+    let mut text = format!(
+        "To use it, write the package:\n  imgcalc deploy {id}{flag}\nThen run it in Python, or serve it with `imgcalc host`:\n  {python}"
+    );
     if let Some(own) = view
         .build
         .model
@@ -71,7 +75,7 @@ fn commands(
             format!(" that is only {:.1}× as fast", own.on_source.speedup)
         };
         text += &format!(
-            "\nFor your own code, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx{flag}"
+            "\nFor other runtimes, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx{flag}"
         );
     }
     if best.converted.is_some() && source.is_none() {

@@ -54,6 +54,14 @@ pub fn for_answer(build: &Build, found: &Confirmation, out: &str) -> String {
     joined([Some(changes), unusual.and_then(in_shards)])
 }
 
+/// One line of Python that runs a package.
+pub fn predictor(package: &str) -> String {
+    format!(
+        r#"answers = imgcalc.Predictor({}).predict(["photo.jpg"])"#,
+        literal(package)
+    )
+}
+
 /// The `--out` to suggest. The base is the only place that all workers of a group are sure to reach.
 pub fn suggested_out(build: &Build, target: &Target) -> String {
     if target.is_local() {

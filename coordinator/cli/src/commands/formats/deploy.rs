@@ -283,7 +283,7 @@ pub(crate) async fn run(mut arguments: Args, target: &Target) -> anyhow::Result<
         .flat_map(|all| all.steps.iter().rev())
         .map(|step| format!(" {}", quoted(&step.file)))
         .collect();
-    note!("serve it: imgcalc host {}{early}", quoted(&out));
+    shown::how_to_run(&out.to_string_lossy(), &early);
     if let Some(all) = shown.incremental.filter(|_| arguments.files.is_some()) {
         note!(
             "with ordinary files, your program takes the steps: it asks the next model while the confidence is below {}",

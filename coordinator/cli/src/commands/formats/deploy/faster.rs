@@ -110,10 +110,7 @@ let classes = if students.protected.is_empty() { "" } else { ", or lose a protec
         .into_iter()
         .chain(audit);
     origin(view, setup, found, best).print(arguments.output, write(package, &bytes, &out)?, facts)?;
-    note!(
-        "serve it: imgcalc host {}",
-        imgcalc_cluster::quoted(&out.to_string_lossy())
-    );
+    super::shown::how_to_run(&out.to_string_lossy(), "");
     Ok(())
 }
 

@@ -138,10 +138,7 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         classes: own.comparison.as_ref().and_then(|own| own.classes.as_ref()),
     };
     origin.print(arguments.output, &written, facts.into_iter().chain(codebook))?;
-    note!(
-        "serve it: imgcalc host {}",
-        imgcalc_cluster::quoted(&out.to_string_lossy())
-    );
+    super::shown::how_to_run(&out.to_string_lossy(), "");
     Ok(())
 }
 

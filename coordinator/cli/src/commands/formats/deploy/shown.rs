@@ -1,8 +1,11 @@
 //! What `imgcalc deploy` prints.
 
 use crate::show::output;
+use imgcalc_client::lead::reading;
 use imgcalc_client::units::{self, percent};
+use imgcalc_cluster::quoted;
 use imgcalc_planning::deploy::levers::{Effect, Levers, Row};
+use imgcalc_program::note;
 use imgcalc_shared::package::{Package, Precision};
 use imgcalc_shared::task::{Input, Storage};
 use serde::Serialize;
@@ -182,4 +185,10 @@ fn name(input: Storage) -> String {
         Storage::Files(files) => files.to_string(),
         Storage::Format(_) => "the format".into(),
     }
+}
+
+/// `early` has the quoted files of any early nets, each after a space.
+pub(super) fn how_to_run(package: &str, early: &str) {
+    note!("run it in Python: {}", reading::predictor(package));
+    note!("serve it: imgcalc host {}{early}", quoted(package));
 }
