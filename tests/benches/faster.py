@@ -127,6 +127,8 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
         if given.int8:
             rows.append(Row("the model in int8, Pillow", Plain(given.int8, package, files[-WARM_UP:]), files))
         rows.append(Row("with students, host", cascade, files))
+        predictor = imgcalc.Predictor(given.package)
+        rows.append(Row("with students, predictor", lambda images: [one.name for one in predictor.predict(images)], files))
         if given.converted:
             converted = [given.converted / file.relative_to(given.images).with_suffix(".ic") for file in files]
             rows.append(Row("with students on converted files, host", served(given.package), converted))

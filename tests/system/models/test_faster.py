@@ -86,6 +86,9 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
     assert best["on_source"]["changed"] == pytest.approx(np.mean(before != after))
     assert best["on_source"]["loss"] == pytest.approx(np.mean(before == truth) - np.mean(after == truth))
     assert (after != [one.name for one in served(lambda host: host.classify(unseen()))]).sum() == 0
+    answers = imgcalc.Predictor("photos-model.onnx", audit=0).predict(unseen())
+    assert [one.name for one in answers] == list(after)
+    assert best["steps"][0]["answers"] == pytest.approx(np.mean([one.step == "keep-4" for one in answers]))
 
 
 class Quantised(Wasteful):

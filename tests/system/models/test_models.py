@@ -11,6 +11,7 @@ import urllib.request
 from pathlib import Path
 
 import imgcalc
+import numpy as np
 import onnx
 import oracle
 import pytest
@@ -86,17 +87,33 @@ def upright(name):
     return ImageOps.exif_transpose(Image.open(Path("photos", name)))
 
 
+def assert_as_served(answer, served):
+    """Compares the predictor's answer, or one of its objects, with the host's JSON."""
+    for field, expected in served.items():
+        own = getattr(answer, "name" if field == "class" else field)
+        if field == "objects":
+            for pair in zip(own, expected, strict=True):
+                assert_as_served(*pair)
+        elif field in ("class", "text", "labels"):
+            assert list(own) == list(expected)
+        else:
+            np.testing.assert_array_equal(np.float32(own @ 2 ** np.arange(32) if field == "mask" else own), np.float32(expected))
+
+
 @contextlib.contextmanager
 def host(answer):
-    """Gives a function that stores a photo with the printed lines, and posts the file."""
+    """Gives a function that stores a photo with the printed lines, and posts the file. The predictor must answer the same."""
     name = answer["model"]["package"]
     lines = {}
     exec(answer["lead"]["code"], lines)  # noqa: S102
+    predictor = imgcalc.Predictor(f"{name}.onnx")
 
     def post(photo, as_it_is=False):
         (shutil.copy if as_it_is else lines["write"])(Path("photos", photo), "sent.ic")
         with urllib.request.urlopen(f"http://{address}/v2/models/{name}/classify", Path("sent.ic").read_bytes(), 60) as response:
-            return json.load(response)
+            served = json.load(response)
+        assert_as_served(predictor.predict(["sent.ic"])[0], served)
+        return served
 
     command = [COMMAND[0], "host", f"{name}.onnx", "--listen", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
