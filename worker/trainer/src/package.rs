@@ -8,7 +8,6 @@ use anyhow::Context;
 use imgcalc_codec::codebook::Codebook;
 use imgcalc_codec::{Layout, Picture};
 use imgcalc_data::{Base, dataset, local_files};
-use imgcalc_infer::runtime::Runtime;
 use imgcalc_program::note;
 use imgcalc_shared::dataset::{Manifest, Subset};
 use imgcalc_shared::model::Source;
