@@ -26,7 +26,7 @@ fn find_deploy_and_convert_for_a_model_need_no_trainer() {
     std::fs::write(&spec, text.replace("[confirm]", short)).unwrap();
     run(&format!("build {}", printed.trim()));
     run("deploy photos-model --out=package.onnx");
-    run("convert photos --no-labels --like=photos-model --out=converted");
+    run("convert photos --no-labels --like=photos-model --as=1x1-b16-square-k16-q40-z20 --out=converted");
     assert!(sandbox.path("package.onnx").is_file() && sandbox.path("converted").is_dir());
 }
 
