@@ -69,7 +69,7 @@ def test_a_camera_may_reuse_its_buffer():
 def test_a_bad_image_gets_its_reason_and_the_others_their_answers():
     predictor = imgcalc.Predictor("quick.onnx", audit=0)
     Image.fromarray(FRAMES[0]).save("cut.jpg")
-    Path("cut.jpg").write_bytes(Path("cut.jpg").read_bytes()[:-300])
+    Path("cut.jpg").write_bytes(Path("cut.jpg").read_bytes()[:-60])
     expected = predictor.predict(FRAMES[:2])
     for bad, why in [
         ("absent.jpg", "No such file"),
