@@ -9,7 +9,7 @@ GPU ?= $(if $(wildcard /dev/nvidiactl),1,0)
 
 help:
 	@echo "make demo            set up, build, and make a Fashion-MNIST classifier faster and its images smaller, in $(DEMO)"
-	@echo "make build           set up and build the three programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
+	@echo "make build           set up and build the programs, in target/release; GPU=1 or GPU=0 says whether for a GPU"
 	@echo "make wheel           build a Python package that contains the programs, in target/wheel"
 	@echo "make wasm            build an npm package that encodes images in the browser, in target/wasm"
 	@echo "make test            set up and run the tests that need no root, cluster or browser; ONLY='words' runs those whose names"

@@ -25,7 +25,7 @@ pub(crate) fn fallback() -> Option<String> {
 
 /// On the GPU if that is wanted and the installed runtime can use it, and otherwise on the CPU.
 pub(crate) fn load(wants_gpu: bool, threads: usize) -> anyhow::Result<Runtime> {
-    let extra = if wants_gpu { "gpu" } else { "host" };
+    let extra = if wants_gpu { "gpu" } else { "onnx" };
     let loaded = Runtime::load(None, Device::Cpu, threads).ok().with_context(|| {
         format!("ONNX Runtime cannot be loaded; install imgcalc with the extra `{extra}`, or set ORT_DYLIB_PATH to its library")
     })?;
