@@ -28,6 +28,7 @@ help:
 	@echo "                     SECTIONS='…' runs only these sections, QUICK=1 gives rough figures sooner. The top of its main file"
 	@echo "                     lists further settings"
 
+export ORT_DISABLE_TELEMETRY ?= 1
 export PATH := $(PATH):$(CURDIR)/.deps/nasm/usr/bin
 setup: set-up-libtorch set-up-onnxruntime set-up-avif
 	@cluster/setup/nasm.sh || echo "continuing without NASM; JPEG files for a model will be read more slowly"

@@ -33,6 +33,7 @@ COPY --from=build /source/target/release/imgcalc /source/target/release/imgcalc-
 COPY --from=build /source/.deps/avif /usr/local/lib/avif
 ENV IMGCALC_LIBAVIF=/usr/local/lib/avif/libavif.so.16
 ENV ORT_DYLIB_PATH=/usr/local/lib/python3.11/site-packages/onnxruntime/capi/libonnxruntime.so.1.32.0
+ENV ORT_DISABLE_TELEMETRY=1
 # GKE mounts the driver in the first folder. ONNX Runtime does not find the others on its own.
 ARG NVIDIA=/usr/local/lib/python3.11/site-packages/nvidia
 ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64:$NVIDIA/cu13/lib:$NVIDIA/cudnn/lib

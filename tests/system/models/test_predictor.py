@@ -158,3 +158,17 @@ def test_the_examples_of_the_guide_run_without_pytorch():
     check = "assert 'libtorch' not in open('/proc/self/maps').read() and answers[0].name"
     printed = subprocess.check_output([sys.executable, "-c", "\n".join([*examples, check])], text=True, timeout=300)
     assert re.fullmatch(r"((red|green|blue) [\d.]+ (keep-4|model)\n){2}", printed)
+
+
+def test_a_forked_process_can_exit(monkeypatch):
+    monkeypatch.delenv("ORT_DISABLE_TELEMETRY", raising=False)
+    program = """
+import imgcalc, os, signal
+imgcalc._libraries.onnx_runtime("cpu")
+assert os.environ["ORT_DISABLE_TELEMETRY"] == "1"
+predictor = imgcalc.Predictor("quick.onnx", threads=2)
+if os.fork():
+    assert os.wait()[1] == 0
+signal.alarm(120)
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=300)

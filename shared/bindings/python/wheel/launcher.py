@@ -74,6 +74,8 @@ if not runtime_has_cuda and not has(torch, "lib/libtorch_cuda.so") and chooses_d
 if torch and os.path.dirname(torch) != os.path.dirname(own):
     folders = [os.path.join(torch, "lib"), os.environ.get("LD_LIBRARY_PATH")]
     os.environ["LD_LIBRARY_PATH"] = ":".join(filter(None, folders))
+# Otherwise, ONNX Runtime reports to Microsoft before a program can turn that off.
+os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")
 # `imgcalc host` starts the host without this launcher, so the library is passed in a variable.
 if runtime:
     libraries = os.path.join(runtime, "capi")

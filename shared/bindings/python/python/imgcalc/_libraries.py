@@ -7,6 +7,8 @@ from pathlib import Path
 
 def onnx_runtime(device: str) -> str | None:
     """None leaves the search to the system."""
+    # Its uploader would report to Microsoft, and keep a forked process from exiting.
+    os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")
     if named := os.environ.get("ORT_DYLIB_PATH"):
         return named
     if device.startswith("cuda") and _file("onnxruntime", "capi/libonnxruntime_providers_cuda.so"):
