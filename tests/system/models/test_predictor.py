@@ -71,7 +71,11 @@ def test_a_bad_image_gets_its_reason_and_the_others_their_answers():
     Image.fromarray(FRAMES[0]).save("cut.jpg")
     Path("cut.jpg").write_bytes(Path("cut.jpg").read_bytes()[:-60])
     expected = predictor.predict(FRAMES[:2])
+    with Image.open("cut.jpg") as closed:
+        pass
     for bad, why in [
+        (closed, "closed"),
+        (Image.new("F", (9, 9)), "mode F"),
         ("absent.jpg", "No such file"),
         (".", "folder"),
         ("cut.jpg", "end"),

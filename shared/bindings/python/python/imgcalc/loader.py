@@ -108,7 +108,10 @@ class Loader(Pinned):
         indices: Any = None,
         weights: Any = None,
     ) -> None:
-        import torch
+        try:
+            import torch
+        except ModuleNotFoundError as error:
+            raise ModuleNotFoundError(f"{error}; imgcalc.Loader needs imgcalc with the extra `torch`", name=error.name) from error
 
         from .batches import Buffers
 

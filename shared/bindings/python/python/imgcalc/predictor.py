@@ -90,7 +90,7 @@ class Predictor:
         (RGB) or rows x columns (grey). An image that cannot be used gets an answer with only an `error`.
         """
         if isinstance(images, (str, os.PathLike, *_FILES)) or _is_pillow(images) or getattr(images, "ndim", 1) in (2, 3):
-            raise TypeError("predict takes a list of images; for one image, write predict([image])[0]")
+            raise TypeError("predict takes a list of images; write [image] for one, or list(…) for a stack or a column")
         native = self._opened()
         inputs = map(_input_or_error, images)
         answers = []
@@ -126,7 +126,7 @@ def _input_or_error(image: Any) -> str | bytes | npt.NDArray[np.uint8] | Excepti
     try:
         return _input(image)
     except Exception as error:  # noqa: BLE001 (Pillow's decoders raise many kinds)
-        return error
+        return error if str(error) else ValueError(f"it cannot be read ({type(error).__name__}); has its file been closed?")
 
 
 def _input(image: Any) -> str | bytes | npt.NDArray[np.uint8]:
@@ -163,6 +163,8 @@ def _of_pillow(image: Any) -> bytes | npt.NDArray[np.uint8]:
         image = image.convert("RGB")
     if image.mode in ("RGB", "L") and "transparency" not in image.info:
         return np.asarray(image)
+    if image.mode in ("F", "I"):
+        raise TypeError(f"a Pillow image of mode {image.mode} has no known white; convert it to RGB, L or I;16")
     file = io.BytesIO()
-    image.save(file, "TIFF" if image.mode in ("F", "I") else "PNG", compress_level=0)
+    image.save(file, "PNG", compress_level=0)
     return file.getvalue()
