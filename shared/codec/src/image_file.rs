@@ -8,6 +8,7 @@ mod jpeg;
 mod levels;
 mod limits;
 mod others;
+mod scaled;
 mod unread;
 
 use crate::Picture;
@@ -21,6 +22,7 @@ use std::sync::MutexGuard;
 pub use jpeg::{Jpeg, first_picture as jpeg, is_jpeg, read_stored as read_stored_jpeg};
 pub use levels::{opaque, white_for};
 pub use limits::BadImage;
+pub use scaled::ScaledReader;
 
 /// A decoded file.
 #[derive(Clone, Debug, PartialEq, Eq)]

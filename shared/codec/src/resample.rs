@@ -83,14 +83,11 @@ impl Picture {
 
     /// The pixel under each centre. Unlike [`Filter::Nearest`], it is found in integers, as `worker/export/model_input.py` does.
     fn picked(&self, size: Size) -> Picture {
-        let places = |from: u32, to: u32| {
-            (0..u64::from(to)).map(move |at| ((2 * at + 1) * u64::from(from) / (2 * u64::from(to))) as usize)
-        };
         let channels = usize::from(self.channels);
-        let columns: Vec<usize> = places(self.size.width, size.width).collect();
+        let columns: Vec<usize> = picked(self.size.width, size.width).collect();
         let runs: Vec<&[usize]> = columns.chunk_by(|a, b| a + 1 == *b).collect();
         let mut samples = Vec::with_capacity(size.height as usize * columns.len() * channels);
-        for row in places(self.size.height, size.height) {
+        for row in picked(self.size.height, size.height) {
             for run in &runs {
                 let first = row * self.size.width as usize + run[0];
                 samples.extend_from_slice(&self.samples[first * channels..][..run.len() * channels]);
@@ -102,6 +99,11 @@ impl Picture {
             samples,
         }
     }
+}
+
+/// For each of `to` pixels, which of `from` lies under its centre.
+pub(crate) fn picked(from: u32, to: u32) -> impl Iterator<Item = usize> {
+    (0..u64::from(to)).map(move |at| ((2 * at + 1) * u64::from(from) / (2 * u64::from(to))) as usize)
 }
 
 /// Scales the rows, and then the columns.
@@ -230,7 +232,7 @@ impl Taps {
 }
 
 /// The first source pixel for a pixel of the result, and weights that add up to 1.
-fn weights(filter: Filter, pixel: u32, step: f64, from: u32) -> (usize, Vec<f64>) {
+pub(crate) fn weights(filter: Filter, pixel: u32, step: f64, from: u32) -> (usize, Vec<f64>) {
     let centre = (f64::from(pixel) + 0.5) * step;
     let (radius, kernel): (f64, fn(f64) -> f64) = match filter {
         Filter::Nearest => {

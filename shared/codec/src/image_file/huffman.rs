@@ -40,6 +40,24 @@ impl Huffman {
         Some(table)
     }
 
+    /// The symbol and the length of the code that these bits start with, from the highest on.
+    #[inline(always)]
+    fn code(&self, bits: u64) -> Option<(u8, u32)> {
+        let (symbol, length) = self.quick[(bits >> (64 - QUICK_BITS)) as usize];
+        if length > 0 {
+            return Some((symbol, length.into()));
+        }
+        self.long_code(bits)
+    }
+
+    #[cold]
+    fn long_code(&self, bits: u64) -> Option<(u8, u32)> {
+        let code = |length: usize| (bits >> (64 - length)) as u32;
+        let length = (QUICK_BITS + 1..=16).find(|&length| code(length) < self.lengths[length].0)?;
+        let position = code(length) as i32 + self.lengths[length].1;
+        Some((*self.symbols.get(usize::try_from(position).ok()?)?, length as u32))
+    }
+
     /// The tables of ITU-T T.81, annex K.3, which frames of Motion JPEG use without stating them. Places 0 to 3 are for DC
     /// coefficients, and 4 to 7 for the others.
     pub(super) fn standard(place: usize) -> Option<Huffman> {
@@ -78,10 +96,55 @@ impl Huffman {
     }
 }
 
+/// Passes over several AC coefficients of a sequential scan with one look-up. Most of a file consists of such coefficients.
+pub(super) struct Skips {
+    /// Indexed by the next bits: the number of bits to pass, and of coefficients. [`Skips::ENDS`] is added if the block then ends.
+    entries: Vec<[u8; 2]>,
+    /// Leaves the index of a word.
+    shift: u32,
+}
+
+impl Skips {
+    const ENDS: u32 = 128;
+
+    /// It is indexed by `width` bits, at most 12. A larger table saves look-ups, but takes longer to fill.
+    pub(super) fn new(table: &Huffman, width: u32) -> Skips {
+        let shift = 64 - width;
+        let entry = |index: u64| {
+            let mut bits = 0;
+            let mut coefficients = 0;
+            while bits < width
+                && coefficients < 48
+                && let Some((symbol, length)) = table.code(index << shift << bits)
+                && bits + length <= width
+            {
+                bits += length + u32::from(symbol & 15);
+                coefficients += if ends_block(symbol) {
+                    Skips::ENDS
+                } else {
+                    1 + u32::from(symbol >> 4)
+                };
+            }
+            // No block has room for 64 more, so a longer code is read alone.
+            [bits as u8, if bits == 0 { 64 } else { coefficients as u8 }]
+        };
+        Skips {
+            entries: (0..1 << width).map(entry).collect(),
+            shift,
+        }
+    }
+}
+
+/// Whether an AC symbol of a sequential scan says that only zeros follow.
+pub(super) fn ends_block(symbol: u8) -> bool {
+    symbol & 15 == 0 && symbol != 0xF0
+}
+
 /// The bits of a scan.
+#[derive(Clone, Copy)]
 pub struct Bits<'a> {
     rest: &'a [u8],
-    /// The next bits, most significant first.
+    /// The next bits, most significant first. After those that are held come zeros, or the first bits of `rest`.
     next: u64,
     held: u32,
     /// Number of zeros that were added after the end of the scan.
@@ -99,20 +162,28 @@ impl<'a> Bits<'a> {
         }
     }
 
-    /// Reads ahead until at least 32 bits are buffered, enough for a code and the number after it.
-    #[inline]
+    /// Reads ahead until at least 56 bits are held, enough for two codes and the numbers after them. It does so even if enough are
+    /// held, because a processor cannot predict that.
+    #[inline(always)]
     fn fill(&mut self) {
-        if self.held >= 32 {
-            return;
-        }
-        if let Some((bytes, rest)) = self.rest.split_first_chunk::<4>()
-            && !bytes.contains(&0xFF)
+        const ONES: u64 = u64::MAX / 255;
+        if let Some(word) = self.rest.first_chunk().copied().map(u64::from_be_bytes)
+            // No byte is FF.
+            && (!word).wrapping_sub(ONES) & word & (ONES << 7) == 0
         {
-            self.next |= u64::from(u32::from_be_bytes(*bytes)) << (32 - self.held);
-            (self.held, self.rest) = (self.held + 32, rest);
+            self.next |= word >> self.held;
+            self.rest = &self.rest[(!self.held >> 3 & 7) as usize..];
+            self.held |= 56;
             return;
         }
-        while self.held <= 56 {
+        *self = self.filled_by_byte();
+    }
+
+    /// It takes a copy, so that the caller's fields can stay in registers.
+    #[cold]
+    #[inline(never)]
+    fn filled_by_byte(mut self) -> Bits<'a> {
+        while self.held < 56 {
             let (byte, rest) = match self.rest {
                 [0xFF, 0, rest @ ..] => (0xFF, rest),
                 // A marker ends the scan.
@@ -123,26 +194,35 @@ impl<'a> Bits<'a> {
                 [byte, rest @ ..] => (*byte, rest),
             };
             self.next |= u64::from(byte) << (56 - self.held);
-            (self.held, self.rest) = (self.held + 8, rest);
+            self.held += 8;
+            self.rest = rest;
         }
+        self
     }
 
-    #[inline]
+    #[inline(always)]
     fn skip(&mut self, count: u32) {
         self.next <<= count;
         self.held -= count;
     }
 
     /// Reads at most 16 bits after a symbol.
-    #[inline]
+    #[inline(always)]
     pub fn take(&mut self, count: u32) -> u32 {
         let bits = self.next.unbounded_shr(64 - count);
         self.skip(count);
         bits as u32
     }
 
+    /// Reads a bit that follows no symbol.
+    #[inline(always)]
+    pub(super) fn bit(&mut self) -> i32 {
+        self.fill();
+        self.take(1) as i32
+    }
+
     /// Passes over any number of bits.
-    #[inline]
+    #[inline(always)]
     pub(super) fn pass(&mut self, mut count: u32) {
         while count > 0 {
             self.fill();
@@ -155,30 +235,45 @@ impl<'a> Bits<'a> {
     #[inline(always)]
     pub fn symbol(&mut self, table: &Huffman) -> Option<u8> {
         self.fill();
-        let (symbol, length) = table.quick[(self.next >> (64 - QUICK_BITS)) as usize];
-        if length > 0 {
-            self.skip(length.into());
-            return Some(symbol);
-        }
-        let code = |length: usize| (self.next >> (64 - length)) as u32;
-        let length = (QUICK_BITS + 1..=16).find(|&length| code(length) < table.lengths[length].0)?;
-        let position = code(length) as i32 + table.lengths[length].1;
-        self.skip(length as u32);
-        table.symbols.get(usize::try_from(position).ok()?).copied()
+        let (symbol, length) = table.code(self.next)?;
+        self.skip(length);
+        Some(symbol)
     }
 
     /// Reads a number of `length` bits (at most 15). The lower half of the range represents negative numbers.
-    #[inline]
+    #[inline(always)]
     pub fn number(&mut self, length: u8) -> i32 {
-        if length == 0 {
-            return 0;
+        let is_negative = !self.next.cast_signed() >> 63;
+        self.take(length.into()) as i32 - (((1 << length) - 1) & is_negative as i32)
+    }
+
+    /// Passes over the rest of a block in a sequential scan, from the coefficient `at` on.
+    #[inline(always)]
+    pub(super) fn pass_block(&mut self, table: &Huffman, skips: &Skips, mut at: u32) -> Option<()> {
+        'block: while at < 64 {
+            self.fill();
+            for _ in 0..2 {
+                let [bits, coefficients] = skips.entries[(self.next >> skips.shift) as usize];
+                let after = at + u32::from(coefficients);
+                if after < 64 {
+                    self.skip(bits.into());
+                    at = after;
+                } else if after.wrapping_sub(Skips::ENDS) < 64 {
+                    self.skip(bits.into());
+                    break 'block;
+                } else {
+                    // The code is long, or the entry may reach into the next block.
+                    let symbol = self.symbol(table)?;
+                    if ends_block(symbol) {
+                        break 'block;
+                    }
+                    self.skip((symbol & 15).into());
+                    at += 1 + u32::from(symbol >> 4);
+                    break;
+                }
+            }
         }
-        let number = (self.next >> (64 - length)) as i32;
-        self.skip(length.into());
-        match number >> (length - 1) {
-            0 => number - (1 << length) + 1,
-            _ => number,
-        }
+        Some(())
     }
 
     /// Whether all bits that were read came from the file.

@@ -1,13 +1,16 @@
 //! JPEG files. Every decoder gets them through [`Jpeg`], which applies the limits.
 
+mod coefficients;
 mod markers;
 mod scans;
+mod tables;
 #[cfg(test)]
 mod tests;
 
 use super::limits::SCANS_MAX;
 use super::{Source, admit};
 use crate::Picture;
+pub(crate) use coefficients::Spectrum;
 use image::metadata::Orientation;
 use imgcalc_shared::format::Size;
 pub use markers::Jpeg;

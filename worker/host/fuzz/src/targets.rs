@@ -13,9 +13,10 @@ mod target;
 
 use super::server::{message, tensor};
 use image::{DynamicImage, ImageFormat};
-use imgcalc_codec::{Picture, encoded, prepare};
+use imgcalc_codec::image_file::{Jpeg, ScaledReader};
+use imgcalc_codec::{Layout, Picture, encoded, prepare};
 use imgcalc_shared::digest::Digest;
-use imgcalc_shared::format::Size;
+use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::package::Package;
 use imgcalc_shared::task::TaskId;
 use input::Input;
@@ -138,6 +139,16 @@ fn picture(file: &[u8]) {
     match prepare::values(file, &package) {
         Ok(values) => assert_eq!(values.len() as u64, package.format.values(package.size)),
         Err(why) => assert_readable(&why.chars().take(300).collect::<String>()),
+    }
+    // A scaled decoding may give up on any file, but accepts only whole ones.
+    let size = Size::square(4);
+    let format: Format = "1x1-b4-square-k3-q4".parse().expect("a format");
+    let layout = Layout::new(format.family(), size, 3).expect("the blocks tile it");
+    let resize = "letterbox:bicubic".parse().expect("a frame and a filter");
+    let mut reader = ScaledReader::default();
+    let values = reader.values(file, resize, layout, format);
+    if reader.picture(file, resize, size, 3).is_some() || values.is_some() {
+        assert_eq!(Jpeg::open(file).and_then(|jpeg| jpeg.check_whole()), Ok(()));
     }
 }
 

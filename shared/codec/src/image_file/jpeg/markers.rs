@@ -1,6 +1,7 @@
 //! Follows the markers of a JPEG file to the end of its first picture.
 
 use crate::image_file::limits::{self, BadImage, SCANS_MAX};
+use image::metadata::Orientation;
 use memchr::memchr;
 
 /// The first picture of a JPEG file, within the limits on pixels and scans. Its data may still end early.
@@ -11,8 +12,10 @@ pub struct Jpeg<'a> {
     jfif: bool,
     /// Position and value of the colour transform code in Adobe's marker.
     adobe: Option<(usize, u8)>,
+    /// The content of the first EXIF marker.
+    exif: Option<&'a [u8]>,
     /// Width and height.
-    pub(super) sides: [usize; 2],
+    pub(crate) sides: [usize; 2],
     /// For each channel: its id, its blocks across and down in a group (four bits each), and its quantisation table.
     pub(super) channels: &'a [[u8; 3]],
     /// Whether each scan contains whole channels, not only some of their coefficients or bits.
@@ -30,7 +33,10 @@ pub(super) struct Scan<'a> {
     pub(super) band: [u32; 2],
     /// Whether an earlier scan has the higher bits of those.
     pub(super) refines: bool,
-    pub(super) has_lowest_bit: bool,
+    /// The number of their lowest bits that it leaves to later scans.
+    pub(super) shift: u8,
+    /// The four quantisation tables in zigzag order, with one or two bytes for each step.
+    pub(super) steps: [Option<&'a [u8]>; 4],
     /// Counts and symbols of the four Huffman tables for DC coefficients, and then of the four for AC coefficients.
     pub(super) tables: [Option<(&'a [u8; 16], &'a [u8])>; 8],
     /// Groups of blocks between restart markers; 0 without those.
@@ -112,10 +118,18 @@ impl<'a> Jpeg<'a> {
                     channels: channels.as_chunks().0,
                     band: [first.into(), u32::from(last.min(63)) + 1],
                     refines: bits >> 4 != 0,
-                    has_lowest_bit: bits & 15 == 0,
+                    shift: bits & 15,
                     start: position + content.len(),
                     ..self.next
                 });
+            }
+            (0xDB, mut rest) => {
+                while let Some(after) = self.take_steps(rest) {
+                    rest = after;
+                }
+            }
+            (0xE1, _) if self.exif.is_none() && self.scans.is_empty() => {
+                self.exif = content.strip_prefix(b"Exif\0\0");
             }
             (0xDD, &[high, low]) => self.next.interval = u16::from_be_bytes([high, low]).into(),
             (0xE0, _) if content.starts_with(b"JFIF\0") => self.jfif = true,
@@ -135,6 +149,40 @@ impl<'a> Jpeg<'a> {
         let place = usize::from(target >> 4) * 4 + usize::from(target & 15);
         *self.next.tables.get_mut(place)? = Some((counts, symbols));
         Some(rest)
+    }
+
+    /// Returns what follows a quantisation table.
+    fn take_steps(&mut self, content: &'a [u8]) -> Option<&'a [u8]> {
+        let (&target, rest) = content.split_first()?;
+        let (steps, rest) = rest.split_at_checked(if target < 16 { 64 } else { 128 })?;
+        *self.next.steps.get_mut(usize::from(target & 15))? = Some(steps);
+        Some(rest)
+    }
+
+    /// How the picture is turned upright. A damaged EXIF block does not mean that the pixels are damaged.
+    pub(crate) fn orientation(&self) -> Orientation {
+        self.exif
+            .and_then(Orientation::from_exif_chunk)
+            .unwrap_or(Orientation::NoTransforms)
+    }
+
+    /// For each channel, the pixels down and across that one of its samples covers. `None` unless the file is grey or has Y, Cb and Cr.
+    pub(crate) fn sample_sides(&self) -> Option<Vec<[u32; 2]>> {
+        let is_rgb = self.channels.iter().map(|channel| channel[0]).eq(*b"RGB")
+            || !self.jfif && matches!(self.adobe, Some((_, 0)));
+        if self.channels.len() != 1 && (self.channels.len() != 3 || is_rgb) {
+            return None;
+        }
+        let blocks = |channel: &[u8; 3]| [channel[1] & 15, channel[1] >> 4].map(u32::from);
+        let side = |channel: &[u8; 3], axis: usize| {
+            let most = self.channels.iter().map(|other| blocks(other)[axis]).max()?;
+            let own = blocks(channel)[axis];
+            (own > 0 && most <= 4 && most % own == 0).then(|| most / own)
+        };
+        self.channels
+            .iter()
+            .map(|channel| Some([side(channel, 0)?, side(channel, 1)?]))
+            .collect()
     }
 
     /// Whether the three channels are spread over several scans.
