@@ -15,7 +15,7 @@ pub use classes::{outputs_of, served_names, short_name};
 pub use kind::{Answer, Kind, KindFacts};
 pub use rules::{Blank, DetectorLoss, Parts, Rules, Scale, Scores};
 pub use settings::{Settings, Source};
-pub use students::{AUDIT_SHARE, Verdict, is_sure};
+pub use students::{AUDIT_SHARE, Verdict, is_audited_in_timing, is_sure};
 
 use crate::dataset::{CLASSES_MAX, SIDE_MAX};
 use crate::digest::Digest;
@@ -113,7 +113,7 @@ impl Model {
             self.kind.facts().release,
             self.resize.frame.release(),
             Release::V0_3.when(has_options),
-            Release::V0_4.when(self.via_input || self.rules.scale.is_some()),
+            Release::V0_4.when(self.via_input || self.rules.scale.is_some() || self.rules.scaled_jpeg),
         ])
     }
 

@@ -23,7 +23,7 @@ pub struct Timing {
 }
 
 /// Largest [`Timing::disturbance`] of a reliable measurement.
-const DISTURBANCE_MAX: f64 = 0.1;
+pub(crate) const DISTURBANCE_MAX: f64 = 0.1;
 /// Largest ratio of the 95th percentile to the median in a reliable measurement.
 const SPREAD_MAX: f64 = 3.0;
 
@@ -199,6 +199,11 @@ pub fn hardware_class(cpuinfo: &str, threads: u16) -> String {
 /// It ends with the class of the `processor`, which reads and decodes the images.
 pub fn hardware_class_gpu(model: &str, multiprocessors: u32, processor: &str) -> String {
     format!("gpu-{}-{multiprocessors}sm-{processor}", class_words(model))
+}
+
+/// Whether the nets of this class run on a GPU.
+pub fn class_has_gpu(class: &str) -> bool {
+    class.starts_with("gpu-")
 }
 
 /// The classes that release af1066c7 gave to a machine of this class, if they differ from it. For a GPU, it named neither

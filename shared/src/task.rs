@@ -24,6 +24,7 @@ mod kind;
 mod model;
 mod nets;
 mod profile;
+mod speed;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -45,6 +46,7 @@ pub use input::{Input, Start};
 pub use model::{Changes, Compared, ModelAnswer, ModelStep, ModelTask, Probed, Sketch};
 pub use nets::{Proxies, ProxiesTask, Supernet, SupernetTask};
 pub use profile::{AccessTask, BatchTiming, ExecuteTask, FilesTask, StepsTask};
+pub use speed::{BatchTimes, Conditions, Measured, StepCost};
 pub use storage::{ImageBytes, SizesTask, Storage};
 pub use train::{EpochPoint, EpochRange, TrainTask, Trained};
 pub use versions::Versions;
@@ -174,6 +176,15 @@ pub enum Outcome {
         /// One for each step.
         rows: Vec<StepTime>,
     },
+    /// Of [`FasterStep::Price`].
+    StepCosts {
+        /// One for each step.
+        rows: Vec<StepCost>,
+        /// How they were measured.
+        conditions: Conditions,
+    },
+    /// Of [`FasterStep::Measure`].
+    Measured(Measured),
     /// Outcome of [`Task::Convert`].
     Converted,
 }
@@ -250,8 +261,8 @@ impl Task {
             ]),
             Task::ProfileAccess(task) => formats(&task.formats),
             Task::ProfileFiles(task) => task.files.input().release(),
-            Task::ProfileExecute(task) => net(&task.net),
-            Task::ProfileTraining(task) => net(&task.net),
+            Task::ProfileExecute(task) => net(&task.net).max(Release::V0_4.when(task.cpu_time)),
+            Task::ProfileTraining(task) => net(&task.net).max(Release::V0_4.when(task.cpu_time)),
             Task::ProfileAlternating(task) => net(&task.net).max(storages(&task.storages)),
             Task::Sizes(task) => storages(&task.storages),
             Task::Proxies(task) => images(task.images),
@@ -365,11 +376,16 @@ impl Outcome {
                     .collect()
             }
             Outcome::Lesson(lesson) => vec![("pictures", &lesson.pictures), ("answers", &lesson.answers)],
-            Outcome::Exported { file } | Outcome::Lightened(Lightened { int8: Some(file), .. }) => {
-                vec![("net", file)]
-            }
+            Outcome::Exported { file } => vec![("net", file)],
+            Outcome::Lightened(found) => found
+                .int8
+                .iter()
+                .chain(&found.float16)
+                .map(|file| ("net", file))
+                .collect(),
             Outcome::Columns(_)
-            | Outcome::Lightened(_)
+            | Outcome::StepCosts { .. }
+            | Outcome::Measured(_)
             | Outcome::StepTimes { .. }
             | Outcome::ProfileAccess { .. }
             | Outcome::ProfileExecute(_)
@@ -400,6 +416,8 @@ impl Outcome {
             | Outcome::Lesson(_)
             | Outcome::Exported { .. }
             | Outcome::Lightened(_)
+            | Outcome::StepCosts { .. }
+            | Outcome::Measured(_)
             | Outcome::StepTimes { .. }
             | Outcome::ProfileAccess { .. }
             | Outcome::ProfileExecute(_)

@@ -1,4 +1,4 @@
-"""Quantises a net or a user's model to 8-bit integers with ONNX Runtime's static quantiser."""
+"""Quantises a net or a user's model to 8-bit integers with ONNX Runtime's static quantiser, or converts a model to float16."""
 
 import tempfile
 from collections.abc import Iterator
@@ -125,15 +125,32 @@ def choose_nodes(folded: Path) -> tuple[list[str], list[str]]:
     return sorted(operators), [node.name for node in model.graph.node if node.name not in chosen]
 
 
+def check_float32(model: onnx.ModelProto, advice: str) -> None:
+    if any(node.op_type in QUANTISED for graph in graphs.nested(model.graph) for node in graph.node):
+        raise ValueError("the model is already quantised")
+    if any(array.data_type == onnx.TensorProto.FLOAT16 and len(array.dims) > 1 for array in model.graph.initializer):
+        raise ValueError(f"the model's weights are float16{advice}")
+
+
+def halved_model(file: bytes) -> bytes:
+    """A user's model that computes in float16, with the same inputs, outputs and metadata."""
+    from onnxruntime.transformers.float16 import convert_float_to_float16
+    from onnxruntime.transformers.onnx_model import OnnxModel
+
+    model = graphs.opened(file, opset_min=1)
+    check_float32(model, " already")
+    result = convert_float_to_float16(model, keep_io_types=True)
+    # The converter appends its casts. ONNX Runtime sorts the nodes itself, but other runtimes do not.
+    OnnxModel(result).topological_sort()
+    return bytes(result.SerializeToString())
+
+
 def quantised_model(file: bytes, sample: list[graphs.Run]) -> bytes:
     """A user's model with the same inputs, outputs and metadata."""
     # It warns of every weight that folding leaves unused.
     onnxruntime.set_default_logger_severity(4)
     model = graphs.opened(file)
-    if any(node.op_type in QUANTISED for graph in graphs.nested(model.graph) for node in graph.node):
-        raise ValueError("the model is already quantised")
-    if any(array.data_type == onnx.TensorProto.FLOAT16 and len(array.dims) > 1 for array in model.graph.initializer):
-        raise ValueError("the model's weights are float16; export it in float32 to try int8")
+    check_float32(model, "; export it in float32 to try int8")
     types = graphs.input_types(model)
     outside = onnx.helper.make_graph([], "", model.graph.input, model.graph.output)
     metadata = {entry.key: entry.value for entry in model.metadata_props}

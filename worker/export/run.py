@@ -78,6 +78,18 @@ def drop_in() -> bytes:
     return drop_in_file((FOLDER / "model").read_bytes(), students, cascade, read_runs(FOLDER / "shapes", FOLDER / "values"))
 
 
+def halve_model() -> bytes:
+    from quantise import halved_model
+
+    return halved_model((FOLDER / "model").read_bytes())
+
+
+def time_drop_in() -> bytes:
+    from drop_in_time import timed
+
+    return json.dumps(timed(FOLDER, json.loads((FOLDER / "order").read_bytes()))).encode()
+
+
 def need(*packages: str) -> bytes:
     for package in packages:
         if not importlib.util.find_spec(package):
@@ -96,7 +108,7 @@ def main(verb: str, *arguments: str) -> None:
     # The libraries warn of what the results are then checked for.
     warnings.simplefilter("ignore")
     logging.disable(logging.WARNING)
-    verbs: list[Callable[..., bytes]] = [as_onnx, convert, describe, drop_in, export, inline, need, quantise, quantise_model]
+    verbs: list[Callable[..., bytes]] = [as_onnx, convert, describe, drop_in, export, halve_model, inline, need, quantise, quantise_model, time_drop_in]
     needs_torch = verb in ("as_onnx", "convert", "describe", "export") or (verb == "need" and "torch" in arguments)
     if not needs_torch:
         # Some versions of ONNX Runtime's quantiser import any torch that they find. This hides it.

@@ -1,5 +1,6 @@
 """Tests for drop-in files and int8 models: `python3 -m unittest test_faster`. `make test` runs them."""
 
+import io
 import json
 import tempfile
 import unittest
@@ -10,7 +11,9 @@ import graphs
 import numpy as np
 import onnx
 import run
+from drop_in_time import Reader
 from model_input import ModelInput
+from PIL import Image
 
 SETTINGS = {"kind": "classifier", "outputs": ["y"], "size": {"height": 16, "width": 24}, "channels": 3, "bgr": False}
 SETTINGS |= {"mean": [120, 110, 100], "std": [50, 60, 70], "threshold": 0.6, "whole": None}
@@ -286,3 +289,38 @@ class Int8(unittest.TestCase):
         halves = parsed(f"(float16[n,3,16,24] x) => (float16[n,4] logits) {{ {BODY} }}", w=weights(3, 4).astype(np.float16))
         self.assertRaisesRegex(ValueError, "float16", call, run.quantise_model, [X], model=halves)
         self.assertRaisesRegex(ValueError, "no inner", call, run.quantise_model, [X], model=classifier())
+
+
+class Float16(unittest.TestCase):
+    def test_only_the_inside_of_a_model_changes(self):
+        model = classifier()
+        file = call(run.halve_model, [], model=model)
+        onnx.checker.check_model(file, full_check=True)
+        self.assertEqual(outside(file), outside(model))
+        self.assertEqual({array.data_type for array in onnx.load_from_string(file).graph.initializer}, {onnx.TensorProto.FLOAT16})
+        np.testing.assert_allclose(answers(file, [X]), answers(model, [X]), atol=0.02)
+        self.assertRaisesRegex(ValueError, "float16 already", call, run.halve_model, [], model=file)
+
+
+class Timing(unittest.TestCase):
+    def png(self, levels):
+        file = io.BytesIO()
+        Image.fromarray(np.uint8(levels.transpose(1, 2, 0))).save(file, "PNG")
+        return file.getvalue()
+
+    def test_a_fixed_batch_is_filled_with_the_model_s_own_inputs(self):
+        settings = SETTINGS | {"resize": "letterbox:bilinear", "bgr": True}
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, "a").write_bytes(self.png(LEVELS[0, :, :10]))
+            reader = Reader(Path(folder), graphs.opened(classifier(inputs="float[4,3,16,24] x")), settings)
+            runs = reader.runs([reader.picture({"name": "a", "scaled": [24, 10], "box": [0, -3, 24, 13]})] * 5)
+        expected = normalised(np.pad(LEVELS[:1, :, :10], [(0, 0), (0, 0), (3, 3), (0, 0)], constant_values=114), settings)
+        np.testing.assert_allclose([run["x"] for run in runs], np.broadcast_to(expected, (2, 4, 3, 16, 24)), atol=1e-5)
+
+    def test_each_number_of_images_gets_a_row(self):
+        files = [{"name": "a", "scaled": [24, 16], "box": [0, 0, 24, 16]}] * 3
+        order = {"model": SETTINGS | {"resize": "stretch:opencv"}, "cores": 4, "runs": [{"at_once": count, "files": files} for count in (40, 1)]}
+        inputs = {"drop-in": drop_in(classifier(), [X]), "model": classifier(), "order": json.dumps(order).encode(), "a": self.png(LEVELS[0])}
+        times = json.loads(call(run.time_drop_in, [], **inputs))
+        self.assertEqual((times["on_gpu"], [row["at_once"] for row in times["rows"]]), (False, [40, 1]))
+        self.assertTrue(all(0 < row[side]["net_us"] < row[side]["time_us"] for row in times["rows"] for side in ("drop_in", "model")))

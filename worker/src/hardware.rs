@@ -90,7 +90,7 @@ impl Cuda {
 static USES_GPU: AtomicBool = AtomicBool::new(false);
 
 /// Whether [`choose`] has chosen a GPU for this process.
-pub(crate) fn uses_gpu() -> bool {
+pub fn uses_gpu() -> bool {
     USES_GPU.load(Relaxed)
 }
 

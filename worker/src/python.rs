@@ -14,8 +14,9 @@ macro_rules! sources {
     ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../export/", $name)))),*] };
 }
 
-const SOURCES: [(&str, &[u8]); 13] = sources!(
+const SOURCES: [(&str, &[u8]); 14] = sources!(
     "drop_in.py",
+    "drop_in_time.py",
     "export_net.py",
     "graphs.py",
     "hub_nets.py",
@@ -79,6 +80,27 @@ pub fn quantise(body: &[u8], pictures: &[f32], shape: InputShape) -> anyhow::Res
 /// A user's model in 8-bit integers. `sample` has its inputs for each of several runs.
 pub(crate) fn quantise_model(model: &[u8], sample: &[Vec<Array>]) -> anyhow::Result<Vec<u8>> {
     on_sample("quantise_model", sample, &[("model", model)])
+}
+
+/// A user's model in float16.
+pub(crate) fn halve_model(model: &[u8]) -> anyhow::Result<Vec<u8>> {
+    run("halve_model", &[""; 0], &[("model", model)])
+}
+
+/// The times of a drop-in file and of its model, as JSON. `drop_in_time.py` describes `order`, which lists these files.
+pub(crate) fn time_drop_in(
+    drop_in: &[u8],
+    model: &[u8],
+    order: &str,
+    files: &[(String, Bytes)],
+) -> anyhow::Result<Vec<u8>> {
+    let mut inputs = vec![
+        ("drop-in", drop_in),
+        ("model", model),
+        ("order", order.as_bytes()),
+    ];
+    inputs.extend(files.iter().map(|(name, file)| (name.as_str(), &file[..])));
+    run("time_drop_in", &[""; 0], &inputs)
 }
 
 /// One file with the inputs and outputs of a model, and these students before it. `drop_in.py` describes `cascade`.

@@ -5,6 +5,7 @@
 
 pub mod ahead;
 mod checkpoints;
+pub mod clocks;
 mod columns;
 mod convert;
 mod model;
@@ -47,6 +48,9 @@ fn stage_of(task: &Task) -> Stage<'_> {
             | ModelStep::Time { .. }
             | ModelStep::Faster(
                 FasterStep::Teach(_)
+                | FasterStep::TeachScaled(_)
+                | FasterStep::Price { .. }
+                | FasterStep::Measure { .. }
                 | FasterStep::Lighten { .. }
                 | FasterStep::Compare { .. }
                 | FasterStep::Time { .. },

@@ -147,6 +147,7 @@ impl Build {
                 must_answer: false,
                 faster: setup.faster.map(|faster| Faster {
                     model_seconds: 0.0,
+                    is_measured: false,
                     ..faster
                 }),
                 ..setup
@@ -173,6 +174,7 @@ impl Build {
             ),
             self.net.release(),
             Release::V0_4.when(self.model.as_ref().is_some_and(|setup| setup.title.is_some())),
+            Release::V0_4.when(self.faster().is_some_and(|faster| faster.is_measured)),
             V0_3.when(self.faster().is_some() || self.width.is_some()),
             V0_3.when(
                 self.model
@@ -192,6 +194,27 @@ impl Build {
     /// Its search for a faster model, if it is one.
     pub fn faster(&self) -> Option<&Faster> {
         self.model.as_ref()?.faster.as_ref()
+    }
+
+    /// Further labels, other limits or another machine make a new build, but must not train a search's students again. So if an
+    /// earlier release has begun this search under the same name, the build follows its rules, unless it needs a batch size.
+    pub fn keep_students_of<'a>(&mut self, mut stored: impl Iterator<Item = &'a Build>) {
+        let search = |build: &Build| {
+            let setup = build.model.as_ref()?;
+            let faster = setup.faster.as_ref().filter(|faster| faster.batch.is_none())?;
+            Some((
+                build.name.clone(),
+                build.dataset,
+                setup.model.like_formats(),
+                faster.students.clone(),
+            ))
+        };
+        let own = search(self);
+        let is_begun = stored
+            .any(|other| other.faster().is_some_and(|faster| !faster.is_measured) && search(other) == own);
+        if let Some(faster) = self.model.as_mut().and_then(|setup| setup.faster.as_mut()) {
+            faster.is_measured &= !is_begun;
+        }
     }
 
     /// The training images of each training in a confirmation.

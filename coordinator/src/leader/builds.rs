@@ -22,6 +22,7 @@ impl Core {
             build.width = None;
             build.confirm.take_if(|confirm| confirm.is_implied);
         }
+        build.keep_students_of(self.state.builds().values().map(|stored| &stored.build));
         let effect = self.propose(Command::Submit {
             build,
             priority,

@@ -158,12 +158,16 @@ impl Audit {
             let number = coin.symmetric(0.5) + 0.5;
             let makes_up = tally.owed > 0 && (share..2.0 * share).contains(&number);
             tally.owed -= u64::from(makes_up);
-            (number < share || makes_up).then(|| Sample {
-                audit: Arc::clone(self),
-                difference: None,
-            })
+            (number < share || makes_up).then(|| self.sample())
         };
         (0..images).map(toss).collect()
+    }
+
+    pub(crate) fn sample(self: &Arc<Audit>) -> Sample {
+        Sample {
+            audit: Arc::clone(self),
+            difference: None,
+        }
     }
 
     fn locked(&self) -> MutexGuard<'_, Tally> {

@@ -3,20 +3,22 @@
 //! ```text
 //! path ─▶ file ─▶ pixels ─┬──────────────────────────────────────▶ a net on ordinary files, or a model after students
 //!          │              └▶ stored picture ─┐
+//!          ├▶ JPEG's lowest frequencies ─────┤    (or a model's input, if its package says so)
 //!          └▶ .ic file ──────────────────────┼▶ values to a keep ─▶ a student, or a net behind a format
 //! column values ─────────────────────────────┘
 //! ```
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use imgcalc_codec::encoded::is_encoded;
+use imgcalc_codec::image_file::ScaledReader;
 use imgcalc_codec::{Picture, prepare};
 use imgcalc_native::avif::decode_fitted;
 use imgcalc_native::jpeg::decode_for_model;
-use imgcalc_shared::fit::Fit;
+use imgcalc_shared::fit::{Fit, Geometry};
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
@@ -60,6 +62,7 @@ pub struct Image {
     /// The contents of its path.
     file: OnceLock<Vec<u8>>,
     stored: OnceLock<Picture>,
+    scaled: Mutex<ScaledReader>,
     size: OnceLock<Size>,
 }
 
@@ -71,6 +74,7 @@ impl Image {
             first: Vec::new(),
             file: OnceLock::new(),
             stored: OnceLock::new(),
+            scaled: Mutex::default(),
             size: OnceLock::new(),
         }
     }
@@ -140,6 +144,7 @@ impl Image {
                 self.size.get_or_init(|| package.size);
                 prepare::prefix_and_size(file, package, keep).map(|(values, _)| values)
             }
+            Contents::Original(file) if let Some(values) = self.scaled_values(file, keep) => Ok(values),
             Contents::Original(_) | Contents::Pixels(_) => {
                 prepare::prefix_of_picture(self.stored()?, package, keep)
             }
@@ -167,6 +172,15 @@ impl Image {
         let Some(model) = &step.model else {
             return Ok(planes::of_pixels(self.stored()?));
         };
+        if model.rules.scaled_jpeg
+            && let Contents::Original(file) = self.contents()?
+            && let Some((input, size)) =
+                self.scaled()
+                    .picture(file, model.reading_files(), model.size, model.channels)
+        {
+            self.size.get_or_init(|| size);
+            return Ok(Prepared::Picture(input));
+        }
         match self
             .stored
             .get()
@@ -176,6 +190,28 @@ impl Image {
             Some(input) => Ok(Prepared::Picture(input.clone())),
             None => planes::for_model(&self.upright(model)?, model),
         }
+    }
+
+    /// `None` unless the package's students read this file's frequencies, up to this keep.
+    fn scaled_values(&self, file: &[u8], keep: u16) -> Option<Vec<i16>> {
+        let package = &*self.package;
+        let students = package.students.as_ref()?;
+        let Geometry::Model(resize) = package.fit.geometry() else {
+            return None;
+        };
+        if !students.scaled_jpeg || keep > *students.keeps.last()? {
+            return None;
+        }
+        let layout = planes::layout(package).ok()?;
+        let (values, size) = self
+            .scaled()
+            .values(file, resize, layout, package.format.prefix(keep)?)?;
+        self.size.get_or_init(|| size);
+        Some(values)
+    }
+
+    fn scaled(&self) -> MutexGuard<'_, ScaledReader> {
+        self.scaled.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Its picture at the package's size: as a proof makes it for a model, and as an import does for other nets.

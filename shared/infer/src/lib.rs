@@ -24,11 +24,12 @@
 //! ```
 //!
 //! - [`Image`] decodes an input only as far as a step needs, and [`planes`] lays it out for a net.
-//! - [`net`] runs one step, and [`model`] a user's own ONNX file, both in the [`runtime`].
+//! - [`net`] runs one step, and [`model`] a user's own ONNX file, both in the [`runtime`] and in [`batches`].
 //! - [`cascade`] decides which step answers. It is a pure state machine.
 //! - [`loss`] says what an image loses if its answer changes, both for a proof and for the [`audit`].
 
 pub mod audit;
+pub mod batches;
 pub mod cascade;
 mod error;
 mod image;
@@ -44,5 +45,5 @@ pub mod steps;
 pub use error::{Error, InputError, OutputError};
 pub use image::{Contents, Image, Input};
 pub use prediction::Prediction;
-pub use predictor::{Answered, Predictor};
+pub use predictor::{Answered, Job, Predictor, Work};
 pub use runtime::{Device, Runtime};

@@ -1,5 +1,6 @@
 //! A user's model in ONNX Runtime: from pictures to predictions. Proofs and packages both run it through this code.
 
+mod batching;
 mod objects;
 mod outputs;
 mod parts;
@@ -8,14 +9,16 @@ pub(crate) use outputs::sigmoid;
 pub use outputs::{Array, Element, softmax};
 pub use parts::Part;
 
+use crate::batches::Sessions;
 use crate::prediction::Prediction;
 use crate::{Error, InputError};
 use imgcalc_codec::Picture;
 use imgcalc_shared::fit::{Filter, Resize};
 use imgcalc_shared::format::Size;
-use imgcalc_shared::model::{Answer, Model};
+use imgcalc_shared::model::Model;
 use ort::session::Session;
 use ort::value::{DynValue, Tensor, TensorElementType};
+use rayon::prelude::*;
 
 /// The input with which DETR is told which pixels are not padding.
 const MASK: &str = "pixel_mask";
@@ -23,17 +26,15 @@ const MASK: &str = "pixel_mask";
 const SIZES: &str = "orig_target_sizes";
 /// Maximum number of images in a batch whose size the model fixes.
 const FIXED_BATCH_MAX: i64 = 1024;
-/// The most images in a batch on a GPU. Smaller batches divide this number.
-pub const GPU_BATCH: usize = 32;
-/// The most values in a batch of several images there.
-const GPU_BATCH_VALUES: usize = GPU_BATCH * 3 * 224 * 224;
 
 #[derive(Debug)]
 pub struct ModelSession {
-    session: Session,
+    sessions: Sessions,
     pub input: ImageInput,
-    /// Whether batches are formed for a GPU. On a CPU, one image at a time stays in the cache.
-    keeps_shape: bool,
+    /// The most values in a batch of several images. On a CPU it starts at 0, so that no digit of a proof depends on other images.
+    batch_values: usize,
+    /// Whether it answers a batch as it does single images, once that has been tried.
+    takes_batches: Option<bool>,
 }
 
 /// What a model's file says about its input.
@@ -97,9 +98,13 @@ impl ImageInput {
 
 /// Appends the numbers that a model gets for a picture: channel after channel, unless they are interleaved.
 pub fn normalise(picture: &Picture, model: &Model, is_interleaved: bool, values: &mut Vec<f32>) {
-    let channels = usize::from(picture.channels);
     let start = values.len();
     values.resize(start + picture.samples.len(), 0.0);
+    normalise_into(picture, model, is_interleaved, &mut values[start..]);
+}
+
+fn normalise_into(picture: &Picture, model: &Model, is_interleaved: bool, values: &mut [f32]) {
+    let channels = usize::from(picture.channels);
     for channel in 0..channels {
         let by_level: [f32; 256] =
             std::array::from_fn(|level| ((level as f64 - model.mean[channel]) / model.std[channel]) as f32);
@@ -108,39 +113,48 @@ pub fn normalise(picture: &Picture, model: &Model, is_interleaved: bool, values:
         } else {
             channel
         };
-        let (first, step) = if is_interleaved {
-            (channel, channels)
+        let own = picture
+            .samples
+            .chunks_exact(channels)
+            .map(|pixel| by_level[usize::from(pixel[source])]);
+        if is_interleaved {
+            values
+                .chunks_exact_mut(channels)
+                .zip(own)
+                .for_each(|(pixel, own)| pixel[channel] = own);
         } else {
-            (channel * picture.samples.len() / channels, 1)
-        };
-        for (value, pixel) in values[start + first..]
-            .chunks_mut(step)
-            .zip(picture.samples.chunks_exact(channels))
-        {
-            value[0] = by_level[usize::from(pixel[source])];
+            let plane = &mut values[channel * picture.samples.len() / channels..];
+            plane.iter_mut().zip(own).for_each(|(value, own)| *value = own);
         }
     }
 }
 
 impl ModelSession {
-    pub(crate) fn new(session: Session, keeps_shape: bool) -> Result<ModelSession, Error> {
-        let Some(input) = ImageInput::of(&session) else {
-            let inputs = session
+    pub(crate) fn new(sessions: Sessions) -> Result<ModelSession, Error> {
+        let Some(input) = ImageInput::of(sessions.any()) else {
+            let inputs = sessions
+                .any()
                 .inputs()
                 .iter()
                 .map(|input| format!("{:?} {}", input.name(), input.dtype()));
             return Err(Error::ModelInputs(inputs.collect()));
         };
         Ok(ModelSession {
-            session,
+            batch_values: if sessions.keep_shapes() {
+                batching::GPU_VALUES
+            } else {
+                0
+            },
+            takes_batches: None,
+            sessions,
             input,
-            keeps_shape,
         })
     }
 
     /// The names of all outputs.
     pub fn output_names(&self) -> Vec<String> {
-        self.session
+        self.sessions
+            .any()
             .outputs()
             .iter()
             .map(|output| output.name().into())
@@ -149,7 +163,8 @@ impl ModelSession {
 
     /// The names and types of the outputs that are not among these arrays.
     pub fn other_outputs(&self, arrays: &[Array]) -> Vec<String> {
-        self.session
+        self.sessions
+            .any()
             .outputs()
             .iter()
             .filter(|output| arrays.iter().all(|array| array.name != output.name()))
@@ -159,18 +174,18 @@ impl ModelSession {
 
     /// An entry of the file's metadata.
     pub fn metadata(&self, key: &str) -> Option<String> {
-        self.session.metadata().ok()?.custom(key)
+        self.sessions.any().metadata().ok()?.custom(key)
     }
 
     /// One prediction for each picture, which has been resized already. Objects are listed down to [`Model::score_min`].
     pub fn predict(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<Prediction>, Error> {
-        let shrink = |picture: &&Picture| {
-            model
-                .rules
-                .shrink
-                .map(|_| picture.resized(Resize::stretch(Filter::OpenCv), model.shrunk(picture.size)))
+        let shrink =
+            |picture: &&Picture| picture.resized(Resize::stretch(Filter::OpenCv), model.shrunk(picture.size));
+        let shrunk: Vec<Picture> = match model.rules.shrink {
+            None => Vec::new(),
+            Some(_) if self.sessions.keep_shapes() => pictures.par_iter().map(shrink).collect(),
+            Some(_) => pictures.iter().map(shrink).collect(),
         };
-        let shrunk: Vec<Picture> = pictures.iter().filter_map(shrink).collect();
         let pictures: Vec<&Picture> = if shrunk.is_empty() {
             pictures.into()
         } else {
@@ -179,8 +194,8 @@ impl ModelSession {
         let mut predictions = Vec::with_capacity(pictures.len());
         for places in self.batches(model, &pictures) {
             let batch: Vec<&Picture> = places.iter().map(|&at| pictures[at]).collect();
-            let arrays = self.outputs(model, &batch)?;
-            let images = self.batch_size(model, batch[0]);
+            let images = self.batch_sizes(model, batch[0].size).padded(batch.len());
+            let arrays = self.run(model, &batch, images)?;
             predictions.extend(
                 places
                     .into_iter()
@@ -191,35 +206,6 @@ impl ModelSession {
         Ok(predictions.into_iter().map(|(_, own)| own).collect())
     }
 
-    /// The places of the pictures in each batch, in the order in which they run.
-    pub fn batches(&self, model: &Model, pictures: &[&Picture]) -> Vec<Vec<usize>> {
-        let mut places: Vec<usize> = (0..pictures.len()).collect();
-        if self.keeps_shape {
-            places.sort_by_key(|&at| pictures[at].size);
-        }
-        places
-            .chunk_by(|&a, &b| pictures[a].size == pictures[b].size)
-            .flat_map(|alike| alike.chunks(self.batch_size(model, pictures[alike[0]])))
-            .map(<[usize]>::to_vec)
-            .collect()
-    }
-
-    /// The number of images in every batch of such pictures.
-    fn batch_size(&self, model: &Model, picture: &Picture) -> usize {
-        // Detectors are often traced for one image, whatever their input says. Other outputs need not have the images first.
-        let takes_one = matches!(model.answer(), Answer::Objects | Answer::Numbers | Answer::Text);
-        // If each picture may have its own size, a batch would be mostly repeats.
-        let any = if self.keeps_shape && !takes_one && model.resize.frame.is_fixed() {
-            1_usize
-                << (GPU_BATCH_VALUES / picture.samples.len())
-                    .clamp(1, GPU_BATCH)
-                    .ilog2()
-        } else {
-            1
-        };
-        self.fixed_batch().unwrap_or(any)
-    }
-
     /// `None` if it takes any number of images.
     pub fn fixed_batch(&self) -> Option<usize> {
         self.input.batch.unwrap_or(1).try_into().ok()
@@ -227,9 +213,13 @@ impl ModelSession {
 
     /// The outputs that `model` names, or all if it names none, for one batch. A short batch is filled with repeats.
     pub fn outputs(&mut self, model: &Model, pictures: &[&Picture]) -> Result<Vec<Array>, Error> {
-        let images = self.batch_size(model, pictures[0]).max(pictures.len());
+        let images = self.batch_sizes(model, pictures[0].size).padded(pictures.len());
+        self.run(model, pictures, images)
+    }
+
+    fn run(&mut self, model: &Model, pictures: &[&Picture], images: usize) -> Result<Vec<Array>, Error> {
         let inputs = self.inputs(model, pictures, images)?;
-        let outputs = self.session.run(inputs)?;
+        let outputs = self.sessions.of(images)?.run(inputs)?;
         if model.outputs.is_empty() {
             return Ok(outputs
                 .iter()
@@ -280,9 +270,21 @@ impl ModelSession {
             [channels, height, width]
         };
         let shape = Vec::from_iter(input.batch.map(|_| images).into_iter().chain(sides));
-        let mut values = Vec::with_capacity(shape.iter().product());
-        for picture in pictures.iter().cycle().take(images) {
-            normalise(picture, model, input.is_interleaved, &mut values);
+        let samples = pictures[0].samples.len();
+        let mut values = vec![0.0; images * samples];
+        let fill = |(nth, values): (usize, &mut [f32])| {
+            normalise_into(
+                pictures[nth % pictures.len()],
+                model,
+                input.is_interleaved,
+                values,
+            );
+        };
+        if self.sessions.keep_shapes() {
+            // On one core, this would take about as long as a GPU takes for the net.
+            values.par_chunks_mut(samples).enumerate().for_each(fill);
+        } else {
+            values.chunks_mut(samples).enumerate().for_each(fill);
         }
         if model.padded.is_some() {
             let each = if input.is_interleaved { channels } else { 1 };

@@ -1,5 +1,6 @@
 //! The net of one package in ONNX Runtime: from a batch of prepared images to predictions.
 
+use crate::batches::{BATCH_MAX, Batches, CACHED_VALUES, Sessions};
 use crate::model::{ModelSession, sigmoid, softmax};
 use crate::planes::{self, Prepared};
 use crate::prediction::Prediction;
@@ -10,29 +11,24 @@ use imgcalc_shared::detection::{Detection, Edges, MASK_SIDE, Mask};
 use imgcalc_shared::fit::Fit;
 use imgcalc_shared::model::{Answer, Model};
 use imgcalc_shared::package::{InputType, Package};
-use ort::session::{Session, SessionOutputs};
+use imgcalc_shared::task::BatchTimes;
+use ort::session::SessionOutputs;
 use ort::value::{PrimitiveTensorElementType, Tensor, TensorRef};
 use std::borrow::Cow;
-
-/// Larger batches gain nothing on a CPU.
-pub const BATCH_MAX: usize = 32;
-/// On a CPU, a batch runs in parts of about this many values, whose activations stay in the cache.
-const CACHED_VALUES: usize = 1 << 17;
+use std::time::Duration;
 
 #[derive(Debug)]
 pub struct Net {
     body: Body,
     pub package: Package,
-    /// The most images that a graph gets at once.
-    batch: usize,
-    /// Whether it never gets fewer.
-    keeps_shape: bool,
+    /// For a model, those of an input of its usual size.
+    pub batches: Batches,
 }
 
 #[derive(Debug)]
 enum Body {
     /// A graph that starts from planes.
-    Graph(Session, Reading),
+    Graph(Sessions, Reading),
     Model(Box<PackagedModel>),
 }
 
@@ -68,15 +64,14 @@ impl Reading {
 }
 
 impl Net {
-    pub(crate) fn new(session: Session, package: Package, reading: Reading, keeps_shape: bool) -> Net {
+    pub(crate) fn new(sessions: Sessions, package: Package, reading: Reading) -> Net {
         Net {
-            batch: if keeps_shape {
-                BATCH_MAX
+            batches: if sessions.keep_shapes() {
+                Batches::Stepped(BATCH_MAX)
             } else {
-                CACHED_VALUES.div_ceil(package.shape().values())
+                Batches::Free(CACHED_VALUES.div_ceil(package.shape().values()).min(BATCH_MAX))
             },
-            keeps_shape,
-            body: Body::Graph(session, reading),
+            body: Body::Graph(sessions, reading),
             package,
         }
     }
@@ -87,9 +82,9 @@ impl Net {
         } else {
             Some(PixelDecoder::new(planes::layout(&package)?, package.format).map_err(InputError::from)?)
         };
+        let mut session = session.with_batches();
         Ok(Net {
-            batch: BATCH_MAX,
-            keeps_shape: false,
+            batches: session.batch_sizes(&model, model.shrunk(model.size)),
             body: Body::Model(
                 PackagedModel {
                     session,
@@ -132,13 +127,28 @@ impl Net {
         self.predict(&planes)
     }
 
-    /// The same for one of our own nets, from the planes of all images.
+    /// Runs a batch of each size, made of these images. `clock` gives the time since any fixed moment.
+    pub fn time(&mut self, images: &[Prepared], clock: impl Fn() -> Duration) -> Result<BatchTimes, Error> {
+        let mut rows = Vec::new();
+        for size in self.batches.sizes() {
+            let batch: Vec<Prepared> = images.iter().cycle().take(size).cloned().collect();
+            let start = clock();
+            self.predict_all(&batch)?;
+            rows.push((size as u32, 1e6 * (clock() - start).as_secs_f64()));
+        }
+        Ok(BatchTimes {
+            rows,
+            is_padded: self.batches.is_padded(),
+        })
+    }
+
+    /// [`Net::predict_all`] for one of our own nets, from the planes of all images.
     pub fn predict(&mut self, planes: &[i16]) -> Result<Vec<Prediction>, Error> {
         let Body::Graph(_, reading) = self.body else {
             return Err(InputError::OtherNet.into());
         };
         let mut all = Vec::new();
-        for planes in planes.chunks(self.batch * self.package.shape().values()) {
+        for planes in planes.chunks(self.batches.largest() * self.package.shape().values()) {
             let batch = self.filled(planes);
             all.extend(self.by_graph(&batch, reading)?);
         }
@@ -146,11 +156,12 @@ impl Net {
         Ok(all)
     }
 
-    /// A batch as the graph gets it: followed by blank images if it must keep its shape.
+    /// A batch as the graph gets it: followed by blank images if it must have one of a few sizes.
     pub fn filled<'a>(&self, planes: &'a [i16]) -> Cow<'a, [i16]> {
-        let values = self.batch * self.package.shape().values();
+        let each = self.package.shape().values();
+        let values = self.batches.padded(planes.len() / each) * each;
         let mut batch = Cow::Borrowed(planes);
-        if self.keeps_shape && planes.len() < values {
+        if planes.len() < values {
             batch.to_mut().resize(values, 0);
         }
         batch
@@ -190,7 +201,7 @@ impl Net {
     }
 
     fn run(&mut self, planes: &[i16]) -> Result<SessionOutputs<'_>, Error> {
-        let Body::Graph(session, _) = &mut self.body else {
+        let Body::Graph(sessions, _) = &mut self.body else {
             return Err(InputError::OtherNet.into());
         };
         let shape = self.package.shape();
@@ -200,6 +211,7 @@ impl Net {
             shape.height.into(),
             shape.width.into(),
         ];
+        let session = sessions.of(sides[0])?;
         Ok(match self.package.variant.input {
             InputType::Int16 | InputType::Pixels => {
                 session.run(ort::inputs!["planes" => TensorRef::from_array_view((sides, planes))?])

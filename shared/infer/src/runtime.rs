@@ -1,6 +1,7 @@
 //! ONNX Runtime, and the device on which it runs nets.
 
 use crate::Error;
+use crate::batches::Sessions;
 use crate::model::ModelSession;
 use crate::net::{Net, Reading};
 use imgcalc_shared::model::Model;
@@ -22,14 +23,16 @@ pub enum Device {
     Cuda(u8),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Runtime {
     environment: Environment,
     device: Device,
     /// Number of threads for each net.
     threads: usize,
-    /// Whether batches keep one shape. On a GPU, every change of shape plans all convolutions again.
+    /// Whether batches have one of a few sizes, as on a GPU.
     keeps_shape: bool,
+    /// Whether a GPU's convolutions are chosen as ONNX Runtime does by default. That delays the first batch of every shape.
+    searches_algorithms: bool,
 }
 
 impl FromStr for Device {
@@ -57,8 +60,9 @@ impl Runtime {
             device,
             threads,
             keeps_shape: device != Device::Cpu,
+            searches_algorithms: false,
         };
-        runtime.builder()?;
+        runtime.builder(false)?;
         Ok(runtime)
     }
 
@@ -71,7 +75,7 @@ impl Runtime {
     pub fn check(&self) -> Result<(), Error> {
         let run = || {
             let pictures = Tensor::from_array(([1, 1, 4, 4], vec![0.0_f32; 16]))?;
-            self.builder()?
+            self.builder(false)?
                 .commit_from_memory(&one_convolution())?
                 .run(ort::inputs![pictures])?;
             Ok(())
@@ -94,6 +98,19 @@ impl Runtime {
         }
     }
 
+    /// The same runtime with all of ONNX Runtime's defaults for a model on a GPU, as in a user's own code.
+    pub fn with_defaults(self) -> Runtime {
+        Runtime {
+            searches_algorithms: true,
+            ..self
+        }
+    }
+
+    /// Whether it has the batches of a GPU.
+    pub fn has_gpu_batches(&self) -> bool {
+        self.keeps_shape
+    }
+
     pub fn device(&self) -> Device {
         self.device
     }
@@ -101,6 +118,11 @@ impl Runtime {
     /// Checks the file of a package, and prepares its net for running.
     pub fn open(&self, file: &[u8]) -> Result<Net, Error> {
         let package = Package::open(file)?;
+        self.open_described(file, package)
+    }
+
+    /// The same for an ONNX file that would have this description in a package.
+    pub fn open_described(&self, file: &[u8], package: Package) -> Result<Net, Error> {
         if let Some(model) = package.model.clone() {
             return Net::of_model(self.open_model(file)?, model, package);
         }
@@ -113,53 +135,74 @@ impl Runtime {
     }
 
     fn open_graph(&self, file: &[u8], package: Package, reading: Reading) -> Result<Net, Error> {
-        if self.device != Device::Cpu {
-            match self
-                .builder()?
-                .with_disable_cpu_fallback()?
-                .commit_from_memory(file)
-            {
-                Ok(session) => return Ok(Net::new(session, package, reading, self.keeps_shape)),
-                // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
-                Err(why) => tracing::warn!(package = package.name, "some operators run on the CPU: {why}"),
+        let name = package.name.clone();
+        let sessions = self.sessions(file, move |runtime, file| {
+            if runtime.device != Device::Cpu {
+                match runtime
+                    .builder(false)?
+                    .with_disable_cpu_fallback()?
+                    .commit_from_memory(file)
+                {
+                    Ok(session) => return Ok(session),
+                    // ONNX Runtime always computes shapes on the CPU, and transformers and detectors need some.
+                    Err(why) => tracing::warn!(package = name, "some operators run on the CPU: {why}"),
+                }
             }
-        }
-        let mut builder = self.builder()?;
-        if reading != Reading::AsPackaged {
-            // A student's spinning threads would take the cores from the next step.
-            builder = builder.with_intra_op_spinning(false)?;
-        }
-        Ok(Net::new(
-            builder.commit_from_memory(file)?,
-            package,
-            reading,
-            self.keeps_shape,
-        ))
+            let mut builder = runtime.builder(false)?;
+            if reading != Reading::AsPackaged {
+                // A student's spinning threads would take the cores from the next step.
+                builder = builder.with_intra_op_spinning(false)?;
+            }
+            Ok(builder.commit_from_memory(file)?)
+        })?;
+        Ok(Net::new(sessions, package, reading))
     }
 
     /// Prepares a user's ONNX file for running.
     pub fn open_model(&self, file: &[u8]) -> Result<ModelSession, Error> {
-        // Spinning threads would take the cores from the codecs, which run between the batches.
-        let builder = self.builder()?.with_intra_op_spinning(false);
-        // A model could name any file below the working directory as one of its arrays.
-        let builder = builder?.with_config_entry(
-            "session.model_external_initializers_file_folder_path",
-            "/dev/null",
-        );
-        ModelSession::new(builder?.commit_from_memory(file)?, self.keeps_shape)
+        ModelSession::new(self.sessions(file, |runtime, file| {
+            // Spinning threads would take the cores from the codecs, which run between the batches.
+            let builder = runtime.builder(true)?.with_intra_op_spinning(false);
+            // A model could name any file below the working directory as one of its arrays.
+            let builder = builder?.with_config_entry(
+                "session.model_external_initializers_file_folder_path",
+                "/dev/null",
+            );
+            Ok(builder?.commit_from_memory(file)?)
+        })?)
     }
 
-    fn builder(&self) -> Result<SessionBuilder, Error> {
+    fn sessions(
+        &self,
+        file: &[u8],
+        open: impl Fn(&Runtime, &[u8]) -> Result<Session, Error> + Send + Sync + 'static,
+    ) -> Result<Sessions, Error> {
+        let first = open(self, file)?;
+        if !self.keeps_shape {
+            return Ok(Sessions::one(first));
+        }
+        let runtime = self.clone();
+        let file = file.to_vec();
+        Ok(Sessions::for_each_size(
+            first,
+            Box::new(move || open(&runtime, &file)),
+        ))
+    }
+
+    /// A model gets TF32 on a GPU, as it does by default. With fewer digits, our own nets would not give the answers that were measured.
+    fn builder(&self, allows_tf32: bool) -> Result<SessionBuilder, Error> {
         let builder = Session::builder(&self.environment)?.with_intra_threads(self.threads)?;
         let Device::Cuda(number) = self.device else {
             return Ok(builder);
         };
         let cuda = CUDA::default()
             .with_device_id(number.into())
-            // With fewer digits, the answers would differ from those that were measured.
-            .with_tf32(false)
-            // The default search would delay the first batch of every size.
-            .with_conv_algorithm_search(ConvAlgorithmSearch::Heuristic);
+            .with_tf32(allows_tf32);
+        let cuda = if self.searches_algorithms {
+            cuda
+        } else {
+            cuda.with_conv_algorithm_search(ConvAlgorithmSearch::Heuristic)
+        };
         let builder = builder.with_execution_providers([cuda.build().error_on_failure()]);
         builder.map_err(|why| Error::Gpu {
             number,

@@ -34,16 +34,33 @@ impl Steps {
     /// From the file of a package, with any students in it. The audit takes this share of the images.
     pub fn open(runtime: &Runtime, file: &[u8], audit_share: f64) -> Result<Steps, Error> {
         check_share(audit_share)?;
+        let last = runtime.open(file)?;
+        let students = last.package.students.as_ref().map(|_| Students::files(file));
+        Steps::of(
+            runtime,
+            last,
+            &students.transpose()?.unwrap_or_default(),
+            audit_share,
+        )
+    }
+
+    /// From the last net, and the files of the students that its description lists.
+    pub fn of(
+        runtime: &Runtime,
+        last: Net,
+        files: &[impl AsRef<[u8]>],
+        audit_share: f64,
+    ) -> Result<Steps, Error> {
         let mut steps = Steps {
             early: Vec::new(),
-            last: runtime.open(file)?,
+            last,
             cascade: Cascade::default(),
             audit: None,
         };
         let package = &steps.last.package;
         if let (Some(students), Some(model)) = (&package.students, &package.model) {
-            for student in Students::files(file)? {
-                steps.early.push(runtime.open_student(&student, model)?);
+            for student in files {
+                steps.early.push(runtime.open_student(student.as_ref(), model)?);
             }
             let audit = Audit::new(package.name.clone(), audit_share, students.changes_max);
             steps.audit = Some(Arc::new(audit.by_class(&package.classes, &students.protected)));

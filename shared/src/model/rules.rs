@@ -25,6 +25,9 @@ pub struct Rules {
     /// Its input is scaled to about this percentage of its sides, as by OpenCV, just before it runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrink: Option<u8>,
+    /// Whether a JPEG file that is at least twice as large as its input is read from its lowest frequencies alone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub scaled_jpeg: bool,
     /// That of quantised scores or of percentages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scale: Option<Scale>,

@@ -38,6 +38,12 @@ pub fn is_sure(confidence: f32, threshold: f32) -> bool {
     confidence >= threshold
 }
 
+/// While a cascade is timed, the audit takes its share of the images at even distances, so that chance does not move the time.
+pub fn is_audited_in_timing(nth: usize) -> bool {
+    let distance = (1.0 / AUDIT_SHARE).round() as usize;
+    nth % distance == distance / 2
+}
+
 impl Model {
     /// Whether a student can answer for it.
     pub fn takes_students(&self) -> bool {

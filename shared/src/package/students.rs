@@ -4,8 +4,13 @@
 //!     the model's file · field 1000 for each student, in order · the seal, whose checksum covers all before it
 //! ```
 
-use super::{BadPackage, Package, seal};
+use super::{BadPackage, InputType, Package, Variant, seal};
 use crate::dataset::Truth;
+use crate::digest::Digest;
+use crate::fit::Fit;
+use crate::format::Format;
+use crate::model::Model;
+use crate::task::TaskId;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub struct Students {
     /// The keep of each one's format, which is otherwise the package's. They grow strictly.
     pub keeps: Vec<u16>,
-    /// The lowest [`Model::confidence`](crate::model::Model::confidence) at which a student answers.
+    /// The lowest [`Model::confidence`] at which a student answers.
     pub threshold: f32,
     /// The limit on the share of all images that a student answers otherwise than the model would.
     pub changes_max: f64,
@@ -27,6 +32,9 @@ pub struct Students {
     /// The [classes](crate::model::Model::classes_in) that can raise the audit's alarm, each with the least recall.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protected: Vec<(u16, f64)>,
+    /// Whether they get their values straight from a JPEG file's lowest frequencies, and not from its pixels.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scaled_jpeg: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -105,6 +113,46 @@ impl Students {
 }
 
 impl Package {
+    /// The description of a model's package, without names, students and what was measured.
+    pub fn of_model(
+        model: &Model,
+        format: Format,
+        input: InputType,
+        dataset: Digest,
+        task: TaskId,
+    ) -> Package {
+        let (size, fit) = if input == InputType::Pixels {
+            (model.size, Fit::Stretch)
+        } else {
+            (model.stored_size(), Fit::Model(model.storing()))
+        };
+        Package {
+            name: String::new(),
+            format,
+            size,
+            fit: fit.with_white(model.white),
+            channels: model.channels,
+            classes: Vec::new(),
+            accuracy: 0.0,
+            images: 0,
+            dataset,
+            task,
+            first: None,
+            codebook: None,
+            students: None,
+            variant: Variant {
+                finds: if model.kind.detects() {
+                    Truth::Boxes
+                } else {
+                    Truth::Classes
+                },
+                input,
+                ..Variant::default()
+            },
+            model: Some(model.clone()),
+        }
+    }
+
     /// The package of a model, from its file and the packages of its students in order.
     pub fn around_with(&self, model: &[u8], students: &[&[u8]]) -> Vec<u8> {
         let files = students.iter().map(|file| file.to_vec()).collect();

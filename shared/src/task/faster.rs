@@ -4,9 +4,15 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Changes, Compared, Guess, ModelAnswer, Outcome, TaskId};
+use super::speed::is_time;
+use super::{
+    BatchTimes, Changes, Compared, Conditions, Guess, Measured, ModelAnswer, Outcome, StepCost, TaskId,
+};
 use crate::dataset::ObjectRef;
 use crate::format::Format;
+use crate::model::{Model, Rules};
+use crate::package::Students;
+use crate::release::Release;
 use crate::training::Net;
 
 /// See [`super::ModelStep::Faster`].
@@ -15,6 +21,8 @@ use crate::training::Net;
 pub enum FasterStep {
     /// Stores the images in this format, together with the model's probabilities.
     Teach(Format),
+    /// The same with the values that students get of JPEG files; see [`Students::scaled_jpeg`].
+    TeachScaled(Format),
     /// Writes the package of a trained student.
     Export {
         /// Its net.
@@ -32,6 +40,12 @@ pub enum FasterStep {
     Lighten {
         /// Whether it is also quantised, with the task's images for calibration.
         int8: bool,
+        /// Whether it is also converted to float16.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        float16: bool,
+        /// Whether the outcome has [`Lightened::scaled_jpeg`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        scaled_jpeg: bool,
     },
     /// Like [`super::ModelStep::Compare`], with a row for each of these.
     Compare {
@@ -45,12 +59,32 @@ pub enum FasterStep {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         by_class: bool,
     },
-    /// Times steps in alternation, on one thread.
+    /// Like [`FasterStep::Price`], for stored builds that know no batches.
     Time {
         /// What is timed.
         steps: Vec<CascadeStep>,
         /// That of converted files, if there are students.
         format: Option<Format>,
+        /// Hardware class that the times are valid for.
+        hardware: String,
+    },
+    /// Times steps in alternation, each alone.
+    Price {
+        /// What is timed.
+        steps: Vec<CascadeStep>,
+        /// That of converted files, if there are students.
+        format: Option<Format>,
+        /// Hardware class that the times are valid for.
+        hardware: String,
+    },
+    /// Times a cascade in the predictor.
+    Measure {
+        /// What is timed.
+        cascade: Box<Cascade>,
+        /// The number of images that it is given together.
+        at_once: u32,
+        /// Whether it gets converted files.
+        converted: bool,
         /// Hardware class that the times are valid for.
         hardware: String,
     },
@@ -62,6 +96,8 @@ pub enum FasterStep {
 pub enum CascadeStep {
     /// The package of a student.
     Student(ObjectRef),
+    /// The same if it reads JPEG files as [`Students::scaled_jpeg`] says.
+    ScaledStudent(ObjectRef),
     /// The model, on the original or on what is left of it in a format.
     Last(LastStep, Option<Format>),
 }
@@ -74,6 +110,12 @@ pub struct LastStep {
     pub int8: Option<ObjectRef>,
     /// See [`crate::model::Rules::shrink`].
     pub shrink: Option<u8>,
+    /// Its file in float16, instead of `int8`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub float16: Option<ObjectRef>,
+    /// See [`Rules::scaled_jpeg`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scaled_jpeg: bool,
 }
 
 /// Students that answer if they are confident, and the step that answers otherwise.
@@ -91,6 +133,9 @@ pub struct Cascade {
     /// See [`crate::package::Students::deferred`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deferred: Vec<ModelAnswer>,
+    /// See [`Students::scaled_jpeg`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scaled_jpeg: bool,
     /// What answers the rest.
     pub last: LastStep,
 }
@@ -133,7 +178,13 @@ pub struct Lessons {
 pub struct Lightened {
     /// The model in 8-bit integers.
     pub int8: Option<ObjectRef>,
-    /// Why it cannot be quantised.
+    /// The model in float16.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub float16: Option<ObjectRef>,
+    /// Whether [`Rules::scaled_jpeg`] applies to any of the images.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scaled_jpeg: bool,
+    /// Why it cannot be quantised or converted.
     pub refusal: Option<String>,
     /// The values of [`LastStep::shrink`] that work.
     pub shrinks: Vec<u8>,
@@ -152,20 +203,56 @@ pub struct StepTime {
 }
 
 impl FasterStep {
+    /// The first release whose workers read it.
+    pub(super) fn release(&self) -> Release {
+        let is_new = |step: &CascadeStep| match step {
+            CascadeStep::Student(_) => false,
+            CascadeStep::ScaledStudent(_) => true,
+            CascadeStep::Last(last, _) => last.scaled_jpeg || last.float16.is_some(),
+        };
+        Release::V0_3.max(Release::V0_4.when(match self {
+            FasterStep::Teach(_) | FasterStep::Export { .. } | FasterStep::Time { .. } => false,
+            FasterStep::Lighten {
+                float16, scaled_jpeg, ..
+            } => *float16 || *scaled_jpeg,
+            FasterStep::Compare { steps, .. } => steps.iter().any(is_new),
+            FasterStep::TeachScaled(_) | FasterStep::Price { .. } | FasterStep::Measure { .. } => true,
+        }))
+    }
+
+    /// The class that it measures times on, if it does.
+    pub(super) fn hardware(&self) -> Option<&str> {
+        match self {
+            FasterStep::Time { hardware, .. }
+            | FasterStep::Price { hardware, .. }
+            | FasterStep::Measure { hardware, .. } => Some(hardware),
+            FasterStep::Teach(_)
+            | FasterStep::TeachScaled(_)
+            | FasterStep::Export { .. }
+            | FasterStep::Lighten { .. }
+            | FasterStep::Compare { .. } => None,
+        }
+    }
+
     /// How often the model runs on each image.
     pub(super) fn passes(&self) -> usize {
         let is_variant = |step: &&CascadeStep| matches!(step, CascadeStep::Last(last, format) if format.is_some() || *last != LastStep::default());
         match self {
-            FasterStep::Teach(_) | FasterStep::Lighten { .. } => 1,
+            FasterStep::Teach(_) | FasterStep::TeachScaled(_) | FasterStep::Lighten { .. } => 1,
             FasterStep::Compare { steps, .. } => 1 + steps.iter().filter(is_variant).count(),
-            FasterStep::Export { .. } | FasterStep::Time { .. } => 0,
+            FasterStep::Export { .. }
+            | FasterStep::Time { .. }
+            | FasterStep::Price { .. }
+            | FasterStep::Measure { .. } => 0,
         }
     }
 
     /// What all comparisons have in common is checked elsewhere.
     pub(super) fn accepts(&self, images: usize, outcome: &Outcome) -> bool {
         match (self, outcome) {
-            (FasterStep::Teach(_), Outcome::Lesson(lesson)) => lesson.images as usize == images,
+            (FasterStep::Teach(_) | FasterStep::TeachScaled(_), Outcome::Lesson(lesson)) => {
+                lesson.images as usize == images
+            }
             (FasterStep::Export { .. }, Outcome::Exported { .. }) => true,
             (FasterStep::Lighten { .. }, Outcome::Lightened(found)) => {
                 found.shrinks.is_sorted_by(|a, b| a > b)
@@ -181,8 +268,12 @@ impl FasterStep {
                 let mut all = rows
                     .iter()
                     .flat_map(|row| [row.source_us, row.converted_us, row.net_us]);
-                rows.len() == steps.len() && all.all(|time| time.is_finite() && time >= 0.0)
+                rows.len() == steps.len() && all.all(is_time)
             }
+            (FasterStep::Price { steps, .. }, Outcome::StepCosts { rows, conditions }) => {
+                rows.len() == steps.len() && rows.iter().all(StepCost::is_sane) && conditions.is_sane()
+            }
+            (FasterStep::Measure { .. }, Outcome::Measured(measured)) => measured.is_sane(),
             _ => false,
         }
     }
@@ -196,15 +287,16 @@ impl FasterStep {
     ) -> Outcome {
         let object = || guess.object.clone();
         match self {
-            FasterStep::Teach(_) => Outcome::Lesson(Lesson {
+            FasterStep::Teach(_) | FasterStep::TeachScaled(_) => Outcome::Lesson(Lesson {
                 images: images as u32,
                 pictures: object(),
                 answers: object(),
                 invariance: None,
             }),
             FasterStep::Export { .. } => Outcome::Exported { file: object() },
-            FasterStep::Lighten { int8 } => Outcome::Lightened(Lightened {
+            FasterStep::Lighten { int8, float16, .. } => Outcome::Lightened(Lightened {
                 int8: int8.then(object),
+                float16: float16.then(object),
                 ..Lightened::default()
             }),
             FasterStep::Compare { steps, groups, .. } => {
@@ -216,56 +308,134 @@ impl FasterStep {
             }
             FasterStep::Time { steps, .. } => {
                 let time = |step: &CascadeStep| StepTime {
-                    net_us: match step {
-                        CascadeStep::Student(_) => 1.0,
-                        CascadeStep::Last(last, _) => {
-                            if last.int8.is_some() {
-                                50.0
-                            } else {
-                                100.0
-                            }
-                        }
-                    },
+                    net_us: step.guessed_us(),
                     ..StepTime::default()
                 };
                 Outcome::StepTimes {
                     rows: steps.iter().map(time).collect(),
                 }
             }
+            FasterStep::Price { steps, .. } => {
+                let cost = |step: &CascadeStep| StepCost {
+                    net: BatchTimes::each(step.guessed_us()),
+                    ..StepCost::default()
+                };
+                Outcome::StepCosts {
+                    rows: steps.iter().map(cost).collect(),
+                    conditions: Conditions::default(),
+                }
+            }
+            FasterStep::Measure { .. } => Outcome::Measured(Measured {
+                model_us: 100.0,
+                time_us: 10.0,
+                last_us: 10.0,
+                ..Measured::default()
+            }),
         }
     }
 }
 
 impl CascadeStep {
-    fn confidences(&self, images: usize) -> usize {
-        if matches!(self, CascadeStep::Student(_)) {
-            images
-        } else {
-            0
+    /// Its package, if it is a student.
+    pub fn student(&self) -> Option<&ObjectRef> {
+        match self {
+            CascadeStep::Student(file) | CascadeStep::ScaledStudent(file) => Some(file),
+            CascadeStep::Last(..) => None,
         }
+    }
+
+    fn confidences(&self, images: usize) -> usize {
+        self.student().map_or(0, |_| images)
+    }
+
+    fn guessed_us(&self) -> f64 {
+        match self {
+            CascadeStep::Student(_) | CascadeStep::ScaledStudent(_) => 1.0,
+            CascadeStep::Last(last, _) => last.file().map_or(100.0, |_| 50.0),
+        }
+    }
+}
+
+impl LastStep {
+    /// `None` if that is the model's own.
+    pub fn file(&self) -> Option<&ObjectRef> {
+        self.int8.as_ref().or(self.float16.as_ref())
+    }
+
+    /// The same variant as it runs on anything but a JPEG file.
+    pub fn unscaled(&self) -> LastStep {
+        LastStep {
+            scaled_jpeg: false,
+            ..self.clone()
+        }
+    }
+
+    /// How a package runs this variant on original files.
+    pub fn of(&self, model: &Model) -> Model {
+        Model {
+            whole_files: true,
+            rules: Rules {
+                shrink: self.shrink,
+                scaled_jpeg: self.scaled_jpeg,
+                ..model.rules
+            },
+            ..model.clone()
+        }
+    }
+}
+
+impl Cascade {
+    /// What a package says about its students, if it has any. See [`Students`] for the arguments.
+    pub fn described(&self, changes_max: f64, takes_converted: bool) -> Option<Students> {
+        (!self.students.is_empty()).then(|| Students {
+            keeps: self.keeps.clone(),
+            threshold: self.threshold,
+            changes_max,
+            takes_converted,
+            deferred: self.deferred.clone(),
+            protected: Vec::new(),
+            scaled_jpeg: self.scaled_jpeg,
+        })
     }
 }
 
 impl fmt::Display for FasterStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FasterStep::Teach(_) => f.write_str("record the model's answers"),
+            FasterStep::Teach(_) | FasterStep::TeachScaled(_) => f.write_str("record the model's answers"),
             FasterStep::Export { format, .. } => write!(f, "export a student for {format}"),
             FasterStep::Lighten { .. } => f.write_str("make variants of the model"),
             FasterStep::Compare { steps, .. } => write!(f, "try {} steps", steps.len()),
-            FasterStep::Time { steps, .. } => write!(f, "time {} steps", steps.len()),
+            FasterStep::Time { steps, .. } | FasterStep::Price { steps, .. } => {
+                write!(f, "time {} steps", steps.len())
+            }
+            FasterStep::Measure {
+                at_once, converted, ..
+            } => {
+                let files = if *converted { "converted files" } else { "files" };
+                write!(f, "time the chosen steps for {files}, {at_once} at once,")
+            }
         }
     }
 }
 
 impl fmt::Display for LastStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.int8.is_some() {
-            "your model in int8"
+        f.write_str("your model")?;
+        if self.file().is_some() {
+            f.write_str(if self.int8.is_some() {
+                " in int8"
+            } else {
+                " in float16"
+            })?;
+        }
+        if let Some(percent) = self.shrink {
+            write!(f, " at {percent} % of its sides")?;
+        }
+        f.write_str(if self.scaled_jpeg {
+            ", with scaled decoding"
         } else {
-            "your model"
-        })?;
-        self.shrink
-            .map_or(Ok(()), |percent| write!(f, " at {percent} % of its sides"))
+            ""
+        })
     }
 }

@@ -186,7 +186,7 @@ impl ModelTask {
     pub(super) fn release(&self) -> Release {
         let least = self.model.release().max(Release::V0_4.when(self.is_by_class()));
         let storages = match &self.step {
-            ModelStep::Faster(_) => return least.max(Release::V0_3),
+            ModelStep::Faster(step) => return least.max(step.release()),
             ModelStep::Probe(_) => &[][..],
             ModelStep::Sketch { storage, .. } => std::slice::from_ref(storage),
             ModelStep::Compare { storages, .. } | ModelStep::Time { storages, .. } => storages,
@@ -219,13 +219,9 @@ impl Kind for ModelTask {
         Facts {
             dataset: Some(self.dataset),
             hardware: match &self.step {
-                ModelStep::Time { hardware, .. } | ModelStep::Faster(FasterStep::Time { hardware, .. }) => {
-                    Some(hardware)
-                }
-                ModelStep::Probe(_)
-                | ModelStep::Compare { .. }
-                | ModelStep::Sketch { .. }
-                | ModelStep::Faster(_) => None,
+                ModelStep::Time { hardware, .. } => Some(hardware),
+                ModelStep::Faster(step) => step.hardware(),
+                ModelStep::Probe(_) | ModelStep::Compare { .. } | ModelStep::Sketch { .. } => None,
             },
             ..Facts::default()
         }

@@ -39,6 +39,9 @@ pub struct ExecuteTask {
     pub batch: u32,
     /// Hardware class that the profile is valid for.
     pub hardware: String,
+    /// Whether the time is the CPU time of the thread that runs the net, which other work hardly changes. It has no effect on a GPU.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cpu_time: bool,
 }
 
 /// Measure the time to read, decode and transfer conventional image files, as a baseline.
@@ -74,6 +77,9 @@ pub struct StepsTask {
     pub threads: u16,
     /// Hardware class that the profile is valid for.
     pub hardware: String,
+    /// See [`ExecuteTask::cpu_time`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cpu_time: bool,
 }
 
 /// Training step time at one batch size.

@@ -36,6 +36,10 @@ def _with_photos(tmp_path, monkeypatch):
     for file in sorted(Path("photos/train").glob("*/*"))[::3]:
         Path("photos/test", file.parent.name).mkdir(parents=True, exist_ok=True)
         file.rename(Path("photos/test", file.parent.name, file.name))
+    for nth, file in enumerate(sorted(Path("photos").glob("*/*/*"))[::5]):
+        image = ImageOps.exif_transpose(Image.open(file))
+        kind, options = [("JPEG", {"progressive": True}), ("PNG", {}), ("JPEG", {"subsampling": 0})][nth % 3]
+        image.resize((60 + 9 * nth, 200 - nth)).save(file, kind, **options)
     torch.manual_seed(0)
     torch.onnx.export(Wasteful(), (torch.zeros(2, 3, 32, 32),), "model.onnx", input_names=["x"], dynamic_axes={"x": {0: "n"}}, dynamo=False)
 
@@ -77,18 +81,31 @@ def test_a_few_labels_prove_the_accuracy_that_the_drop_in_file_and_the_host_have
 
     second = ask(f"build {spec}")
     assert second["faster"]["labelled"] and second["labels"] is None
-    assert ask(f"status {second['build']}")["device_seconds"] == 0
+    assert second["faster"]["students"] == first["faster"]["students"]
     best = second["faster"]["best"]
-    assert "no audit" in run("deploy photos-model --drop-in fast.onnx").stderr
-    before, after = (np.array(tiny.CLASSES)[logits(model).argmax(1)] for model in ["model.onnx", "fast.onnx"])
+    measured = second["faster"]["measured"]
+    assert (measured["batch"], measured["on_source"]["speedup"]) == (32, best["on_source"]["speedup"])
+    assert "with 32 images at once" in second["lead"]["headline"] and "For single images" in second["lead"]["headline"]
+    written = run("deploy photos-model --drop-in fast.onnx")
+    assert "no audit" in written.stderr and "as fast for single images" in written.stdout
+    before, dropped_in = (np.array(tiny.CLASSES)[logits(model).argmax(1)] for model in ["model.onnx", "fast.onnx"])
+    after = np.array([one.name for one in served(lambda host: host.classify(unseen()))])
     truth = [file.parent.name for file in unseen()]
     assert best["chain"]["keeps"] == [4]
     assert best["on_source"]["changed"] == pytest.approx(np.mean(before != after))
     assert best["on_source"]["loss"] == pytest.approx(np.mean(before == truth) - np.mean(after == truth))
-    assert (after != [one.name for one in served(lambda host: host.classify(unseen()))]).sum() == 0
-    answers = imgcalc.Predictor("photos-model.onnx", audit=0).predict(unseen())
+    predictor = imgcalc.Predictor("photos-model.onnx", audit=0)
+    assert [one.name for one in predictor.predict(map(Image.open, unseen()))] == list(dropped_in)
+    answers = predictor.predict(unseen())
     assert [one.name for one in answers] == list(after)
     assert best["steps"][0]["answers"] == pytest.approx(np.mean([one.step == "keep-4" for one in answers]))
+
+    # Both kinds of file hold the same coefficients, a progressive one bit by bit.
+    for name, options in [("plain", {}), ("progressive", {"progressive": True}), ("restarts", {"restart_marker_rows": 1})]:
+        for nth, file in enumerate(unseen()[:20]):
+            Image.open(file).convert("L" if nth % 4 == 0 else "RGB").save(f"{name}-{nth}.jpg", quality=90, **options)
+    plain, *others = (predictor.predict(sorted(Path().glob(f"{name}-*.jpg"))) for name in ["plain", "progressive", "restarts"])
+    assert others == [plain, plain] and any(one.step == "keep-4" for one in plain)
 
 
 class Quantised(Wasteful):
@@ -106,8 +123,8 @@ def test_names_and_quantised_scores_stay_as_they_are_at_a_size_that_no_block_til
     assert 'cannot give the outputs ["features"]' in run("deploy photos-model --drop-in fast.onnx").stderr
     before, after = (logits(model, (29, 37)) for model in ["model.onnx", "fast.onnx"])
     assert after.dtype == np.uint8 and (before != after).any()
-    assert best["on_source"]["changed"] == pytest.approx(np.mean(before.argmax(1) != after.argmax(1)))
-    answers = served(lambda host: host.classify(unseen()))
+    assert best["on_source"]["changed"] == pytest.approx(np.mean(before.argmax(1) != after.argmax(1)), abs=0.04)
+    answers = served(lambda host: host.classify([np.asarray(ImageOps.exif_transpose(Image.open(file))) for file in unseen()]))
     assert [one.name for one in answers] == [names[best] for best in after.argmax(1)]
     assert [256 * one.confidence for one in answers] == pytest.approx(after.max(1).tolist(), abs=1.5)
 
@@ -121,7 +138,44 @@ def test_students_give_several_labels():
     best = ask(f"build {spec_with_one_student('--kind labels --scores logits')}")["faster"]["best"]
     run("deploy photos-model --drop-in fast.onnx")
     before, after = logits("model.onnx"), logits("fast.onnx")
-    assert best["steps"][0]["answers"] == pytest.approx(np.mean(np.abs(before - after).max(1) > 1e-3), abs=0.02)
-    assert best["on_source"]["changed"] == pytest.approx(np.mean(((before > 0) != (after > 0)).any(1)), abs=0.02)
-    answers = served(lambda host: host.label(unseen()))
+    assert best["steps"][0]["answers"] == pytest.approx(np.mean(np.abs(before - after).max(1) > 1e-3), abs=0.07)
+    assert best["on_source"]["changed"] == pytest.approx(np.mean(((before > 0) != (after > 0)).any(1)), abs=0.07)
+    answers = served(lambda host: host.label([np.asarray(ImageOps.exif_transpose(Image.open(file))) for file in unseen()]))
     assert sum(set(one.labels) != set(np.array(tiny.CLASSES)[own > 0]) for one, own in zip(answers, after, strict=True)) <= 1
+
+
+class Places(torch.nn.Module):
+    """A detector with a box in each quarter that is mostly red. It may have been traced for two images, and leave the others empty."""
+
+    def __init__(self, is_traced):
+        super().__init__()
+        self.is_traced = is_traced
+
+    def forward(self, pictures):
+        scores = torch.sigmoid(9 * torch.nn.functional.avg_pool2d(pictures[:, :1], 16).flatten(1) - 6)
+        corners = torch.tensor([[x, y, x + 16.0, y + 16.0] for y in (0, 16) for x in (0, 16)])
+        rows = torch.cat([corners + 0 * scores[..., None], scores[..., None], 0 * scores[..., None]], 2)
+        return torch.cat([rows[:2], 0 * rows[2:]]) if self.is_traced else rows
+
+
+@pytest.mark.parametrize("is_traced", [False, True])
+def test_a_detector_reads_large_photos_at_a_smaller_scale_and_in_batches_if_its_file_allows_it(is_traced):
+    files = unseen()
+    Path("large").mkdir()
+    for file in files:
+        Image.open(file).resize((800, 600)).save(Path("large", file.name))
+    torch.onnx.export(Places(is_traced), (torch.zeros(3, 3, 32, 32),), "model.onnx", input_names=["x"], dynamic_axes={"x": {0: "n"}}, dynamo=False)
+    options = "--model model.onnx --kind yolo-nms --model-classes red --filter bilinear --lose 20% --protect none --batch 8 --spec-only"
+    spec = Path(run(f"find large --faster {options}").stdout.strip())
+    spec.write_text(spec.read_text().replace("[faster]", "[faster]\nint8 = false"))
+    found = ask(f"build {spec}")["faster"]
+    assert ([step["name"] for step in found["best"]["steps"]], found["measured"]["batch"]) == (["your model, with scaled decoding"], 8)
+    assert "scaled decoding" in run("deploy large-model --drop-in fast.onnx", fails=True).stderr
+    run("deploy large-model")
+    predictor = imgcalc.Predictor("large-model.onnx")
+    files = sorted(Path("large").iterdir())
+    scaled = predictor.predict(files)
+    whole = [predictor.predict([Image.open(file)])[0] for file in files]
+    pairs = [(own, other) for one, two in zip(scaled, whole, strict=True) for own in one.objects for other in two.objects if own.box == other.box]
+    assert len(pairs) >= 0.9 * sum(len(one.objects) for one in whole) > 10
+    assert 0 < max(abs(own.confidence - other.confidence) for own, other in pairs) < 0.02

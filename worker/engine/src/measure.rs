@@ -29,7 +29,12 @@ pub fn execute_times(
 pub struct Execution {
     network: Network,
     input: Tensor,
+    /// What its times are read from, if not the wall clock.
+    pub clock: Option<Clock>,
 }
+
+/// Gives the time since any fixed moment.
+pub type Clock = fn() -> Duration;
 
 impl Execution {
     pub fn new(net: &Definition, shape: InputShape, classes: u16, batch: u32) -> Result<Self, EngineError> {
@@ -52,7 +57,11 @@ impl Execution {
         let input = Tensor::f_from_slice(&numbers)?
             .f_view(size)?
             .f_to_device(device)?;
-        let execution = Execution { network, input };
+        let execution = Execution {
+            network,
+            input,
+            clock: None,
+        };
         prepare_gpu(|| execution.run())?;
         Ok(execution)
     }
@@ -64,7 +73,7 @@ impl Execution {
         repeats: usize,
         budget: Duration,
     ) -> Result<Vec<Duration>, EngineError> {
-        times(warmup, repeats, Some(budget), || self.run())
+        times_on(self.clock, warmup, repeats, Some(budget), || self.run())
     }
 
     fn run(&self) -> Result<Tensor, EngineError> {
@@ -173,9 +182,21 @@ pub(crate) fn times(
     warmup: usize,
     repeats: usize,
     budget: Option<Duration>,
+    work: impl FnMut() -> Result<Tensor, EngineError>,
+) -> Result<Vec<Duration>, EngineError> {
+    times_on(None, warmup, repeats, budget, work)
+}
+
+/// The same on another clock, if there is one. The budget stays one of wall-clock time.
+pub(crate) fn times_on(
+    clock: Option<Clock>,
+    warmup: usize,
+    repeats: usize,
+    budget: Option<Duration>,
     mut work: impl FnMut() -> Result<Tensor, EngineError>,
 ) -> Result<Vec<Duration>, EngineError> {
     let begin = Instant::now();
+    let now = || clock.map_or_else(|| begin.elapsed(), |clock| clock());
     let spent = || budget.is_some_and(|budget| begin.elapsed() >= budget);
     for _ in 0..warmup {
         let _ = work()?;
@@ -186,10 +207,10 @@ pub(crate) fn times(
     device::synchronize()?;
     let mut times = Vec::with_capacity(repeats.clamp(1, 1 << 16));
     while times.is_empty() || times.len() < repeats && !spent() {
-        let start = Instant::now();
+        let start = now();
         let _result = work()?;
         device::synchronize()?;
-        times.push(start.elapsed());
+        times.push(now() - start);
     }
     Ok(times)
 }

@@ -1,7 +1,7 @@
 //! Times training steps on synthetic images, to choose a batch size.
 
 use crate::data::{Blocks, Feed, Feeds, Planes};
-use crate::measure::{prepare_gpu, times};
+use crate::measure::{Clock, prepare_gpu, times_on};
 use crate::train::{Course, Run};
 use crate::{Definition, EngineError, device};
 use imgcalc_shared::detection::{Edges, Instance, Mask};
@@ -9,7 +9,7 @@ use imgcalc_shared::training::{Hyper, InputShape, Precision};
 use std::time::Duration;
 
 /// Wall-clock times of complete training steps: conversion to the net's input, forward pass, backward pass and
-/// optimiser.
+/// optimiser. With a `clock`, they are read from that.
 pub fn step_times(
     net: impl Into<Definition>,
     shape: InputShape,
@@ -17,7 +17,7 @@ pub fn step_times(
     precision: Precision,
     batch: u32,
     (warmup, repeats): (usize, usize),
-    budget: Duration,
+    (budget, clock): (Duration, Option<Clock>),
 ) -> Result<Vec<Duration>, EngineError> {
     let _frees = device::FreesMemory;
     let hyper = Hyper {
@@ -59,7 +59,7 @@ pub fn step_times(
         run.step(&values, &labels, done.next().unwrap_or_default())
     };
     prepare_gpu(&mut step)?;
-    times(warmup, repeats, Some(budget), step)
+    times_on(clock, warmup, repeats, Some(budget), step)
 }
 
 #[cfg(test)]
@@ -78,8 +78,9 @@ mod tests {
             height: 8,
             width: 8,
         };
-        let times =
-            |repeats, budget| step_times(&net, shape, 10, Precision::F32, 4, (1, repeats), budget).unwrap();
+        let times = |repeats, budget| {
+            step_times(&net, shape, 10, Precision::F32, 4, (1, repeats), (budget, None)).unwrap()
+        };
         assert_eq!(times(5, Duration::from_secs(60)).len(), 5);
         assert_eq!(times(5, Duration::ZERO).len(), 1);
     }

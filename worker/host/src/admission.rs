@@ -4,6 +4,7 @@
 //! small net does, and a refused client sends its next request at once. So while the net has work, refusals leave at a limited
 //! rate. A connection whose refusal waits sends nothing more, which is back-pressure.
 
+use imgcalc_shared::task::BatchTimes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ const WAITING_SHARE: f64 = 0.9;
 /// The same while refusals wait. The queue is then always full, so a longer one would answer no more requests.
 const WAITING_SHARE_OVERLOADED: f64 = 0.5;
 /// Number of recent images that the pace is averaged over.
-const PACE_IMAGES: u64 = 128;
+const PACE_IMAGES: f64 = 128.0;
 
 /// The time that a client allows.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +51,8 @@ pub struct Admission {
     capacity: usize,
     /// One permit per waiting image, held from when its request is admitted until it is answered.
     places: Arc<Semaphore>,
+    /// The times of a net that pads its batches. The next two are then for an image in a full batch.
+    padding: Option<BatchTimes>,
     /// The net's shortest time per image in any batch.
     fastest_ns: AtomicU64,
     /// The recent time per image while any were waiting, including decoding and the work on connections.
@@ -69,13 +72,20 @@ pub struct Ticket {
 }
 
 impl Admission {
-    /// `alone` is the time that the net takes for one image.
-    pub fn new(capacity: usize, alone: Duration) -> Admission {
+    /// `times` are those of the net's warm-up.
+    pub fn new(capacity: usize, times: BatchTimes) -> Admission {
+        let each_us = if times.is_padded {
+            times.image_us()
+        } else {
+            times.us(1)
+        };
+        let each_ns = (1e3 * each_us) as u64;
         Admission {
+            padding: times.is_padded.then_some(times),
             capacity,
             places: Arc::new(Semaphore::new(capacity)),
-            fastest_ns: ns(alone).into(),
-            pace_ns: ns(alone).into(),
+            fastest_ns: each_ns.into(),
+            pace_ns: each_ns.into(),
             next_refusal: Mutex::new(Instant::now()),
             refused: AtomicU64::default(),
         }
@@ -101,14 +111,14 @@ impl Admission {
         }
         if let Some(Deadline { arrived, due }) = deadline {
             // The pace is not used for the request's own images: after a stall, it would refuse every request and never be corrected.
-            let spare = (due - arrived).saturating_sub(self.fastest() * images as u32);
+            let spare = (due - arrived).saturating_sub(self.fastest(images));
             let is_overloaded = self.next_refusal.try_lock().is_err();
             let share = if is_overloaded {
                 WAITING_SHARE_OVERLOADED
             } else {
                 WAITING_SHARE
             };
-            if now - arrived + self.pace() * self.waiting() as u32 >= spare.mul_f64(share) {
+            if now - arrived + self.pace(self.waiting()) >= spare.mul_f64(share) {
                 return Err(ServingError::Late);
             }
         }
@@ -141,11 +151,11 @@ impl Admission {
 
     /// Learns from a batch: how long the net took, and how long the host worked on it in all.
     pub fn record(&self, images: usize, net: Duration, all: Duration) {
-        let images = images as u64;
-        self.fastest_ns.fetch_min(ns(net) / images, Relaxed);
-        let earlier_ns = self.pace_ns.load(Relaxed) * PACE_IMAGES;
+        let load = self.load(images);
+        self.fastest_ns.fetch_min((ns(net) / load) as u64, Relaxed);
+        let earlier_ns = self.pace_ns.load(Relaxed) as f64 * PACE_IMAGES;
         self.pace_ns
-            .store((earlier_ns + ns(all)) / (PACE_IMAGES + images), Relaxed);
+            .store(((earlier_ns + ns(all)) / (PACE_IMAGES + load)) as u64, Relaxed);
     }
 
     /// Number of images that have been admitted but not answered.
@@ -153,17 +163,25 @@ impl Admission {
         self.capacity - self.places.available_permits()
     }
 
-    pub fn fastest(&self) -> Duration {
-        Duration::from_nanos(self.fastest_ns.load(Relaxed))
+    /// The least time that the net needs for so many images.
+    pub fn fastest(&self, images: usize) -> Duration {
+        Duration::from_nanos(self.fastest_ns.load(Relaxed)).mul_f64(self.load(images))
     }
 
-    pub fn pace(&self) -> Duration {
-        Duration::from_nanos(self.pace_ns.load(Relaxed))
+    /// The time that the host has recently needed for so many.
+    pub fn pace(&self, images: usize) -> Duration {
+        Duration::from_nanos(self.pace_ns.load(Relaxed)).mul_f64(self.load(images))
+    }
+
+    /// As how many images of a full batch these count.
+    fn load(&self, images: usize) -> f64 {
+        let padding = self.padding.as_ref().filter(|times| times.image_us() > 0.0);
+        padding.map_or(images as f64, |times| times.us(images) / times.image_us())
     }
 }
 
-fn ns(time: Duration) -> u64 {
-    time.as_nanos() as u64
+fn ns(time: Duration) -> f64 {
+    time.as_nanos() as f64
 }
 
 #[cfg(test)]
@@ -186,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_queue_takes_what_can_be_answered_in_the_time_that_is_left() {
-        let admission = Admission::new(64, MS);
+        let admission = Admission::new(64, BatchTimes::each(1000.0));
         assert_eq!([0, 10, 21].map(|age| admitted(&admission, age * MS)), [18, 8, 0]);
         let refusal = admission.next_refusal.try_lock();
         assert_eq!(admitted(&admission, Duration::ZERO), 10);
@@ -196,9 +214,31 @@ mod tests {
         assert_eq!(admitted(&admission, Duration::ZERO), 1);
     }
 
+    #[test]
+    fn a_net_with_a_fixed_batch_is_estimated_by_its_batches() {
+        let times = BatchTimes {
+            rows: vec![(32, 8000.0)],
+            is_padded: true,
+        };
+        let admission = Admission::new(1024, times);
+        admission.record(1, 8 * MS, 8 * MS);
+        assert_eq!(
+            [1, 32, 33].map(|images| admission.pace(images)),
+            [8 * MS, 8 * MS, 16 * MS]
+        );
+        let arrived = Instant::now();
+        let is_admitted = |allowed: u32| {
+            let due = arrived + allowed * MS;
+            admission
+                .decide(32, Some(Deadline { arrived, due }), arrived)
+                .is_ok()
+        };
+        assert_eq!([7, 9].map(is_admitted), [false, true]);
+    }
+
     #[tokio::test]
     async fn a_refusal_waits_for_its_turn_only_while_the_net_has_work() {
-        let admission = Admission::new(1, MS);
+        let admission = Admission::new(1, BatchTimes::each(1000.0));
         let ticket = admission.admit(1, None).await;
         assert!(poll!(pin!(admission.admit(1, None))).is_ready());
         *admission.next_refusal.lock().await += 3_600_000 * MS;

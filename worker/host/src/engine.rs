@@ -1,15 +1,17 @@
 //! Runs the nets on batches of waiting images.
 //!
 //! Each package has a task that runs its net. It takes the images that are waiting, up to the maximum batch size, and
-//! never waits for more: the next batch forms while the current one is running. A fast net runs on the threads that
+//! never waits for more: the next batch forms while the current one is running. A batch that the net would pad takes as
+//! many waiting images as fit into that padding. A fast net runs on the threads that
 //! serve connections, because handing the images to another thread would take about as long as classifying them.
 
 use crate::admission::{Admission, ServingError, Ticket};
 use crate::doubts::Doubts;
 use anyhow::Context;
 use imgcalc_infer::audit::Audit;
+use imgcalc_infer::batches::{BATCH_MAX, Batches};
 use imgcalc_infer::cascade::Cascade;
-use imgcalc_infer::net::{BATCH_MAX, Net};
+use imgcalc_infer::net::Net;
 use imgcalc_infer::planes::{self, Prepared};
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_infer::runtime::Runtime;
@@ -31,7 +33,7 @@ const WAITING_BYTES_MAX: usize = 1 << 30;
 const BLOCKING_MAX: Duration = Duration::from_millis(2);
 /// A net is fast if it classifies this many images within `BLOCKING_MAX`. Smaller batches would be inefficient.
 const FAST_BATCH_MIN: usize = 8;
-/// Number of runs before a net is served. The first is slow; the fastest gives the initial estimate of the time per image.
+/// Number of runs before a net is served. The first is slow; the fastest gives the initial estimate of a batch's time.
 const WARM_UPS: usize = 4;
 
 /// A net that is being served.
@@ -115,17 +117,19 @@ impl Served {
 
     fn start(mut net: Net, capacity: usize) -> anyhow::Result<Served> {
         let image = [planes::blank(&net.package)];
-        let mut alone = Duration::MAX;
-        for _ in 0..WARM_UPS {
-            let begin = Instant::now();
-            net.predict_all(&image)?;
-            alone = alone.min(begin.elapsed());
+        let begin = Instant::now();
+        let mut times = net.time(&image, || begin.elapsed())?;
+        for _ in 1..WARM_UPS {
+            let again = net.time(&image, || begin.elapsed())?;
+            for ((_, least), (_, us)) in times.rows.iter_mut().zip(again.rows) {
+                *least = least.min(us);
+            }
         }
         let (queue, jobs) = unbounded_channel();
         let served = Served {
             package: Arc::new(net.package.clone()),
             queue,
-            admission: Arc::new(Admission::new(capacity, alone)),
+            admission: Arc::new(Admission::new(capacity, times)),
             counts: Arc::default(),
             doubts: Doubts::default(),
             students: None,
@@ -193,21 +197,26 @@ fn capacity(package: &Package) -> usize {
 impl Batcher {
     /// Runs batches until the package is no longer served.
     async fn work(mut self) {
+        let largest = match self.net.batches {
+            Batches::Free(_) | Batches::Stepped(_) => BATCH_MAX,
+            Batches::Fixed(images) => images * (BATCH_MAX / images).max(1),
+        };
+        let is_fast = |admission: &Admission| admission.fastest(FAST_BATCH_MIN) <= BLOCKING_MAX;
         while let Some(job) = self.jobs.recv().await {
-            let fitting = BLOCKING_MAX.div_duration_f64(self.admission.fastest()) as usize;
-            if fitting >= FAST_BATCH_MIN {
-                self.run(job, fitting.min(BATCH_MAX));
+            if is_fast(&self.admission) {
+                let fitting = (1..=largest).rfind(|&images| self.admission.fastest(images) <= BLOCKING_MAX);
+                self.run(job, fitting.unwrap_or(1));
                 // Lets the answers be sent, and about one batch of new requests be read.
                 yield_now().await;
                 continue;
             }
             // A slow net keeps its thread for as long as images wait, so it never waits for the connections.
             let emptied = spawn_blocking(move || {
-                self.run(job, BATCH_MAX);
-                while self.admission.fastest() * FAST_BATCH_MIN as u32 > BLOCKING_MAX
+                self.run(job, largest);
+                while !is_fast(&self.admission)
                     && let Ok(job) = self.jobs.try_recv()
                 {
-                    self.run(job, BATCH_MAX);
+                    self.run(job, largest);
                 }
                 self
             });
@@ -221,13 +230,17 @@ impl Batcher {
         let mut next = Some(first);
         while let Some(job) = next {
             let left = job.due.map_or(Duration::MAX, |due| due - now);
-            if left < self.admission.fastest() * (self.batch.len() as u32 + 1) {
+            if left < self.admission.fastest(self.batch.len() + 1) {
                 let _ = job.reply.send(Err(ServingError::Late));
             } else if !job.reply.is_closed() {
-                most = most.min(left.div_duration_f64(self.admission.pace()) as usize);
+                while most > 1 && self.admission.pace(most) > left {
+                    most -= 1;
+                }
                 self.batch.push(job);
             }
-            next = (self.batch.len() < most)
+            let images = self.batch.len();
+            // A place that would be padding costs nothing.
+            next = (images < most.max(self.net.batches.padded(images)))
                 .then(|| self.jobs.try_recv().ok())
                 .flatten();
         }

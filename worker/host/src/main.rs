@@ -10,7 +10,7 @@ use imgcalc_host::arrival::Stamping;
 use imgcalc_host::nets::{File, Nets};
 use imgcalc_host::{limits, server};
 use imgcalc_infer::audit;
-use imgcalc_infer::net::BATCH_MAX;
+use imgcalc_infer::batches::BATCH_MAX;
 use imgcalc_infer::runtime::{Device, Runtime};
 use imgcalc_program::logging;
 use imgcalc_proto::security::AcceptedTokens;

@@ -1,9 +1,12 @@
 //! Runs a model on original files and on stored ones. Its tasks are short, so they write no checkpoints.
 
+mod bench;
 mod cascade;
 pub mod drop_in;
 mod loaded;
+mod measure;
 pub mod pairs;
+mod price;
 mod probe;
 mod rows;
 mod sketch;
@@ -13,6 +16,7 @@ mod variants;
 pub(super) use loaded::Loaded;
 
 use super::{Context, Observer, stop_if_asked};
+use bench::Bench;
 use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::Coder;
 use imgcalc_infer::loss::{self, classes};
@@ -55,12 +59,17 @@ pub(super) fn run(
         let put = |name: &str, bytes: Vec<u8>| attempt.put(&context.base, id, name, bytes);
         match &task.step {
             ModelStep::Faster(FasterStep::Teach(format)) => {
-                students::teach(loaded, task, *format, &put, observer).map(Outcome::Lesson)
+                students::teach(loaded, task, *format, false, &put, observer).map(Outcome::Lesson)
+            }
+            ModelStep::Faster(FasterStep::TeachScaled(format)) => {
+                students::teach(loaded, task, *format, true, &put, observer).map(Outcome::Lesson)
             }
             ModelStep::Faster(FasterStep::Export { .. }) => Err(super::not_a_trainer().into()),
-            ModelStep::Faster(FasterStep::Lighten { int8 }) => {
-                variants::make(loaded, task, *int8, &put).map(Outcome::Lightened)
-            }
+            ModelStep::Faster(FasterStep::Lighten {
+                int8,
+                float16,
+                scaled_jpeg,
+            }) => variants::make(loaded, task, *int8, *float16, *scaled_jpeg, &put).map(Outcome::Lightened),
             ModelStep::Faster(FasterStep::Compare {
                 steps,
                 groups,
@@ -72,7 +81,27 @@ pub(super) fn run(
                     .map(Outcome::Compared)
             }
             ModelStep::Faster(FasterStep::Time { steps, format, .. }) => {
-                cascade::time(loaded, task, steps, *format, observer).map(|rows| Outcome::StepTimes { rows })
+                let costs = price::price(loaded, &Bench::of(loaded), task, steps, *format, observer)?;
+                Ok(Outcome::StepTimes {
+                    rows: price::without_batches(steps, costs),
+                })
+            }
+            ModelStep::Faster(FasterStep::Price { steps, format, .. }) => {
+                let bench = Bench::of(loaded);
+                let rows = price::price(loaded, &bench, task, steps, *format, observer)?;
+                Ok(Outcome::StepCosts {
+                    rows,
+                    conditions: bench.conditions(),
+                })
+            }
+            ModelStep::Faster(FasterStep::Measure {
+                cascade,
+                at_once,
+                converted,
+                ..
+            }) => {
+                let at_once = (*at_once).max(1) as usize;
+                measure::measure(loaded, task, cascade, at_once, *converted, observer).map(Outcome::Measured)
             }
             ModelStep::Probe(family) => probe::run(loaded, task, *family, observer).map(Outcome::Probed),
             ModelStep::Sketch { storage, images } => {
@@ -151,7 +180,7 @@ fn compare(
         }
         rows.push(row);
     };
-    rows::each(loaded, model, &compared, &originals, &references, observer, judge)?;
+    rows::each(loaded, task, &compared, &originals, &references, observer, judge)?;
     let groups = groups
         .map(|groups| loaded.base.get_verified(groups))
         .transpose()?

@@ -172,6 +172,7 @@ fn a_script_is_measured_and_trained_through_formats_of_two_sizes() {
             classes: 3,
             batch: 2,
             hardware: "test".into(),
+            cpu_time: false,
         })
     };
     let Ok(Outcome::ProfileExecute(profile)) = run(&mut context, &measure(8), None) else {

@@ -50,7 +50,7 @@ pub fn measure(args: &Args) -> anyhow::Result<f64> {
         Precision::F32,
         batch,
         (1, 5),
-        Duration::from_secs(2),
+        (Duration::from_secs(2), None),
     )?;
     Ok(times.iter().min().context("no step was timed")?.as_secs_f64() / f64::from(batch))
 }

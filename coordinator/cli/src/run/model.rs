@@ -150,7 +150,7 @@ pub(crate) fn say_drop_in_limits(facts: &ModelFacts) {
     if !model.takes_students() {
         if model.answer() != Answer::Neighbour {
             note!(
-                "a drop-in file of this kind of model can gain only from int8; smaller pictures need the host"
+                "a drop-in file of this kind of model can gain only from int8 or float16; smaller pictures and scaled decoding need the predictor or the host"
             );
         }
     } else if let Some(why) = model.drop_in_obstacle() {

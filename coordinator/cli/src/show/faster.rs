@@ -69,20 +69,16 @@ fn commands(
         .as_ref()
         .and_then(|setup| found.for_drop_in(&setup.model).ok())
     {
-        let less = if own == best {
-            String::new()
-        } else {
-            format!(" that is only {:.1}× as fast", own.on_source.speedup)
-        };
+        let less = if own == best { "" } else { " that gains less" };
         text += &format!(
             "\nFor other runtimes, as one ONNX file{less}:\n  imgcalc deploy {id} --drop-in fast.onnx{flag}"
         );
     }
-    if best.converted.is_some() && source.is_none() {
+    if best.pays_to_convert() && source.is_none() {
         text +=
             "\nConverting needs a local folder of image files, with names that differ before the extension.";
     }
-    if let Some(source) = best.converted.as_ref().and(source) {
+    if let Some(source) = source.filter(|_| best.pays_to_convert()) {
         text += &format!(
             "\nTo convert a folder of images:\n  imgcalc encode {source} --format {id} --out {}-converted{flag}",
             view.build.name

@@ -82,6 +82,7 @@ pub(super) fn model(setup: &ModelSetup, choice_images: u32, seconds: f64) -> Vec
     facts.extend((!setup.assumed.is_empty()).then(|| ("assumed", setup.assumed.join(" "))));
     facts.extend(setup.unused_labels.clone().map(|why| ("labels unused", why)));
     if let Some(faster) = &setup.faster {
+        facts.push(("images at once", faster.at_once().to_string()));
         facts.push(("labels from the table", faster.labels.len().to_string()));
         facts.push((
             "students",

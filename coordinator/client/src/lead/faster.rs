@@ -2,7 +2,7 @@
 
 use imgcalc_planning::confirm::GROUPS_MIN;
 use imgcalc_planning::confirm::cascade::WORTHWHILE;
-use imgcalc_planning::confirm::faster::{PathFacts, Proved, Speedup};
+use imgcalc_planning::confirm::faster::{Limit, Measurements, PathFacts, Proved, Speedup, Timed};
 use imgcalc_planning::confirm::recall::images_needed;
 use imgcalc_program::printable;
 use imgcalc_shared::model::AUDIT_SHARE;
@@ -15,6 +15,9 @@ pub(super) fn lead(found: &Speedup) -> Summary {
     let steps = found.best.iter().flat_map(|best| &best.steps);
     let unread =
         (!found.unread.is_empty()).then(|| format!("The bound does not cover {}.", found.unread.join(", ")));
+    let disturbed = found.measured.iter().filter(|own| own.is_disturbed).map(|_| {
+        "Other work disturbed the times, and may have changed the choice. On a quiet machine, search again with another `--data-dir`.".into()
+    });
     let left_out = found
         .left_out
         .iter()
@@ -39,7 +42,7 @@ pub(super) fn lead(found: &Speedup) -> Summary {
             model::doubts(&found.assumed, found.commonest, found.are_frames),
             model::about_accuracy(found.accuracy.filter(|_| !found.students.is_empty())),
             confirmed::about_images(found.groups.filter(|groups| *groups < GROUPS_MIN), found.looks),
-            unread.into_iter().chain(left_out).collect(),
+            unread.into_iter().chain(disturbed).chain(left_out).collect(),
         ]
         .concat(),
         heads: found
@@ -61,13 +64,87 @@ pub(super) fn lead(found: &Speedup) -> Summary {
             format!(
                 "{learned}The steps were chosen on {choice} images, and tested on others. Those must be new to the model, and like the ones that it will get."
             ),
-            format!(
-                "Times were measured on one thread of {}. They include decoding, and an audit of {} of any students' answers, but no requests.",
-                found.hardware,
-                percent(Some(AUDIT_SHARE))
-            ),
+            method(found),
         ],
         ..Summary::default()
+    }
+}
+
+/// How the times were found.
+fn method(found: &Speedup) -> String {
+    let hardware = &found.hardware;
+    let audit = format!(
+        "an audit of {} of any students' answers",
+        percent(Some(AUDIT_SHARE))
+    );
+    let Some(measured) = &found.measured else {
+        return format!(
+            "The times are estimates: sums of those of the steps on one thread of {hardware}, with decoding and {audit}."
+        );
+    };
+    let clock = match measured.on_source.times.conditions.decoders {
+        None => format!("They are CPU times of one thread of {hardware}."),
+        Some(cores) => format!(
+            "They are wall-clock times on {hardware}, with `threads={cores}` and, except for single images, two threads that call it. \
+             Your model had ONNX Runtime's defaults."
+        ),
+    };
+    format!(
+        "The predictor was timed from files to answers, with {audit}, in turns with your unchanged model. {clock}"
+    )
+}
+
+/// Such as "with 32 images at once".
+pub fn at_once(images: u32) -> String {
+    if images == 1 {
+        "for single images".into()
+    } else {
+        format!("with {} images at once", grouped(images.into()))
+    }
+}
+
+/// The figure for single images, and where the time goes.
+fn about_times(measured: &Measurements) -> String {
+    let own = &measured.on_source;
+    let mut text = format!("It is limited by {} ({}).", limit(own.limit), parts(own));
+    let single = &measured.single;
+    if measured.batch > 1 {
+        text += &format!(
+            " For single images, it is {:.1}× as fast, limited by {}.",
+            single.speedup,
+            limit(single.limit)
+        );
+    }
+    if let Some(images) = measured
+        .fixed_batch
+        .filter(|_| measured.on_source.times.students_us > 0.0)
+    {
+        text += &format!(
+            " Your model's file takes exactly {images} images, so one unsure image costs as much as {images}; export it with a free batch size, or give more images at once."
+        );
+    }
+    text
+}
+
+fn parts(timed: &Timed) -> String {
+    let parts = timed.parts().into_iter().filter(|(_, share)| *share > 0.0);
+    let parts: Vec<String> = parts
+        .map(|(own, share)| {
+            format!(
+                "{} {:.0} %",
+                limit(own).rsplit(' ').next().unwrap_or_default(),
+                100.0 * share
+            )
+        })
+        .collect();
+    parts.join(", ")
+}
+
+fn limit(limit: Limit) -> &'static str {
+    match limit {
+        Limit::Decoding => "decoding",
+        Limit::Students => "the students",
+        Limit::Model => "your model",
     }
 }
 
@@ -79,10 +156,14 @@ fn gain(found: &Speedup, best: &Proved) -> String {
         .map_or(String::new(), |check| format!(", and {}", classes::proved(check)));
     let mut lines = vec![
         format!(
-            "Your model can be {:.1}× as fast on your files as they are: {} an image instead of {}.",
+            "Your model can be {:.1}× as fast on your files as they are: {} an image instead of {}{}.",
             own.speedup,
             units::time(own.time_us),
-            units::time(found.model_us)
+            units::time(found.model_us),
+            found
+                .measured
+                .as_ref()
+                .map_or(String::new(), |own| format!(", {}", at_once(own.batch))),
         ),
         format!(
             "With 95 % certainty, it {}{recall}. On {}, {}.",
@@ -91,6 +172,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
             measured(found, own)
         ),
     ];
+    lines.splice(1..1, found.measured.iter().map(about_times));
     lines.extend(best.classes.iter().map(classes::measured));
     lines.extend(classes::deferred(&best.deferred));
     lines.extend(obstacle(found));
@@ -108,6 +190,10 @@ fn gain(found: &Speedup, best: &Proved) -> String {
             }),
     );
     lines.push(match &best.converted {
+        Some(own) if !best.pays_to_convert() => format!(
+            "Keep your files: converted ones make it {:.1}× as fast, which is not clearly more.",
+            own.speedup
+        ),
         Some(own) => format!(
             "Converted files are {}, and make it {:.1}× as fast within the same limits.",
             compared(own.bytes, found.source_bytes, SIZE),
@@ -152,6 +238,15 @@ fn measured(found: &Speedup, own: &PathFacts) -> String {
 }
 
 fn nothing_pays(found: &Speedup) -> String {
+    if let Some(measured) = &found.measured {
+        return format!(
+            "Keep your model as it is: the fastest steps that hold were measured at {:.2}× its speed, {}. {} The model takes {} an image.",
+            measured.on_source.speedup,
+            at_once(measured.batch),
+            about_times(measured),
+            units::time(found.model_us)
+        );
+    }
     let of_classes = classes::lacking(found.protection.as_ref(), found.images).or_else(|| obstacle(found));
     if let Some(why) = of_classes {
         return format!(

@@ -2,19 +2,22 @@
 //!
 //! ```text
 //! images for learning ─▶ lessons ─▶ students by time ─▶ the best of each bucket ─┐
-//!                                   the model in int8, and on smaller pictures ──┼▶ one cascade ─▶ falling thresholds
+//!                                   the model in int8, and on smaller pictures ──┼▶ one cascade ─▶ falling thresholds ─▶ timed
 //!                                   a format for converted files ────────────────┘  choosing     unseen images
 //! ```
 
+pub(crate) mod price;
 pub(crate) mod proof;
 pub(crate) mod sample;
 
+use super::cascade::WORTHWHILE;
 use super::recall::{ClassCheck, Protection, Recall};
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::{Answer, Model};
-use imgcalc_shared::task::{Cascade, LastStep, ModelAnswer};
+use imgcalc_shared::task::{Cascade, LastStep, Measured, ModelAnswer};
 use imgcalc_shared::training::{Net, Normalisation};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// Students are divided into so many buckets of inference time. The best of each uses its whole budget.
 pub(crate) const BUCKETS: usize = 4;
@@ -22,6 +25,8 @@ pub(crate) const BUCKETS: usize = 4;
 pub(crate) const TRIAL_SHARE: f64 = 0.125;
 /// The share for a student that starts from the weights of one with larger pictures.
 pub(crate) const TRANSFER_SHARE: f64 = 0.3;
+/// Converting a user's files is worth its trouble only if that makes the cascade so many times as fast again.
+pub(crate) const CONVERTING_PAYS: f64 = 1.5;
 
 /// `[faster]` in a build.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,6 +43,13 @@ pub struct Faster {
     pub labels: Vec<(u32, ModelAnswer)>,
     /// What the model takes for an image, for estimates. Not part of a build's identity.
     pub model_seconds: f64,
+    /// The number of images that the user has at once, unless it is the usual one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<u32>,
+    /// Whether JPEG files are read at a smaller scale, times are CPU times of whole batches, and the result is timed. Builds from
+    /// before version 0.4.0 do without. Not part of a build's identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_measured: bool,
 }
 
 /// A net, the size of its pictures, and its recipe.
@@ -97,6 +109,44 @@ pub struct Speedup {
     /// What a clearly faster cascade would lose of a class, although it is within `lose`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Recall>,
+    /// The times of the fastest cascade that holds, also if they show that it does not pay. Without them, all times are sums of
+    /// those of the steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measured: Option<Measurements>,
+}
+
+/// A cascade in the predictor.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Measurements {
+    /// The number of images at once, for which it was chosen.
+    pub batch: u32,
+    pub on_source: Timed,
+    /// On source files, one at a time.
+    pub single: Timed,
+    /// `None` unless converting holds.
+    pub converted: Option<Timed>,
+    /// The number of images that the model's file demands in each run, if that is several.
+    pub fixed_batch: Option<u32>,
+    /// Whether other work has disturbed any time on a GPU, also one that chose the steps or the students' epochs.
+    pub is_disturbed: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Timed {
+    pub times: Measured,
+    pub speedup: f64,
+    pub limit: Limit,
+    /// The tested images that it ran on.
+    pub images: Range<u32>,
+}
+
+/// What takes most of a cascade's time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Limit {
+    Decoding,
+    Students,
+    Model,
 }
 
 /// A cascade that holds.
@@ -108,7 +158,7 @@ pub struct Proved {
     /// The students, and then the last step.
     pub steps: Vec<StepFacts>,
     pub on_source: PathFacts,
-    /// `None` unless converting holds and pays.
+    /// `None` unless converting holds. See also [`Proved::pays_to_convert`].
     pub converted: Option<PathFacts>,
     pub worst_class: Option<WorstClass>,
     /// On source files; `None` unless classes are protected.
@@ -174,6 +224,15 @@ pub struct TriedVariant {
 }
 
 impl Faster {
+    pub const USUAL_BATCH: u32 = 32;
+    /// More images at once change no time.
+    pub const BATCH_MAX: u32 = 4096;
+
+    /// The number of images that the user has at once.
+    pub fn at_once(&self) -> u32 {
+        self.batch.unwrap_or(Faster::USUAL_BATCH)
+    }
+
     /// The most time that all trainings take together.
     pub fn training_seconds(&self) -> f64 {
         let buckets = self.students.len().min(BUCKETS) as f64;
@@ -192,13 +251,77 @@ impl Student {
     }
 }
 
+impl Timed {
+    pub(crate) fn of(times: Measured, images: Range<u32>) -> Timed {
+        let [(limit, _), ..] = Timed::parts_of(&times);
+        Timed {
+            times,
+            speedup: times.speedup(),
+            limit,
+            images,
+        }
+    }
+
+    /// The share of each part, the largest first.
+    pub fn parts(&self) -> [(Limit, f64); 3] {
+        Timed::parts_of(&self.times)
+    }
+
+    fn parts_of(times: &Measured) -> [(Limit, f64); 3] {
+        let all = (times.decoding_us + times.students_us + times.last_us).max(f64::EPSILON);
+        let mut parts = [
+            (Limit::Decoding, times.decoding_us / all),
+            (Limit::Students, times.students_us / all),
+            (Limit::Model, times.last_us / all),
+        ];
+        parts.sort_by(|a, b| b.1.total_cmp(&a.1));
+        parts
+    }
+}
+
+impl Proved {
+    /// Whether the user is advised to convert.
+    pub fn pays_to_convert(&self) -> bool {
+        let least = CONVERTING_PAYS * self.on_source.speedup;
+        self.converted.as_ref().is_some_and(|own| own.speedup >= least)
+    }
+}
+
 impl Speedup {
+    /// Puts measured times in the place of the sums, and withdraws a cascade that they show not to pay.
+    pub(crate) fn take_times(&mut self, measured: Measurements) {
+        let Some(best) = &mut self.best else { return };
+        let correction = measured.on_source.speedup / best.on_source.speedup;
+        self.with_labels = self.with_labels.map(|hoped| hoped * correction);
+        self.model_us = measured.on_source.times.model_us;
+        let paths = [(&mut best.on_source, &measured.on_source)];
+        for (facts, timed) in paths
+            .into_iter()
+            .chain(best.converted.as_mut().zip(measured.converted.as_ref()))
+        {
+            facts.time_us = timed.times.time_us;
+            facts.speedup = timed.speedup;
+        }
+        if best.on_source.speedup * WORTHWHILE < 1.0
+            && !(best.pays_to_convert() && best.converted.iter().all(|own| own.speedup * WORTHWHILE >= 1.0))
+        {
+            self.best = None;
+            self.at_full_size = None;
+        }
+        self.measured = Some(measured);
+    }
+
     /// The fastest cascade that can have the model's own inputs and outputs, or why there is none.
     pub fn for_drop_in(&self, model: &Model) -> Result<&Proved, &'static str> {
-        let best = self.best.as_ref().ok_or("nothing was shown to be faster")?;
+        let mut best = self.best.as_ref().ok_or("nothing was shown to be faster")?;
         let has_positions = !model.takes_students() && model.answer() != Answer::Neighbour;
         if has_positions && best.cascade.last.shrink.is_some() {
-            return self.at_full_size.as_ref().ok_or("the gain comes from smaller pictures, which change the size or the scale of this model's outputs");
+            best = self.at_full_size.as_ref().ok_or("the gain comes from smaller pictures, which change the size or the scale of this model's outputs")?;
+        }
+        if best.cascade.students.is_empty() && best.cascade.last.unscaled() == LastStep::default() {
+            return Err(
+                "the gain comes from scaled decoding, which happens before an ONNX file gets its input",
+            );
         }
         if let Some(why) = model
             .drop_in_obstacle()

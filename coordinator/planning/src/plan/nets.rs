@@ -165,6 +165,7 @@ impl Candidates<'_, '_> {
                 classes: build.classes,
                 batch: build.batch,
                 hardware: build.hardware.clone(),
+                cpu_time: false,
             });
             let wanted = self.draft.want(task, Stage::Nets);
             if let (Some(Outcome::ProfileExecute(profile)), Some(access)) = (wanted.outcome, access) {

@@ -37,6 +37,7 @@ pub(super) fn plan(draft: &mut Draft) {
             classes: build.classes,
             batch: build.batch,
             hardware: build.hardware.clone(),
+            cpu_time: false,
         })
     });
     let files = build.baselines.iter().map(|&files| {
@@ -75,6 +76,7 @@ fn steps(build: &Build, feasible: &[Format]) -> Option<Task> {
             batches,
             threads: build.threads,
             hardware: build.hardware.clone(),
+            cpu_time: false,
         })
     })
 }

@@ -111,6 +111,7 @@ fn measure(draft: &mut Draft, net: &Net) {
             classes: build.classes,
             batch: build.batch,
             hardware: build.hardware.clone(),
+            cpu_time: false,
         });
         let wanted = draft.want(task.clone(), Stage::Confirm);
         if let Some(Outcome::ProfileExecute(profile)) = wanted.outcome {

@@ -13,6 +13,7 @@ mod recall_simulation;
 mod refine;
 mod scaling;
 mod sensitivity;
+mod speed;
 mod students;
 mod supernet;
 mod training;

@@ -29,8 +29,10 @@ pub struct FasterSpec {
     pub seconds: f64,
     /// The most epochs, however many would fit into that.
     pub epochs: u32,
-    /// Whether the model also competes in 8-bit integers.
+    /// Whether the model also competes in 8-bit integers, or on a GPU in float16.
     pub int8: bool,
+    /// The number of images that the user has at once.
+    pub batch: u32,
     /// The table with labels for the disputed images.
     pub labels: Option<PathBuf>,
 }
@@ -51,6 +53,7 @@ impl Default for FasterSpec {
             seconds: 240.0,
             epochs: 200,
             int8: true,
+            batch: Faster::USUAL_BATCH,
             labels: None,
         }
     }
@@ -65,6 +68,7 @@ impl FasterSpec {
     ) -> Result<Faster, FieldError> {
         within("seconds", self.seconds, 0.1..=86_400.0)?;
         within("epochs", self.epochs, 2..=10_000)?;
+        within("batch", self.batch, 1..=Faster::BATCH_MAX)?;
         let count = self.plain.len() + self.pretrained.len() * self.pretrained_sides.len();
         ensure(
             count <= STUDENTS_MAX,
@@ -150,6 +154,8 @@ impl FasterSpec {
             seconds: self.seconds,
             epochs: self.epochs,
             int8: self.int8,
+            batch: Some(self.batch).filter(|&own| own != Faster::USUAL_BATCH),
+            is_measured: true,
             labels: labels.cloned().collect(),
             model_seconds: model_seconds.max(1e-6),
         })

@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::image::input;
 use crate::{answer, data_error};
 
-/// No further images are copied for a batch that has this many bytes.
+/// No further images are copied at once if so many bytes have been.
 const BATCH_BYTES: usize = 256 << 20;
 
 #[pyclass(name = "Predictor", module = "imgcalc._imgcalc", frozen)]
@@ -65,35 +65,33 @@ impl PyPredictor {
         })
     }
 
-    /// Answers one batch of an iterator's paths, files or pixels. An exception among them becomes that image's error.
+    /// Answers an iterator's paths, files or pixels. An exception among them becomes that image's error.
     fn predict<'py>(
         &self,
         py: Python<'py>,
         images: Bound<'py, PyIterator>,
     ) -> PyResult<Vec<Bound<'py, PyDict>>> {
+        let mut job = self.predictor.job();
         let mut answers = Vec::new();
         let mut inputs = Vec::new();
-        let mut bytes = 0;
-        for given in images.take(Predictor::AT_ONCE) {
+        for given in images {
             let given = given?;
             let fields = PyDict::new(py);
             if given.is_instance_of::<PyException>() {
                 fields.set_item("error", given.str()?)?;
             } else {
-                let input = input(&given)?;
-                bytes += match &input {
-                    Input::File(file) => file.len(),
-                    Input::Pixels(picture) => picture.samples.len(),
-                    Input::Path(_) | Input::Values(_) | Input::Prefix(..) => 0,
-                };
-                inputs.push(input);
+                inputs.push(input(&given)?);
             }
             answers.push(fields);
-            if bytes >= BATCH_BYTES {
-                break;
+            if inputs.len() == Predictor::AT_ONCE || inputs.iter().map(bytes).sum::<usize>() >= BATCH_BYTES {
+                py.detach(|| job.add(inputs.drain(..)));
+                py.check_signals()?;
             }
         }
-        let results = py.detach(|| self.predictor.predict(inputs));
+        let results = py.detach(|| {
+            job.add(inputs);
+            job.finish()
+        });
         for (fields, result) in answers.iter().filter(|fields| fields.is_empty()).zip(results) {
             match result {
                 Ok(answered) => answer::fill(fields, &answered, self.predictor.package())?,
@@ -149,6 +147,15 @@ impl Drop for PyPredictor {
         if self.is_inherited() {
             std::mem::forget(Arc::clone(&self.predictor));
         }
+    }
+}
+
+/// What was copied for it.
+fn bytes(input: &Input) -> usize {
+    match input {
+        Input::File(file) => file.len(),
+        Input::Pixels(picture) => picture.samples.len(),
+        Input::Path(_) | Input::Values(_) | Input::Prefix(..) => 0,
     }
 }
 

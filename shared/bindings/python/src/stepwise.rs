@@ -4,7 +4,7 @@ use crate::data_error;
 use crate::image::input;
 use imgcalc_codec::{Layout, batch};
 use imgcalc_data::decode::png;
-use imgcalc_infer::{Contents, Image, Input, InputError, planes};
+use imgcalc_infer::{Contents, Image, Input, InputError};
 use imgcalc_shared::envelope;
 use imgcalc_shared::package::Package;
 use pyo3::prelude::*;
@@ -19,12 +19,16 @@ pub struct PyStepwise {
     images: Vec<(usize, Arc<Image>)>,
 }
 
-/// Decodes an image unless it is an `.ic` file. Returns the bytes that were given.
-fn load(image: &Image, package: &Package) -> Result<usize, InputError> {
+/// Decodes what the first step needs of an image. Returns the bytes that were given.
+fn load(image: &mut Image, package: &Package) -> Result<usize, InputError> {
+    let first = package
+        .students
+        .as_ref()
+        .and_then(|students| students.keeps.first());
+    image.decode_ahead(first.copied().unwrap_or(package.format.keep()))?;
     match image.contents()? {
-        Contents::Converted(file) => planes::check_converted(package).map(|()| file.len()),
-        Contents::Original(file) => image.stored().map(|_| file.len()),
-        Contents::Pixels(pixels) => image.stored().map(|_| pixels.samples.len()),
+        Contents::Converted(file) | Contents::Original(file) => Ok(file.len()),
+        Contents::Pixels(pixels) => Ok(pixels.samples.len()),
         Contents::Values(_) => Err(InputError::NeedsOrdinaryFile),
     }
 }
@@ -48,11 +52,11 @@ impl PyStepwise {
                     file.map_err(|why| io::Error::new(why.kind(), format!("{}: {why}", path.display())))?;
                 input = Input::File(file.into());
             }
-            let image = Image::new(input, &package);
+            let mut image = Image::new(input, &package);
             bytes += stored_bytes
                 + given
                     .py()
-                    .detach(|| load(&image, &package))
+                    .detach(|| load(&mut image, &package))
                     .map_err(|why| unusable(at, &why))?;
             read.push((at, Arc::new(image)));
             if bytes >= bytes_max {

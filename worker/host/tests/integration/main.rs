@@ -1,5 +1,6 @@
 //! The integration tests of this crate. They are one program, because each program is linked separately.
 
+mod batches;
 mod clients;
 mod corpus;
 mod incremental;

@@ -2,10 +2,13 @@
 
 use crate::students::{LEVELS, ask, converted, described, file, metric, png};
 use crate::support::{self, Host, SIZE, infer, output, package};
+use image::codecs::jpeg::JpegEncoder;
+use image::{GrayImage, Luma};
 use imgcalc_codec::{Picture, prepare};
 use imgcalc_infer::planes::{self, Prepared};
 use imgcalc_infer::steps::{Step, Steps};
 use imgcalc_infer::{Answered, Device, Error, Input, InputError, Predictor, Runtime};
+use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Size;
 use imgcalc_shared::model::Kind;
 use imgcalc_shared::package::First;
@@ -185,4 +188,41 @@ fn an_incremental_package_brings_its_early_nets_or_is_refused() {
         );
     }
     assert!((1..40).contains(&early));
+}
+
+#[test]
+fn only_a_package_that_says_so_reads_jpeg_files_at_a_smaller_scale() {
+    // A scaled decoding averages these stripes to 128. The model's filter takes only the dark ones.
+    let stripes = GrayImage::from_fn(512, 512, |x, _| {
+        Luma([if matches!(x % 16, 6..10) { 8 } else { 168 }])
+    });
+    let mut jpeg = Vec::new();
+    stripes
+        .write_with_encoder(JpegEncoder::new_with_quality(&mut jpeg, 100))
+        .unwrap();
+    let cut = [&jpeg[..jpeg.len() / 2], &[0xFF, 0xD9]].concat();
+    let sent = [jpeg];
+    let mut package = described(Kind::Classifier, false);
+    let model = package.model.as_mut().unwrap();
+    model.resize = "stretch:opencv".parse().unwrap();
+    package.fit = Fit::Model(model.storing());
+    for (students, model, step, is_dark) in [
+        (false, false, Step::Early(1), true),
+        (true, false, Step::Last, true),
+        (true, true, Step::Last, false),
+    ] {
+        package.students.as_mut().unwrap().scaled_jpeg = students;
+        package.model.as_mut().unwrap().rules.scaled_jpeg = model;
+        let file = file(&package, 1.0);
+        let predictor = open(&file, 0.0, 1);
+        let own = answers(&predictor, &sent);
+        assert_eq!(
+            (own[0].step, own[0].prediction.probabilities().unwrap()[1] > 0.9),
+            (step, is_dark)
+        );
+        let host = Host::start_file(&file, &["--audit", "0"]);
+        assert_close(&own, output(&ask(&host, &sent, None), "probabilities"));
+        let failed = predictor.predict([Input::File(cut.clone().into())]).remove(0);
+        assert!(failed.unwrap_err().to_string().contains("truncated"));
+    }
 }

@@ -3,10 +3,8 @@
 use crate::support::{Host, SIZE, eventually, infer, output, package, post};
 use image::{GrayImage, ImageFormat, Luma};
 use imgcalc_codec::{Layout, Picture, batch, encoded, prepare};
-use imgcalc_infer::runtime::{Device, Runtime};
 use imgcalc_shared::digest::Digest;
 use imgcalc_shared::fit::Fit;
-use imgcalc_shared::format::Size;
 use imgcalc_shared::model::{Kind, Model, Rules, Scores};
 use imgcalc_shared::net::{Layer, Role};
 use imgcalc_shared::package::{InputMap, Package, Students};
@@ -17,7 +15,7 @@ use std::ops::Range;
 /// For the first student, the second and the model. The format rounds the last to 128.
 pub const LEVELS: [u8; 3] = [248, 96, 130];
 
-fn plain(keep: u16) -> Package {
+pub fn plain(keep: u16) -> Package {
     Package {
         classes: vec!["bright".into(), "dark".into()],
         ..package("net", &format!("1x1-b8-square-k{keep}-q64"), None)
@@ -25,7 +23,7 @@ fn plain(keep: u16) -> Package {
 }
 
 /// The logits are plus and minus the weighted sum of the input.
-fn body(keep: u16, weight: f32) -> Vec<u8> {
+pub fn body(keep: u16, weight: f32) -> Vec<u8> {
     let values = plain(keep).shape().values();
     let layer = Layer::Linear {
         name: "last".into(),
@@ -44,7 +42,7 @@ fn body(keep: u16, weight: f32) -> Vec<u8> {
     plain(keep).body(&[layer], &variable).unwrap()
 }
 
-fn student(keep: u16, weight: f32) -> Vec<u8> {
+pub fn student(keep: u16, weight: f32) -> Vec<u8> {
     let values = plain(keep).shape().values();
     let input = InputMap::Scaled {
         mean: vec![0.0; values],
@@ -85,6 +83,7 @@ pub fn described(kind: Kind, takes_converted: bool) -> Package {
             takes_converted,
             deferred: Vec::new(),
             protected: Vec::new(),
+            scaled_jpeg: false,
         }),
         ..plain(8)
     }
@@ -267,45 +266,4 @@ fn changed_answers_send_everything_to_the_model_until_the_package_is_replaced() 
     )
     .unwrap();
     eventually("the alarm ends", || metric(&host, "audit_alarm") == [0.0]);
-}
-
-#[test]
-fn batches_for_a_gpu_keep_their_shape_and_change_no_answer() {
-    let cpu = Runtime::load(None, Device::Cpu, 1).unwrap();
-    let gpu = cpu.on(Device::Cpu).unwrap().with_gpu_batches();
-    gpu.check().unwrap();
-    let mut model = described(Kind::Classifier, false).model.unwrap();
-    // The sums are exact in any order.
-    let flat = |size: Size, level: u8| Picture::new(size, 1, vec![level; 1024]).unwrap();
-    let pictures: Vec<Picture> = (110..145).map(|level| flat(SIZE, level)).collect();
-    let pictures: Vec<&Picture> = pictures.iter().collect();
-    let mut single = cpu.open_model(&body(8, 1.0 / 1024.0)).unwrap();
-    let mut padded = gpu.open_model(&body(8, 1.0 / 1024.0)).unwrap();
-    assert_eq!(padded.outputs(&model, &pictures[..3]).unwrap()[0].shape, [32, 2]);
-    assert_eq!(
-        padded.predict(&model, &pictures).unwrap(),
-        single.predict(&model, &pictures).unwrap()
-    );
-
-    model.resize = "none:bilinear".parse().unwrap();
-    let wide = flat(
-        Size {
-            height: 16,
-            width: 64,
-        },
-        0,
-    );
-    let mixed = [pictures[0], &wide, pictures[1], &wide];
-    assert_eq!(padded.batches(&model, &mixed), [[1], [3], [0], [2]]);
-    assert_eq!(single.batches(&model, &mixed), [[0], [1], [2], [3]]);
-
-    let values = plain(1).shape().values();
-    let planes: Vec<i16> = (0..35).flat_map(|level| vec![level; values]).collect();
-    let mut exact = cpu.open(&student(1, 1.0 / 128.0)).unwrap();
-    let mut padded = gpu.open(&student(1, 1.0 / 128.0)).unwrap();
-    assert_eq!(padded.filled(&planes[..values]).len(), 32 * values);
-    assert_eq!(padded.predict(&planes).unwrap(), exact.predict(&planes).unwrap());
-    let [mut exact, mut padded] =
-        [cpu, gpu].map(|runtime| runtime.open_student(&student(1, 1.0 / 128.0), &model).unwrap());
-    assert_eq!(padded.predict(&planes).unwrap(), exact.predict(&planes).unwrap());
 }

@@ -6,7 +6,8 @@ use anyhow::{Context, ensure};
 use imgcalc_codec::Picture;
 use imgcalc_data::files::for_model::{Coder, Original, codebook_images};
 use imgcalc_data::{Base, dataset, nets};
-use imgcalc_infer::model::{GPU_BATCH, ModelSession};
+use imgcalc_infer::batches::BATCH_MAX;
+use imgcalc_infer::model::ModelSession;
 use imgcalc_infer::net::Net;
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_infer::runtime::Runtime;
@@ -140,7 +141,7 @@ impl Loaded {
             return images.max(1);
         }
         rayon::current_num_threads()
-            .next_multiple_of(GPU_BATCH)
+            .next_multiple_of(BATCH_MAX)
             .next_multiple_of(self.session.fixed_batch().unwrap_or(1))
     }
 

@@ -3,18 +3,20 @@
 use super::{Loaded, cascade, variants};
 use crate::stages::ahead::ahead;
 use crate::stages::{Observer, stop_if_asked};
+use bytes::Bytes;
 use imgcalc_codec::Picture;
+use imgcalc_data::dataset::load_originals;
 use imgcalc_data::files::for_model::{Coder, Original};
 use imgcalc_infer::loss;
 use imgcalc_infer::model::ModelSession;
 use imgcalc_infer::net::Net;
-use imgcalc_infer::planes::Prepared;
+use imgcalc_infer::planes::{self, Prepared};
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::package::Package;
-use imgcalc_shared::task::{CascadeStep, Changes, LastStep, Storage};
+use imgcalc_shared::task::{CascadeStep, Changes, LastStep, ModelTask, Storage};
 use rayon::prelude::*;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -33,6 +35,8 @@ enum Encoder {
     Stored(Arc<Coder>),
     Converted(Format),
     Student(Box<Package>),
+    ScaledStudent(Box<Package>),
+    ScaledInput,
     Unchanged,
 }
 
@@ -48,27 +52,34 @@ struct Encoded {
 /// Gives `take` the predictions of each row, and its bytes or confidences.
 pub(super) fn each(
     loaded: &mut Loaded,
-    model: &Model,
+    task: &ModelTask,
     rows: &[Row],
     originals: &[Arc<Original>],
     references: &[Prediction],
     observer: &dyn Observer,
     mut take: impl FnMut(Vec<Prediction>, Changes),
 ) -> anyhow::Result<()> {
+    let model = &*task.model;
     let mut encoders = Vec::new();
     for row in rows {
         stop_if_asked(observer)?;
-        let at_once = if matches!(row, Row::Step(CascadeStep::Student(_))) {
+        let at_once = if matches!(row, Row::Step(step) if step.student().is_some()) {
             originals.len().max(1)
         } else {
             loaded.at_once(originals.len())
         };
         encoders.push((Encoder::of(loaded, model, row)?, at_once));
     }
+    let reads_files =
+        |(encoder, _): &(Encoder, usize)| matches!(encoder, Encoder::ScaledStudent(_) | Encoder::ScaledInput);
+    let files = if encoders.iter().any(reads_files) {
+        load_originals(&loaded.base, &loaded.manifest, task.images.clone())?
+    } else {
+        vec![Bytes::new(); originals.len()]
+    };
     let encoded = encoders.iter().flat_map(|(encoder, at_once)| {
-        originals
-            .chunks(*at_once)
-            .map(move |part| encoder.encode(model, part))
+        let parts = originals.chunks(*at_once).zip(files.chunks(*at_once));
+        parts.map(move |(originals, files)| encoder.encode(model, originals, files))
     });
     ahead(encoded, |encoded| {
         for (row, (_, at_once)) in rows.iter().zip(&encoders) {
@@ -86,14 +97,14 @@ pub(super) fn each(
                         references.to_vec()
                     }
                     Row::Step(CascadeStep::Last(last, format)) => {
-                        let pictures: Vec<&Picture> = if format.is_some() {
+                        let pictures: Vec<&Picture> = if format.is_some() || last.scaled_jpeg {
                             input.pictures.iter().collect()
                         } else {
                             originals.iter().map(|original| &original.input).collect()
                         };
                         variant(loaded, model, last)?.predict(&model.shrinking(last.shrink), &pictures)?
                     }
-                    Row::Step(CascadeStep::Student(file)) => {
+                    Row::Step(CascadeStep::Student(file) | CascadeStep::ScaledStudent(file)) => {
                         let all = student(loaded, model, file)?.predict_all(&input.planes)?;
                         for own in &all {
                             changes
@@ -114,6 +125,10 @@ impl Encoder {
     fn of(loaded: &mut Loaded, model: &Model, row: &Row) -> anyhow::Result<Encoder> {
         Ok(match row {
             Row::Stored(storage) => Encoder::Stored(loaded.coder(*storage)?),
+            Row::Step(CascadeStep::Last(last, None)) if last.scaled_jpeg => Encoder::ScaledInput,
+            Row::Step(CascadeStep::ScaledStudent(file)) => {
+                Encoder::ScaledStudent(Box::new(student(loaded, model, file)?.package.clone()))
+            }
             Row::Step(CascadeStep::Last(_, format)) => format.map_or(Encoder::Unchanged, Encoder::Converted),
             Row::Step(CascadeStep::Student(file)) => {
                 Encoder::Student(Box::new(student(loaded, model, file)?.package.clone()))
@@ -122,7 +137,7 @@ impl Encoder {
     }
 
     /// On all threads.
-    fn encode(&self, model: &Model, originals: &[Arc<Original>]) -> anyhow::Result<Encoded> {
+    fn encode(&self, model: &Model, originals: &[Arc<Original>], files: &[Bytes]) -> anyhow::Result<Encoded> {
         let together = if matches!(self, Encoder::Stored(_)) {
             1
         } else {
@@ -130,7 +145,8 @@ impl Encoder {
         };
         let pieces = originals
             .par_chunks(together)
-            .map(|piece| self.encode_piece(model, piece));
+            .zip(files.par_chunks(together))
+            .map(|(originals, files)| self.encode_piece(model, originals, files));
         let mut all = Encoded::default();
         for piece in pieces.collect::<anyhow::Result<Vec<Encoded>>>()? {
             all.pictures.extend(piece.pictures);
@@ -141,7 +157,12 @@ impl Encoder {
         Ok(all)
     }
 
-    fn encode_piece(&self, model: &Model, originals: &[Arc<Original>]) -> anyhow::Result<Encoded> {
+    fn encode_piece(
+        &self,
+        model: &Model,
+        originals: &[Arc<Original>],
+        files: &[Bytes],
+    ) -> anyhow::Result<Encoded> {
         let mut piece = Encoded::default();
         match self {
             Encoder::Stored(coder) => {
@@ -163,7 +184,30 @@ impl Encoder {
                 piece.file_bytes = piece.bytes;
                 piece.pictures = cascade::decoded(&files, Some(*format), model)?;
             }
-            Encoder::Student(package) => piece.planes = cascade::transformed(originals, package)?,
+            Encoder::Student(package) => {
+                for original in originals {
+                    piece
+                        .planes
+                        .push(planes::of_stored(original.in_format(), package)?);
+                }
+            }
+            Encoder::ScaledStudent(package) => {
+                for (original, file) in originals.iter().zip(files) {
+                    piece
+                        .planes
+                        .push(match cascade::scaled_values(file, model, package.format) {
+                            Some(values) => planes::of_values(&values, package)?,
+                            None => planes::of_stored(original.in_format(), package)?,
+                        });
+                }
+            }
+            Encoder::ScaledInput => {
+                for (original, file) in originals.iter().zip(files) {
+                    piece
+                        .pictures
+                        .push(cascade::scaled_input(file, model).unwrap_or_else(|| original.input.clone()));
+                }
+            }
             Encoder::Unchanged => {}
         }
         Ok(piece)
@@ -186,10 +230,10 @@ fn variant<'a>(
     model: &Model,
     last: &LastStep,
 ) -> anyhow::Result<&'a mut ModelSession> {
-    let Some(int8) = &last.int8 else {
+    let Some(own) = last.file() else {
         return Ok(&mut loaded.session);
     };
-    Ok(match loaded.variants.entry(int8.digest) {
+    Ok(match loaded.variants.entry(own.digest) {
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(place) => {
             let file = variants::file(&loaded.base, model, last)?;

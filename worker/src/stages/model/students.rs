@@ -1,12 +1,15 @@
 //! Records the lessons that a student is trained on.
 
 use imgcalc_codec::{Picture, Transform, batch};
+use imgcalc_data::dataset::load_originals;
 use imgcalc_infer::loss::{self, Reader};
 use imgcalc_infer::prediction::Prediction;
 use imgcalc_shared::format::{Format, Size};
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Lesson, ModelTask};
+use rayon::prelude::*;
 
+use super::cascade::scaled_values;
 use super::{Loaded, Put};
 use crate::stages::{Observer, probabilities, stop_if_asked};
 
@@ -17,6 +20,7 @@ pub(super) fn teach(
     loaded: &mut Loaded,
     task: &ModelTask,
     format: Format,
+    is_scaled: bool,
     put: Put,
     observer: &dyn Observer,
 ) -> anyhow::Result<Lesson> {
@@ -32,8 +36,19 @@ pub(super) fn teach(
             stop_if_asked(observer)?;
             let inputs: Vec<&Picture> = originals.iter().map(|original| &original.input).collect();
             let predictions = loaded.predict(inputs.iter().copied())?;
+            let files = if is_scaled {
+                load_originals(&loaded.base, &loaded.manifest, part.clone())?
+            } else {
+                Vec::new()
+            };
+            let scaled: Vec<_> = files
+                .par_iter()
+                .map(|file| scaled_values(file, model, format))
+                .collect();
+            let mut scaled = scaled.into_iter();
             for (original, own) in originals.iter().zip(&predictions) {
-                values.push(transform.values(original.in_format(), format)?);
+                let of_pixels = || transform.values(original.in_format(), format);
+                values.push(scaled.next().flatten().map_or_else(of_pixels, Ok)?);
                 probabilities.extend(loss::probabilities(own, model)?);
             }
             if part.start == 0 {

@@ -1,13 +1,14 @@
-//! Cheaper variants of the model itself: in 8-bit integers, and on smaller pictures.
+//! Cheaper variants of the model itself: in fewer bits, on smaller pictures, and with scaled decoding.
 
 use bytes::Bytes;
+use imgcalc_data::dataset::load_originals;
 use imgcalc_data::{Base, nets};
 use imgcalc_infer::model::Array;
 use imgcalc_shared::model::Model;
 use imgcalc_shared::task::{Failure, FailureClass, LastStep, Lightened, ModelTask};
 use std::ops::Range;
 
-use super::{Loaded, Put};
+use super::{Loaded, Put, cascade};
 use crate::python;
 
 /// In percent of the sides.
@@ -15,7 +16,14 @@ const SHRINKS: [u8; 3] = [85, 70, 50];
 /// No further image is added to a sample that has this many values.
 const SAMPLE_VALUES: usize = 1 << 24;
 
-pub(super) fn make(loaded: &mut Loaded, task: &ModelTask, int8: bool, put: Put) -> anyhow::Result<Lightened> {
+pub(super) fn make(
+    loaded: &mut Loaded,
+    task: &ModelTask,
+    int8: bool,
+    float16: bool,
+    scaled_jpeg: bool,
+    put: Put,
+) -> anyhow::Result<Lightened> {
     let model = &*task.model;
     let first = loaded.decode(0..1)?.remove(0);
     let mut found = Lightened::default();
@@ -31,13 +39,21 @@ pub(super) fn make(loaded: &mut Loaded, task: &ModelTask, int8: bool, put: Put) 
             found.shrinks.push(percent);
         }
     }
-    if int8 {
+    if scaled_jpeg {
+        let files = load_originals(&loaded.base, &loaded.manifest, task.images.clone())?;
+        found.scaled_jpeg = files
+            .iter()
+            .any(|file| cascade::scaled_input(file, model).is_some());
+    }
+    if int8 || float16 {
         need(&["onnx", "onnxruntime"])?;
-        let quantised = python::quantise_model(
-            &file(&loaded.base, model, &LastStep::default())?,
-            &sample(loaded, model, task.images.clone())?,
-        );
-        let tried = quantised.and_then(|file| {
+        let own = file(&loaded.base, model, &LastStep::default())?;
+        let lighter = if int8 {
+            python::quantise_model(&own, &sample(loaded, model, task.images.clone())?)
+        } else {
+            python::halve_model(&own)
+        };
+        let tried = lighter.and_then(|file| {
             loaded
                 .runtime
                 .open_model(&file)?
@@ -45,7 +61,8 @@ pub(super) fn make(loaded: &mut Loaded, task: &ModelTask, int8: bool, put: Put) 
             Ok(file)
         });
         match tried {
-            Ok(file) => found.int8 = Some(put("int8", file)?),
+            Ok(file) if int8 => found.int8 = Some(put("int8", file)?),
+            Ok(file) => found.float16 = Some(put("float16", file)?),
             // A Python that was killed says nothing about the model.
             Err(why) if why.is::<python::NoResult>() => return Err(why),
             Err(why) => found.refusal = Some(format!("{:.300}", why.to_string())),
@@ -60,7 +77,7 @@ pub(super) fn need(packages: &[&str]) -> Result<(), Failure> {
 }
 
 pub(super) fn file(base: &Base, model: &Model, last: &LastStep) -> Result<Bytes, Failure> {
-    last.int8.as_ref().map_or_else(
+    last.file().map_or_else(
         || nets::load_model(base, &model.digest),
         |file| base.get_verified(file),
     )

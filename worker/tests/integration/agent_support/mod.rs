@@ -124,6 +124,7 @@ pub fn measurement() -> Task {
         classes: 3,
         batch: 2,
         hardware: "test".into(),
+        cpu_time: false,
     })
 }
 

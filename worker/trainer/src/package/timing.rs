@@ -3,7 +3,7 @@
 use imgcalc_codec::batch::Batch;
 use imgcalc_codec::{Picture, Transform, prepare};
 
-use imgcalc_infer::net::BATCH_MAX;
+use imgcalc_infer::batches::BATCH_MAX;
 use imgcalc_infer::steps::Steps;
 use imgcalc_infer::{Input, Predictor, Runtime};
 use imgcalc_shared::package::Package;

@@ -1,6 +1,6 @@
 //! Measures how long a net takes for inputs of one shape.
 
-use super::steady::Steady;
+use super::steady::{self, Steady};
 use super::{Observer, stop_if_asked};
 use imgcalc_engine::{Definition, Execution};
 use imgcalc_shared::profile::{ExecuteProfile, Timing};
@@ -34,7 +34,8 @@ pub(super) fn run(
     let least = steady.repeats(REPEATS_MIN);
     let mut measure = |images: u32| {
         // Prepared beforehand, so that the power that is measured is that of the forward passes.
-        let execution = Execution::new(net, shape, classes, images)?;
+        let mut execution = Execution::new(net, shape, classes, images)?;
+        execution.clock = steady::clock(task.cpu_time);
         let (timing, circumstances) = steady.measure(|| {
             stop_if_asked(observer)?;
             let times = |repeats, limit| execution.times(warm_up, repeats, limit);

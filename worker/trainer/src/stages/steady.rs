@@ -1,14 +1,13 @@
 //! Detects when other work on the machine interferes with a measurement, and repeats the measurement within limits.
 //! Also measures power on machines that have energy counters.
 
-mod counters;
 mod energy;
 
-use counters::Counters;
 use energy::Meter;
 use imgcalc_shared::profile::Timing;
 use imgcalc_shared::task::Failure;
 use imgcalc_worker::runner::MEASURE_LIMIT;
+use imgcalc_worker::stages::clocks::{Counters, cpu_time};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
@@ -50,6 +49,11 @@ impl Circumstances {
             ..timing
         }
     }
+}
+
+/// The clock of a task that may want CPU time; `None` is the wall clock, which alone shows a GPU's time.
+pub(super) fn clock(wants_cpu_time: bool) -> Option<imgcalc_engine::Clock> {
+    (wants_cpu_time && !imgcalc_worker::hardware::uses_gpu()).then_some(cpu_time)
 }
 
 fn open_meter() -> Option<Meter> {
@@ -143,6 +147,18 @@ mod tests {
         }
     }
 
+    /// Counters of a process that waits nine tenths of the time.
+    fn always_busy() -> Counters {
+        use std::sync::atomic::{AtomicU64, Ordering};
+        static CALLS: AtomicU64 = AtomicU64::new(0);
+        let calls = CALLS.fetch_add(1, Ordering::Relaxed);
+        Counters {
+            ran: Duration::from_secs(100 * calls),
+            waited: Duration::from_secs(900 * calls),
+            ..Counters::default()
+        }
+    }
+
     /// The index of the measurement that was kept, and how many there were.
     fn chosen(steady: &mut Steady, timings: &[Timing]) -> (usize, usize) {
         let mut taken = 0;
@@ -165,7 +181,7 @@ mod tests {
     #[test]
     fn on_a_machine_that_is_always_busy_measurements_are_marked_and_soon_no_longer_repeated() {
         let mut steady = Steady {
-            counters: Counters::always_busy,
+            counters: always_busy,
             ..Steady::default()
         };
         let even = [timing(5.0, 5.0), timing(5.0, 5.1), timing(4.0, 4.0)];

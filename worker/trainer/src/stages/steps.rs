@@ -1,6 +1,6 @@
 //! Measures the steps of a training at several batch sizes.
 
-use super::steady::Steady;
+use super::steady::{self, Steady};
 use super::{Observer, definition, stop_if_asked};
 use imgcalc_data::Base;
 use imgcalc_shared::profile::Timing;
@@ -27,6 +27,7 @@ pub(super) fn run(
         batches,
         threads,
         hardware: _,
+        cpu_time,
     } = task;
     let classes = u16::try_from(*classes).map_err(|_| {
         Failure::application(format!(
@@ -36,12 +37,20 @@ pub(super) fn run(
     imgcalc_engine::set_threads((*threads).into());
     let net = definition::of(base, net)?;
     let repeats = (WARM_UP, steady.repeats(REPEATS_MAX));
+    let clock = steady::clock(*cpu_time);
     let mut rows = Vec::new();
     for &batch in batches {
         let measured = steady.measure(|| {
             stop_if_asked(observer)?;
-            let times =
-                imgcalc_engine::step_times(&net, *shape, classes, *precision, batch, repeats, BUDGET)?;
+            let times = imgcalc_engine::step_times(
+                &net,
+                *shape,
+                classes,
+                *precision,
+                batch,
+                repeats,
+                (BUDGET, clock),
+            )?;
             let micros = times.iter().map(|time| time.as_secs_f64() * 1e6);
             let timing = Timing::of(micros.collect(), batch);
             Ok((timing, timing))

@@ -1,5 +1,6 @@
 //! `imgcalc deploy`: fully trains the net for a format and writes it to a package.
 
+mod drop_in;
 mod faster;
 mod model;
 mod net;

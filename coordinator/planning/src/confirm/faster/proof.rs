@@ -2,13 +2,15 @@
 //!
 //! The images for choosing fix a sequence of candidates, the safest first. The unseen images test them in that order, and stop at the
 //! first that does not hold. Source files and converted files each get such a test, and share the 5 % between them. So with 95 %
-//! certainty all candidates that hold are within the limit, and any of them may be taken.
+//! certainty all candidates that hold are within the limit, and any of them may be taken. On source files, a candidate must hold both
+//! with scaled and with full decoding. That adds no risk, because one that breaks the limit in either way has to pass that test.
 //!
 //! Students leave to the model the answers behind which they hide a class. Those that the images for choosing show are part of the
 //! sequence. Those that only the unseen images show are added to a candidate that already holds, which must then hold again.
 
 use std::collections::BTreeSet;
 
+use super::CONVERTING_PAYS;
 use super::sample::{Candidate, Path, Sample};
 use crate::confirm::Confirm;
 use crate::confirm::cascade::{NET_WORTHWHILE, WORTHWHILE};
@@ -22,6 +24,8 @@ const FALLBACK_SHARE: f64 = 0.4;
 const RISK_MAX: f64 = 3.0;
 /// Both paths have one threshold. For the sake of converted files, source files may take this many times as long.
 const SLOWER_MAX: f64 = 1.15;
+/// The same if converting does not clearly pay, and is only kept possible.
+const SLOWER_IN_VAIN_MAX: f64 = 1.03;
 /// The unseen images defer an answer only if it hides this many. A class that is scattered over many answers would otherwise look
 /// saved, although new images fall into yet other ones.
 const HIDDEN_MIN: usize = 2;
@@ -153,13 +157,13 @@ impl<'a> Proof<'a> {
             on_source: Vec::new(),
             on_both: Vec::new(),
         };
-        let holding = |all: &[Candidate], path: Path| {
+        let holding = |all: &[Candidate], paths: &[Path]| {
             all.iter()
-                .take_while(|cascade| untested.holds(cascade, path))
+                .take_while(|cascade| paths.iter().all(|&path| untested.holds(cascade, path)))
                 .count()
         };
-        let on_source = &candidates[..holding(candidates, Path::Source)];
-        let on_both = &on_source[..holding(on_source, Path::Converted)];
+        let on_source = &candidates[..holding(candidates, &sample.source_paths())];
+        let on_both = &on_source[..holding(on_source, &[Path::Converted])];
         // Among so many thresholds, one just slips past the guard. So a class that any of them loses gets a stricter one.
         let fragile: BTreeSet<u16> = on_source
             .iter()
@@ -180,8 +184,8 @@ impl<'a> Proof<'a> {
                 .collect()
         };
         Proof {
-            on_source: guarded(on_source, &[Path::Source]),
-            on_both: guarded(on_both, sample.paths()),
+            on_source: guarded(on_source, &sample.source_paths()),
+            on_both: guarded(on_both, &sample.paths()),
             ..untested
         }
     }
@@ -210,7 +214,7 @@ impl<'a> Proof<'a> {
     }
 
     fn z(&self) -> f64 {
-        shared_z(self.sample.paths().len())
+        shared_z(self.sample.sequences())
     }
 
     /// On source files.
@@ -248,12 +252,14 @@ impl<'a> Proof<'a> {
 
     pub(crate) fn loss_max(&self, cascade: &Candidate, path: Path) -> f64 {
         self.paired(cascade, path)
-            .map_or(1.0, |paired| paired.loss_proved(self.sample.paths().len()))
+            .map_or(1.0, |paired| paired.loss_proved(self.sample.sequences()))
     }
 
-    /// The fastest of the allowed cascades that hold, with the faster of its paths. `None` if it does not pay.
+    /// The fastest of the allowed cascades that hold, with [`Path::Converted`] if it holds there too. `None` if it does not pay.
+    /// `prefers_converted` gives up some speed on source files for any gain on those.
     pub(crate) fn fastest(
         &'a self,
+        prefers_converted: bool,
         is_allowed: impl Fn(&Candidate) -> bool,
     ) -> Option<(&'a Candidate, Path)> {
         let time = |cascade: &Candidate, path: Path| self.sample.time_us(cascade, path);
@@ -265,10 +271,14 @@ impl<'a> Proof<'a> {
         };
         let (plain, least) = fastest(&self.on_source, Path::Source)?;
         let converted = fastest(&self.on_both, Path::Converted).filter(|&(cascade, own)| {
-            !cascade.students.is_empty() && own < least && time(cascade, Path::Source) <= SLOWER_MAX * least
+            let pays = own * if prefers_converted { 1.0 } else { CONVERTING_PAYS } < least;
+            let slower = time(cascade, Path::Source) / least;
+            !cascade.students.is_empty()
+                && (pays && slower <= SLOWER_MAX || !prefers_converted && slower <= SLOWER_IN_VAIN_MAX)
         });
         let (cascade, path) =
             converted.map_or((plain, Path::Source), |(cascade, _)| (cascade, Path::Converted));
-        (self.sample.speedup(cascade, path) * WORTHWHILE >= 1.0).then_some((cascade, path))
+        let pays = |path: Path| self.sample.speedup(cascade, path) * WORTHWHILE >= 1.0;
+        (pays(path) || pays(Path::Source)).then_some((cascade, path))
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use imgcalc_shared::model::{AUDIT_SHARE, Verdict};
-use imgcalc_shared::task::{Answers, Bits, ModelAnswer, StepTime};
+use imgcalc_shared::model::Verdict;
+use imgcalc_shared::task::{Answers, Bits, ModelAnswer, StepCost};
 
-use crate::confirm::cascade::{Cascade, Step, mean_cost, right};
+use super::price::Usage;
+use crate::confirm::cascade::{Cascade, Step, right};
 use crate::confirm::paired::Score;
 use crate::confirm::recall::{ClassRule, Loss};
 
@@ -24,8 +25,12 @@ pub(crate) struct Sample {
     pub(crate) students: Vec<StepAnswers>,
     /// The model as it is, and then its variants, the safest first.
     pub(crate) lasts: Vec<StepAnswers>,
-    /// The same on converted files; empty if they are not tested.
+    /// The students and the variants on fully decoded images; both are empty if they are not tested.
+    pub(crate) students_on_pixels: Vec<StepAnswers>,
+    pub(crate) lasts_on_pixels: Vec<StepAnswers>,
+    /// The variants on converted files; empty if they are not tested.
     pub(crate) converted: Vec<StepAnswers>,
+    pub(crate) usage: Usage,
 }
 
 #[derive(Clone)]
@@ -37,7 +42,7 @@ pub(crate) struct StepAnswers {
     /// Empty for a last step.
     pub(crate) confidences: Vec<f32>,
     pub(crate) keep: u16,
-    pub(crate) time: StepTime,
+    pub(crate) cost: StepCost,
 }
 
 /// A cascade, by the places of its steps in a [`Sample`].
@@ -54,30 +59,48 @@ pub(crate) struct Candidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Path {
     Source,
+    /// The source's images after a full decoding, as a drop-in file gets them, and a predictor that is given arrays.
+    Pixels,
     Converted,
 }
 
 impl Sample {
-    pub(crate) fn paths(&self) -> &'static [Path] {
-        if self.converted.is_empty() {
-            &[Path::Source]
-        } else {
-            &[Path::Source, Path::Converted]
-        }
+    /// All that are tested.
+    pub(crate) fn paths(&self) -> Vec<Path> {
+        let converted = (!self.converted.is_empty()).then_some(Path::Converted);
+        self.source_paths().into_iter().chain(converted).collect()
+    }
+
+    /// Those that every cascade must hold on.
+    pub(crate) fn source_paths(&self) -> Vec<Path> {
+        let pixels = (!self.lasts_on_pixels.is_empty()).then_some(Path::Pixels);
+        [Path::Source].into_iter().chain(pixels).collect()
+    }
+
+    /// The number of sequences of tests, which share the risk of error.
+    pub(crate) fn sequences(&self) -> usize {
+        1 + usize::from(!self.converted.is_empty())
     }
 
     pub(crate) fn last(&self, cascade: &Candidate, path: Path) -> &StepAnswers {
         match path {
             Path::Source => &self.lasts[cascade.last],
+            Path::Pixels => &self.lasts_on_pixels[cascade.last],
             Path::Converted => &self.converted[cascade.last],
         }
+    }
+
+    /// Converted files hold the values of a full decoding.
+    fn student(&self, at: usize, path: Path) -> &StepAnswers {
+        let on_pixels = self.students_on_pixels.get(at).filter(|_| path != Path::Source);
+        on_pixels.unwrap_or(&self.students[at])
     }
 
     /// Without its deferred answers.
     pub(crate) fn judged_steps(&self, cascade: &Candidate, path: Path) -> Cascade<'_> {
         let step = |&at: &usize| Step {
-            answers: &self.students[at].judged,
-            confidences: &self.students[at].confidences,
+            answers: &self.student(at, path).judged,
+            confidences: &self.student(at, path).confidences,
         };
         Cascade {
             early: cascade.students.iter().map(step).collect(),
@@ -86,9 +109,9 @@ impl Sample {
     }
 
     /// The step that answers an image. The students are numbered from 0, and the last step follows them.
-    fn answering(&self, cascade: &Candidate, image: usize) -> usize {
+    pub(super) fn answering(&self, cascade: &Candidate, path: Path, image: usize) -> usize {
         for (step, &at) in cascade.students.iter().enumerate() {
-            let student = &self.students[at];
+            let student = self.student(at, path);
             let is_deferred = || cascade.deferred.contains(&student.said[image]);
             match Verdict::of(student.confidences[image], cascade.threshold, is_deferred) {
                 Verdict::Unsure => {}
@@ -103,20 +126,20 @@ impl Sample {
         cascade
             .students
             .get(step)
-            .map_or(self.last(cascade, path), |&at| &self.students[at])
+            .map_or(self.last(cascade, path), |&at| self.student(at, path))
     }
 
     /// The share of the images that a step answers.
     pub(crate) fn answered(&self, cascade: &Candidate, step: usize) -> f64 {
         let images = self.images.len();
         (0..images)
-            .filter(|&image| self.answering(cascade, image) == step)
+            .filter(|&image| self.answering(cascade, Path::Source, image) == step)
             .count() as f64
             / images as f64
     }
 
     /// The share of the images that reach each step.
-    fn reached(&self, cascade: &Candidate) -> Vec<f64> {
+    pub(super) fn reached(&self, cascade: &Candidate) -> Vec<f64> {
         let mut shares = self
             .judged_steps(cascade, Path::Source)
             .reached(cascade.threshold);
@@ -128,8 +151,11 @@ impl Sample {
 
     /// The cascade's answer to each image.
     pub(crate) fn said(&self, cascade: &Candidate, path: Path) -> impl Iterator<Item = &ModelAnswer> {
-        (0..self.images.len())
-            .map(move |image| &self.step(cascade, path, self.answering(cascade, image)).said[image])
+        (0..self.images.len()).map(move |image| {
+            &self
+                .step(cascade, path, self.answering(cascade, path, image))
+                .said[image]
+        })
     }
 
     /// Which of them are right; `None` if [`Cascade::answers`] cannot tell. Such a cascade counts as losing everything.
@@ -152,7 +178,7 @@ impl Sample {
     pub(crate) fn lost(&self, cascade: &Candidate, path: Path) -> Vec<Loss> {
         let of_step = |step: usize| {
             let all = self.step(cascade, path, step).lost.iter();
-            all.filter(move |loss| self.answering(cascade, loss.image) == step)
+            all.filter(move |loss| self.answering(cascade, path, loss.image) == step)
         };
         (0..=cascade.students.len()).flat_map(of_step).copied().collect()
     }
@@ -172,10 +198,10 @@ impl Sample {
         let endangered = rule.endangered(&lost);
         let mut hidden: BTreeMap<&ModelAnswer, BTreeSet<u32>> = BTreeMap::new();
         for &Loss { image, .. } in lost.iter().filter(|loss| endangered.contains(&loss.class)) {
-            if let Some(&at) = cascade.students.get(self.answering(cascade, image)) {
+            if let Some(&at) = cascade.students.get(self.answering(cascade, path, image)) {
                 let group = self.groups.get(image).copied().unwrap_or(image as u32);
                 hidden
-                    .entry(&self.students[at].said[image])
+                    .entry(&self.student(at, path).said[image])
                     .or_default()
                     .insert(group);
             }
@@ -191,37 +217,6 @@ impl Sample {
             .zip(&step.said)
             .filter(|(own, other)| own != other)
             .count()
-    }
-
-    /// The mean for an image. An audited one passes through all steps.
-    pub(crate) fn time_us(&self, cascade: &Candidate, path: Path) -> f64 {
-        let last = self.lasts[cascade.last].time;
-        let (decoding, for_last) = match path {
-            Path::Source => (self.lasts[0].time.source_us, 0.0),
-            Path::Converted => (0.0, last.converted_us),
-        };
-        let students = cascade
-            .students
-            .iter()
-            .map(|&at| self.students[at].time)
-            .map(|time| {
-                time.net_us
-                    + if path == Path::Source {
-                        time.source_us
-                    } else {
-                        time.converted_us
-                    }
-            });
-        let reached: Vec<f64> = self
-            .reached(cascade)
-            .iter()
-            .map(|share| share + AUDIT_SHARE * (1.0 - share))
-            .collect();
-        decoding + mean_cost(&reached, students.chain([for_last + last.net_us]), false)
-    }
-
-    pub(crate) fn speedup(&self, cascade: &Candidate, path: Path) -> f64 {
-        self.time_us(&Candidate::default(), Path::Source) / self.time_us(cascade, path).max(f64::EPSILON)
     }
 
     /// A cautious estimate of the loss on source files.
@@ -269,7 +264,7 @@ impl Sample {
     pub(crate) fn disputed(&self, cascades: &[Candidate]) -> Vec<(u32, Vec<ModelAnswer>)> {
         let mut found: BTreeMap<u32, BTreeSet<&ModelAnswer>> = BTreeMap::new();
         for cascade in cascades {
-            for &path in self.paths() {
+            for path in self.paths() {
                 for ((own, other), &image) in self
                     .said(cascade, path)
                     .zip(&self.lasts[0].said)

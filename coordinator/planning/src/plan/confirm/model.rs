@@ -2,6 +2,7 @@
 
 mod choice;
 mod faster;
+mod measure;
 mod runs;
 mod silence;
 mod speedup;

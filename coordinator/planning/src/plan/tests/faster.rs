@@ -1,6 +1,7 @@
 //! Whole searches for a faster model, on made-up results.
 
-use imgcalc_shared::task::{CascadeStep, FasterStep, ModelStep, ModelTask, Outcome, Start, Task};
+use imgcalc_shared::release::Release;
+use imgcalc_shared::task::{FasterStep, ModelStep, ModelTask, Outcome, Start, Task};
 
 use super::model::resolved;
 use crate::plan::testing::{outcome, run_with};
@@ -8,7 +9,7 @@ use crate::plan::testing::{outcome, run_with};
 const SPEC: &str = "[faster]\nint8 = false\nplain = [[4, 4], [4, 6], [4, 8], [4, 10], [4, 12], [4, 14]]";
 
 /// Students are unsure of every tenth image, and change the answer to every fortieth.
-fn made_up(task: &Task) -> Option<Outcome> {
+pub(super) fn made_up(task: &Task) -> Option<Outcome> {
     let mut found = outcome(task);
     if let (
         Task::Model(ModelTask {
@@ -22,7 +23,7 @@ fn made_up(task: &Task) -> Option<Outcome> {
         for (_, row) in steps
             .iter()
             .zip(&mut compared.rows)
-            .filter(|(step, _)| matches!(step, CascadeStep::Student(_)))
+            .filter(|(step, _)| step.student().is_some())
         {
             row.confidences = images
                 .clone()
@@ -39,9 +40,12 @@ fn made_up(task: &Task) -> Option<Outcome> {
 }
 
 #[test]
-fn students_see_no_tested_image_and_labels_repeat_no_work() {
+fn in_a_stored_build_students_see_no_tested_image_and_labels_repeat_no_work() {
     let mut build = resolved(SPEC, 1600, &["x"]).unwrap();
+    // The sums of the steps' times then stand in the answer.
+    build.model.as_mut().unwrap().faster.as_mut().unwrap().is_measured = false;
     let (plan, results) = run_with(&build, |_| 0, made_up);
+    assert!(plan.tasks.iter().all(|one| one.task.release() <= Release::V0_3));
     assert!(plan.complete && plan.tasks.iter().all(|one| one.task.accepts(&results[&one.id])));
     for planned in &plan.tasks {
         if let Task::Model(ModelTask {
@@ -119,6 +123,7 @@ fn too_few_images_prove_nothing() {
 fn a_spec_refuses_what_contradicts_the_search() {
     for (more, cause) in [
         ("faster.seconds = 0", "faster.seconds"),
+        ("faster.batch = 0", "faster.batch"),
         ("faster.plain = [[0, 8]]", "faster.plain"),
         ("faster = {}\nconfirm.for = 'bytes'", "searches for time"),
         ("faster = {}\nstore = 'input'", "leave `store` out"),

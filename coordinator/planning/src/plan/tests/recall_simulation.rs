@@ -1,10 +1,11 @@
 //! The whole choice with protected classes, on samples of a made-up population whose true losses are known.
 
 use imgcalc_shared::random::Random;
-use imgcalc_shared::task::{Answers, Bits, StepTime};
+use imgcalc_shared::task::{Answers, BatchTimes, Bits, StepCost};
 
 use super::model::resolved;
 use crate::build::Build;
+use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::proof::{Proof, sequence};
 use crate::confirm::faster::sample::{Path, Sample, StepAnswers};
 use crate::confirm::recall::{ClassRule, Loss, Scope};
@@ -117,7 +118,7 @@ impl World {
                 &sequence(&choice, request.search_loss(), Path::Source).candidates,
                 request,
             );
-            let Some((cascade, path)) = proof.fastest(|_| true) else {
+            let Some((cascade, path)) = proof.fastest(false, |_| true) else {
                 continue;
             };
             let said: Vec<u16> = all.said(cascade, path).map(|answer| answer[0]).collect();
@@ -166,9 +167,9 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
             .collect(),
         confidences: images.iter().map(|image| image.confidence).collect(),
         keep: 1,
-        time: StepTime {
-            net_us,
-            ..StepTime::default()
+        cost: StepCost {
+            net: BatchTimes::each(net_us),
+            ..StepCost::default()
         },
     };
     let had: Vec<&[u16]> = images
@@ -187,7 +188,10 @@ fn sample(build: &Build, images: &[Image], groups: Vec<u32>) -> Sample {
         groups,
         students: vec![step(|image| image.student, 1.0)],
         lasts: vec![step(|image| image.model, 30.0), step(|image| image.int8, 24.0)],
+        students_on_pixels: Vec::new(),
+        lasts_on_pixels: Vec::new(),
         converted: Vec::new(),
+        usage: Usage::SINGLE,
     }
 }
 

@@ -2,9 +2,10 @@
 
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::random::Random;
-use imgcalc_shared::task::{Answers, Bits, StepTime};
+use imgcalc_shared::task::{Answers, BatchTimes, Bits, StepCost};
 
 use crate::confirm::Confirm;
+use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::proof::{Proof, sequence};
 use crate::confirm::faster::sample::{Candidate, Path, Sample, StepAnswers};
 use crate::plan::testing;
@@ -40,10 +41,11 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
                 right: Bits::of(&right),
             },
             confidences: own.iter().map(|value| value.abs() as f32).collect(),
-            time: StepTime {
-                source_us: if keep == 0 { 60.0 } else { 1.0 },
+            cost: StepCost {
+                first_us: 60.0,
+                later_us: 1.0,
                 converted_us: 1.0,
-                net_us,
+                net: BatchTimes::each(net_us),
             },
         }
     };
@@ -53,6 +55,9 @@ fn sample(images: u32, is_labelled: bool, overconfident: f64, random: &mut Rando
             .into(),
         lasts: [(0, 0.0, 1000.0), (0, 0.06, 500.0)].map(&mut step).into(),
         converted: [(0, 0.02, 1000.0), (0, 0.07, 500.0)].map(&mut step).into(),
+        students_on_pixels: Vec::new(),
+        lasts_on_pixels: Vec::new(),
+        usage: Usage::SINGLE,
         images: (0..images).collect(),
         truth,
         rule: None,
@@ -93,7 +98,8 @@ fn the_whole_choice_is_wrong_in_at_most_one_run_of_twenty() {
         for _ in 0..RUNS {
             let candidates = sequence(&draw(200), request.search_loss(), Path::Converted).candidates;
             let tested = draw(TESTED);
-            if let Some((cascade, path)) = Proof::of(&tested, &candidates, &request).fastest(|_| true) {
+            if let Some((cascade, path)) = Proof::of(&tested, &candidates, &request).fastest(false, |_| true)
+            {
                 wrong += usize::from(loss(&all, cascade, Path::Source).max(loss(&all, cascade, path)) > LOSE);
                 speedup += tested.speedup(cascade, path) / RUNS as f64;
             }

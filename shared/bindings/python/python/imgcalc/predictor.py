@@ -92,16 +92,14 @@ class Predictor:
         if isinstance(images, (str, os.PathLike, *_FILES)) or _is_pillow(images) or getattr(images, "ndim", 1) in (2, 3):
             raise TypeError("predict takes a list of images; write [image] for one, or list(…) for a stack or a column")
         native = self._opened()
-        inputs = map(_input_or_error, images)
         answers = []
-        while batch := native.predict(inputs):
-            for fields in batch:
-                if "objects" in fields:
-                    fields["objects"] = [DetectedObject(**own) for own in fields["objects"]]
-                answers.append(Answer(**fields))
-            if self._alarm is None and (alarm := native.alarm()):
-                self._alarm = alarm
-                warnings.warn(alarm, RuntimeWarning, stacklevel=2)
+        for fields in native.predict(map(_input_or_error, images)):
+            if "objects" in fields:
+                fields["objects"] = [DetectedObject(**own) for own in fields["objects"]]
+            answers.append(Answer(**fields))
+        if self._alarm is None and (alarm := native.alarm()):
+            self._alarm = alarm
+            warnings.warn(alarm, RuntimeWarning, stacklevel=2)
         return answers
 
     @property

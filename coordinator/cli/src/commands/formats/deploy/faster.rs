@@ -1,24 +1,20 @@
-//! Writes the cascade that makes a model faster: as a package for the host, or as a drop-in file.
+//! Writes the cascade that makes a model faster as a package.
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use imgcalc_client::lead::{Summary, at_most};
 use imgcalc_client::units::percent;
 use imgcalc_coordinator::view::BuildView;
-use imgcalc_data::{Base, local_files, nets};
-use imgcalc_planning::confirm::faster::{Proved, Speedup};
+use imgcalc_data::{Base, nets};
+use imgcalc_planning::confirm::faster::{Proved, Speedup, StepFacts};
 use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::explore::Query;
 use imgcalc_program::{note, printable_path};
 use imgcalc_shared::dataset::ObjectRef;
-use imgcalc_shared::model::Model;
 use imgcalc_shared::package::{InputType, Package, Students};
-use serde_json::json;
-use std::path::Path;
 
 use super::origin::Origin;
 use super::publish::write;
 use super::{Args, InputTypeArg, model};
-use crate::run::worker_program;
 
 pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> anyhow::Result<()> {
     let build = &view.build;
@@ -53,18 +49,15 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
         base.get_verified(file)
             .with_context(|| format!("a net cannot be read; `imgcalc repair {id}` makes lost ones again"))
     };
-    let last = match &cascade.last.int8 {
+    let last = match cascade.last.file() {
         Some(file) => read(file)?,
         None => nets::load_model(&base, &setup.model.digest)?,
     };
     let students: Vec<_> = cascade.students.iter().map(read).collect::<Result<_, _>>()?;
     if let Some(out) = &arguments.drop_in {
-        return drop_in(arguments, view, setup, found, out);
+        return super::drop_in::deploy(arguments, view, setup, found, out);
     }
-    let model = Model {
-        whole_files: true,
-        ..setup.model.shrinking(cascade.last.shrink)
-    };
+    let model = cascade.last.of(&setup.model);
     let input = if students.is_empty() {
         InputType::Pixels
     } else {
@@ -80,18 +73,16 @@ pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> 
             |own| own - best.on_source.loss,
         ),
         images: found.images,
-        students: (!students.is_empty()).then(|| Students {
-            keeps: cascade.keeps.clone(),
-            threshold: cascade.threshold,
-            changes_max: best.changes_max,
-            takes_converted: best.converted.is_some(),
-            deferred: cascade.deferred.clone(),
-            protected: found
-                .protection
-                .iter()
-                .flat_map(|own| own.protected.clone())
-                .collect(),
-        }),
+        students: cascade
+            .described(best.changes_max, best.converted.is_some())
+            .map(|students| Students {
+                protected: found
+                    .protection
+                    .iter()
+                    .flat_map(|own| own.protected.clone())
+                    .collect(),
+                ..students
+            }),
         ..model::described(build, setup, &model, cascade.format, input, tested.id)
     };
     let bytes = package.around_with(&last, &Vec::from_iter(students.iter().map(|file| &file[..])));
@@ -106,7 +97,7 @@ let classes = if students.protected.is_empty() { "" } else { ", or lose a protec
             ),
         )
     });
-    let facts = [("package", printable_path(&out)), steps(best)]
+    let facts = [("package", printable_path(&out)), steps(&best.steps)]
         .into_iter()
         .chain(audit);
     origin(view, setup, found, best).print(arguments.output, write(package, &bytes, &out)?, facts)?;
@@ -114,50 +105,7 @@ let classes = if students.protected.is_empty() { "" } else { ", or lose a protec
     Ok(())
 }
 
-fn drop_in(
-    arguments: &Args,
-    view: &BuildView,
-    setup: &ModelSetup,
-    found: &Speedup,
-    out: &Path,
-) -> anyhow::Result<()> {
-    let build = &view.build;
-    let model = &setup.model;
-    let own = found.for_drop_in(model).map_err(|why| {
-        anyhow!("no drop-in file can be made: {why}; without --drop-in, the host gets a package")
-    })?;
-    let folder = tempfile::tempdir().context("cannot create a folder in TMPDIR")?;
-    let draft = folder.path().join("drop-in.onnx");
-    let options = [
-        ("base", build.base.clone()),
-        (
-            "build",
-            serde_json::to_string(&(build.dataset, model, &own.cascade))?,
-        ),
-    ];
-    worker_program::ask::<()>("drop-in", options, &draft)?;
-    let bytes = std::fs::read(draft)?;
-    local_files::write_keeping(out, &bytes)?;
-    let value = json!({ "file": out.to_string_lossy(), "bytes": bytes.len(), "steps": own.steps });
-    let facts = [
-        ("drop-in file", printable_path(out)),
-        steps(own),
-        ("preprocessing", model.to_string()),
-    ];
-    origin(view, setup, found, own).print(arguments.output, value, facts)?;
-    if found.best.as_ref() != Some(own) {
-        note!(
-            "smaller pictures would change the scale of its outputs, so it runs at full size, {:.1}× as fast as your model",
-            own.on_source.speedup
-        );
-    }
-    note!(
-        "warning: a drop-in file has no audit. If your images change, it may lose far more without a sign; compare it with your model from time to time"
-    );
-    Ok(())
-}
-
-fn origin<'a>(
+pub(super) fn origin<'a>(
     view: &'a BuildView,
     setup: &'a ModelSetup,
     found: &'a Speedup,
@@ -174,9 +122,9 @@ fn origin<'a>(
     }
 }
 
-fn steps(proved: &Proved) -> (&'static str, String) {
+pub(super) fn steps(steps: &[StepFacts]) -> (&'static str, String) {
     (
         "steps",
-        Vec::from_iter(proved.steps.iter().map(|step| step.name.as_str())).join("; then "),
+        Vec::from_iter(steps.iter().map(|step| step.name.as_str())).join("; then "),
     )
 }

@@ -13,11 +13,9 @@ use imgcalc_planning::build::Build;
 use imgcalc_planning::confirm::model::ModelSetup;
 use imgcalc_planning::explore::Query;
 use imgcalc_program::{note, printable_path};
-use imgcalc_shared::dataset::Truth;
-use imgcalc_shared::fit::Fit;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::{Answer, Model};
-use imgcalc_shared::package::{Hex, InputType, Package, Variant};
+use imgcalc_shared::package::{Hex, InputType, Package};
 use imgcalc_shared::task::{Files, Storage, TaskId};
 
 pub(super) fn deploy(arguments: &Args, view: &BuildView, setup: &ModelSetup) -> anyhow::Result<()> {
@@ -151,38 +149,13 @@ pub(super) fn described(
     input: InputType,
     task: TaskId,
 ) -> Package {
-    let (size, fit) = if input == InputType::Pixels {
-        (model.size, Fit::Stretch)
-    } else {
-        (model.stored_size(), Fit::Model(model.storing()))
-    };
     Package {
         name: build.name.clone(),
-        format,
-        size,
-        fit: fit.with_white(model.white),
-        channels: model.channels,
         classes: if matches!(model.answer(), Answer::Class | Answer::Labels) {
             (0..setup.width as u16).map(|class| setup.class(class)).collect()
         } else {
             setup.names.clone()
         },
-        accuracy: 0.0,
-        images: 0,
-        dataset: build.dataset,
-        task,
-        first: None,
-        codebook: None,
-        students: None,
-        variant: Variant {
-            finds: if model.kind.detects() {
-                Truth::Boxes
-            } else {
-                Truth::Classes
-            },
-            input,
-            ..Variant::default()
-        },
-        model: Some(model.clone()),
+        ..Package::of_model(model, format, input, build.dataset, task)
     }
 }

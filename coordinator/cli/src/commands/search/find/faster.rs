@@ -8,6 +8,7 @@ use crate::show::output::Exit;
 use anyhow::{Context, ensure};
 use imgcalc_client::label_table;
 use imgcalc_data::Base;
+use imgcalc_planning::confirm::faster::Faster;
 use imgcalc_program::note;
 use imgcalc_shared::format::Size;
 use std::collections::BTreeSet;
@@ -33,6 +34,9 @@ pub(super) struct FasterArgs {
     /// The training time of each student, such as 90s [default: 4m].
     #[arg(long, value_name = "TIME", requires = "faster", value_parser = humantime::parse_duration)]
     student_time: Option<Duration>,
+    /// The number of images that you have at once; the steps are chosen and timed for it [default: 32].
+    #[arg(long, value_name = "N", requires = "faster", value_parser = clap::value_parser!(u32).range(1..=Faster::BATCH_MAX.into()))]
+    batch: Option<u32>,
 }
 
 impl FasterArgs {
@@ -41,6 +45,7 @@ impl FasterArgs {
             self.faster || self.student.is_empty() && self.student_time.is_none(),
             "--student and --student-time need --faster"
         );
+        ensure!(self.faster || self.batch.is_none(), "--batch needs --faster");
         ensure!(
             !self.faster || matches!(goal, Cost::Time),
             "--faster minimises time; leave it or --for bytes out"
@@ -128,9 +133,14 @@ impl Args {
         if let Some(time) = speed.student_time {
             table.insert("seconds".into(), Value::from(time.as_secs_f64()));
         }
+        if let Some(batch) = speed.batch {
+            table.insert("batch".into(), Value::from(batch));
+        }
         match can_package("quantise") {
             Err(why) if !why.is::<Exit>() => {
-                note!("the model will not be tried in int8, which needs imgcalc with the extra `onnx`");
+                note!(
+                    "the model will not be tried in int8 or float16, which needs imgcalc with the extra `onnx`"
+                );
                 table.insert("int8".into(), Value::from(false));
             }
             checked => checked?,

@@ -1,16 +1,20 @@
-//! The tasks of a search for a faster model. None depends on the table of labels, so filling it in repeats no work.
+//! The tasks of a search for a faster model. Only the last, which time the result, depend on the limits and on the table of labels.
 
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use std::ops::Range;
 
-use imgcalc_shared::task::{CascadeStep, FasterStep, LastStep, Outcome};
+use imgcalc_shared::profile::class_has_gpu;
+use imgcalc_shared::task::{
+    BatchTimes, CascadeStep, Conditions, FasterStep, LastStep, Outcome, StepCost, StepTime,
+};
 
 use super::super::{Pending, all, both};
 use super::runs::{Run, Runner};
 use super::speedup::{self, Steps};
 use super::students::{self, Trials, flat, optional};
 use crate::confirm::cascade::WORTHWHILE;
+use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::{Faster, TriedVariant};
 use crate::confirm::model::Effect;
 
@@ -44,7 +48,12 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
     let (mut trials, (variants, format)) = both(trials, both(variants, format))?;
     trials.left_out.extend(left_out);
     let files = export(runner, &mut trials, format)?;
-    let students: Vec<CascadeStep> = files.iter().cloned().map(CascadeStep::Student).collect();
+    let on_pixels: Vec<CascadeStep> = files.iter().cloned().map(CascadeStep::Student).collect();
+    let students = if faster.is_measured {
+        files.iter().cloned().map(CascadeStep::ScaledStudent).collect()
+    } else {
+        on_pixels.clone()
+    };
     let choosing = if students.is_empty() {
         Ok(Vec::new())
     } else {
@@ -56,55 +65,129 @@ pub(super) fn plan<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &'a Faster) -> R
             .iter()
             .map(|(last, _)| CascadeStep::Last(last.clone(), None)),
     );
-    let step = FasterStep::Time {
-        steps: timed.collect(),
-        format: converted,
-        hardware: request.hardware.clone(),
+    let costs = price(runner, faster, timed.collect(), converted);
+    let (mut choosing, (mut costs, conditions)) = both(choosing, costs)?;
+    let of_variants = costs.split_off(students.len());
+    let usage = Usage {
+        at_once: if faster.is_measured {
+            faster.at_once() as usize
+        } else {
+            1
+        },
+        decoders: conditions.decoders,
     };
-    let times = runner.for_speed(step, 0..TIMED.min(setup.first_tested));
-    let (mut choosing, Outcome::StepTimes { rows }) = both(choosing, times)? else {
-        return Err(Pending::Waits);
-    };
-    let (of_students, of_variants) = rows.split_at(students.len());
     let mut steps = Steps {
         format,
         files,
+        is_disturbed: conditions.is_disturbed() || conditions.decoders.is_some() && trials.is_disturbed,
         trials,
-        times: of_students.into(),
+        costs,
+        usage,
         lasts: Vec::new(),
         variants: Vec::new(),
     };
     let mut fastest = f64::INFINITY;
-    for ((last, run), &time) in variants.into_iter().zip(of_variants) {
+    for ((last, run), cost) in variants.into_iter().zip(of_variants) {
         let Effect { loss, changed, .. } = run.effect(setup, request.measure);
         steps.variants.push(TriedVariant {
             last: last.clone(),
-            net_us: time.net_us,
+            net_us: cost.net.image_us(),
             changed,
             loss,
         });
+        let decoding_us = if faster.is_measured { cost.first_us } else { 0.0 };
+        let time_us = usage.total_us(decoding_us, cost.net.mean_us(usage.at_once, 1.0));
         // A riskier variant must be faster than all safer ones.
-        if steps.lasts.is_empty() || loss <= HOPELESS * request.lose && time.net_us <= WORTHWHILE * fastest {
-            fastest = time.net_us;
+        if steps.lasts.is_empty() || loss <= HOPELESS * request.lose && time_us <= WORTHWHILE * fastest {
+            fastest = time_us;
             steps.lasts.push(last);
-            steps.times.push(time);
+            steps.costs.push(cost);
             choosing.push(run);
         }
     }
-    let paths = [None].into_iter().chain(converted.map(Some));
-    let lasts = paths.flat_map(|format| {
+    let unscaled = |format: Option<Format>| {
         steps
             .lasts
             .iter()
-            .map(move |last| CascadeStep::Last(last.clone(), format))
-    });
+            .map(move |last| CascadeStep::Last(last.unscaled(), format))
+    };
+    let mut tested = students;
+    tested.extend(
+        steps
+            .lasts
+            .iter()
+            .map(|last| CascadeStep::Last(last.clone(), None)),
+    );
+    if faster.is_measured {
+        tested.extend(on_pixels.into_iter().chain(unscaled(None)));
+    }
+    tested.extend(converted.into_iter().flat_map(|format| unscaled(Some(format))));
     runner.confirming.ahead = Default::default();
-    let tested = runner.try_steps(
-        students.into_iter().chain(lasts).collect(),
+    let tested = try_each_once(
+        runner,
+        &tested,
         chosen.end..chosen.end.saturating_add(request.images.total()),
     )?;
-    runner.confirming.draft.findings.faster = Some(speedup::of(runner, faster, &steps, &choosing, &tested));
+    let found = speedup::of(runner, faster, &steps, &choosing, &tested)?;
+    runner.confirming.draft.findings.faster = Some(found);
     Ok(())
+}
+
+/// One run for each step, also if some are equal.
+fn try_each_once<'a>(
+    runner: &mut Runner<'_, '_, 'a>,
+    steps: &[CascadeStep],
+    images: Range<u32>,
+) -> Result<Vec<Run<'a>>, Pending> {
+    let mut distinct: Vec<CascadeStep> = Vec::new();
+    let mut places = Vec::new();
+    for step in steps {
+        let place = distinct.iter().take_while(|other| *other != step).count();
+        distinct.extend((place == distinct.len()).then(|| step.clone()));
+        places.push(place);
+    }
+    let runs = runner.try_steps(distinct, images)?;
+    Ok(places.into_iter().map(|place| runs[place].clone()).collect())
+}
+
+/// The students come first, and then the model as it is.
+fn price(
+    runner: &mut Runner,
+    faster: &Faster,
+    steps: Vec<CascadeStep>,
+    format: Option<Format>,
+) -> Result<(Vec<StepCost>, Conditions), Pending> {
+    let students = steps.iter().filter_map(CascadeStep::student).count();
+    let hardware = runner.confirming.request.hardware.clone();
+    let step = if faster.is_measured {
+        FasterStep::Price {
+            steps,
+            format,
+            hardware,
+        }
+    } else {
+        FasterStep::Time {
+            steps,
+            format,
+            hardware,
+        }
+    };
+    match runner.for_speed(step, 0..TIMED.min(runner.setup.first_tested))? {
+        Outcome::StepCosts { rows, conditions } => Ok((rows.clone(), *conditions)),
+        Outcome::StepTimes { rows } => {
+            let cost = |(at, time): (usize, &StepTime)| {
+                let later_us = if at < students { time.source_us } else { 0.0 };
+                StepCost {
+                    first_us: rows[students].source_us + later_us,
+                    later_us,
+                    converted_us: time.converted_us,
+                    net: BatchTimes::each(time.net_us),
+                }
+            };
+            Ok((rows.iter().enumerate().map(cost).collect(), Conditions::default()))
+        }
+        _ => Err(Pending::Waits),
+    }
 }
 
 /// The model as it is, and then its variants by how far they move the outputs.
@@ -114,39 +197,56 @@ fn variants<'a>(
     chosen: &Range<u32>,
     left_out: &mut Vec<String>,
 ) -> Result<Vec<(LastStep, Run<'a>)>, Pending> {
+    let setup = runner.setup;
+    let request = runner.confirming.request;
+    // ONNX Runtime has no convolution in int8 for a GPU.
+    let is_for_gpu = faster.is_measured && class_has_gpu(&request.hardware);
+    let step = FasterStep::Lighten {
+        int8: faster.int8 && !is_for_gpu,
+        float16: faster.int8 && is_for_gpu,
+        scaled_jpeg: faster.is_measured,
+    };
     let mut lasts = vec![LastStep::default()];
-    if let Some(Outcome::Lightened(found)) = optional(
-        runner.for_speed(
-            FasterStep::Lighten { int8: faster.int8 },
-            0..CALIBRATED.min(chosen.end),
-        ),
-        left_out,
-    )? {
+    let mut can_scale = false;
+    if let Some(Outcome::Lightened(found)) =
+        optional(runner.for_speed(step, 0..CALIBRATED.min(chosen.end)), left_out)?
+    {
+        let numbers = if is_for_gpu { "float16" } else { "int8" };
         left_out.extend(
             found
                 .refusal
                 .iter()
-                .map(|why| format!("the model in int8 ({why})")),
+                .map(|why| format!("the model in {numbers} ({why})")),
         );
         lasts.extend(found.shrinks.iter().map(|&percent| LastStep {
-            int8: None,
             shrink: Some(percent),
+            ..LastStep::default()
         }));
-        if found.int8.is_some() {
+        if found.int8.is_some() || found.float16.is_some() {
             lasts.extend(lasts.clone().into_iter().map(|last| LastStep {
                 int8: found.int8.clone(),
+                float16: found.float16.clone(),
                 ..last
             }));
         }
+        can_scale = found.scaled_jpeg;
     }
-    let runs = runner.try_steps(
-        lasts
+    let mut tried = |lasts: Vec<LastStep>| {
+        let steps = lasts.iter().map(|last| CascadeStep::Last(last.clone(), None));
+        let runs = runner.try_steps(steps.collect(), chosen.clone())?;
+        Ok(lasts.into_iter().zip(runs))
+    };
+    let mut found: Vec<_> = tried(lasts)?.collect();
+    if can_scale {
+        let hopeful = found
             .iter()
-            .map(|last| CascadeStep::Last(last.clone(), None))
-            .collect(),
-        chosen.clone(),
-    )?;
-    let mut found: Vec<_> = lasts.into_iter().zip(runs).collect();
+            .filter(|(_, run)| run.effect(setup, request.measure).loss <= HOPELESS * request.lose);
+        let scaled = hopeful.map(|(last, _)| LastStep {
+            scaled_jpeg: true,
+            ..last.clone()
+        });
+        found.extend(tried(scaled.collect())?);
+    }
     let distance = |run: &Run| run.rows.iter().map(|row| row.distance).sum::<f64>();
     found[1..].sort_by(|a, b| distance(&a.1).total_cmp(&distance(&b.1)));
     Ok(found)

@@ -3,12 +3,15 @@
 use imgcalc_shared::dataset::ObjectRef;
 use imgcalc_shared::format::Format;
 use imgcalc_shared::model::Answer;
-use imgcalc_shared::task::{Answers, Bits, Cascade, LastStep, ModelAnswer, StepTime};
+use imgcalc_shared::task::{Answers, Bits, Cascade, LastStep, ModelAnswer, StepCost};
 use std::collections::BTreeSet;
 
+use super::super::Pending;
+use super::measure::measure;
 use super::runs::{Run, Runner};
-use super::students::Trials;
+use super::students::{Trials, optional};
 use crate::confirm::binomial;
+use crate::confirm::faster::price::Usage;
 use crate::confirm::faster::proof::{Proof, can_test_converted, sequence};
 use crate::confirm::faster::sample::{Candidate, Path, Sample, StepAnswers};
 use crate::confirm::faster::{Faster, PathFacts, Proved, Speedup, StepFacts, TriedVariant, WorstClass};
@@ -20,18 +23,28 @@ const CHANGES_PER_LOSS: f64 = 2.0;
 /// The highest limit that an audit can watch.
 const CHANGES_MAX: f64 = 0.5;
 
-/// What cascades are made of. Runs and times list the finished students, then `lasts`, and then perhaps those on converted files.
+/// What cascades are made of. Costs and runs list the finished students, and then `lasts`. The runs of the test may go on with
+/// the same after a full decoding, and then with `lasts` on converted files.
 pub(super) struct Steps<'a> {
     pub(super) format: Format,
     pub(super) trials: Trials<'a>,
     /// The package of each finished student.
     pub(super) files: Vec<ObjectRef>,
     pub(super) lasts: Vec<LastStep>,
-    pub(super) times: Vec<StepTime>,
+    pub(super) costs: Vec<StepCost>,
+    pub(super) usage: Usage,
+    /// See [`crate::confirm::faster::Measurements::is_disturbed`].
+    pub(super) is_disturbed: bool,
     pub(super) variants: Vec<TriedVariant>,
 }
 
-pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Run], runs: &[Run]) -> Speedup {
+pub(super) fn of(
+    runner: &mut Runner,
+    faster: &Faster,
+    steps: &Steps,
+    choosing: &[Run],
+    runs: &[Run],
+) -> Result<Speedup, Pending> {
     let setup = runner.setup;
     let request = runner.confirming.request;
     let mut choice = steps.sample(runner, faster, choosing);
@@ -39,7 +52,12 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
     if !can_test_converted(&tested) {
         tested.converted.clear();
     }
-    let path = tested.paths()[tested.paths().len() - 1];
+    let prefers_converted = !faster.is_measured;
+    let path = if prefers_converted && !tested.converted.is_empty() {
+        Path::Converted
+    } else {
+        Path::Source
+    };
     // The table's labels play no part in the order of the tests, so it is known beforehand which images need one.
     let takes_table = setup.outputs.is_empty() && setup.model.takes_students();
     let for_table = takes_table.then(|| sequence(&choice, CHANGES_PER_LOSS * request.lose, path));
@@ -57,7 +75,8 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
         .unwrap_or_else(|| sequence(&choice, request.search_loss(), path));
     let proof = Proof::of(&tested, &order.candidates, request);
     let proved = |(cascade, path)| steps.proved(runner, &tested, &proof, runs, cascade, path);
-    let best = proof.fastest(|_| true).map(proved);
+    let fastest = proof.fastest(prefers_converted, |_| true);
+    let best = fastest.map(proved);
     // The choice without the rule shows what the classes cost.
     let obstacle = choice.rule.take().and_then(|_| {
         let risk = if has_table {
@@ -76,15 +95,18 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
         .trials
         .finished
         .iter()
-        .zip(steps.times.iter().map(|time| Some(time.net_us)));
+        .zip(steps.costs.iter().map(|cost| Some(cost.net.image_us())));
     let stopped = steps.trials.stopped.iter().map(|trial| (trial, None));
     let objects: u32 = originals.parts.iter().map(|part| part.objects).sum();
-    Speedup {
+    let mut found = Speedup {
         best,
+        measured: None,
         obstacle,
         protection: tested.rule.as_ref().map(ClassRule::protection),
         at_full_size: proof
-            .fastest(|cascade| is_shrunk && steps.lasts[cascade.last].shrink.is_none())
+            .fastest(prefers_converted, |cascade| {
+                is_shrunk && steps.lasts[cascade.last].shrink.is_none()
+            })
             .map(proved),
         model_us: tested.time_us(&Candidate::default(), Path::Source),
         source_bytes: originals.bytes().as_file,
@@ -126,7 +148,14 @@ pub(super) fn of(runner: &Runner, faster: &Faster, steps: &Steps, choosing: &[Ru
             .as_ref()
             .map(|_| BTreeSet::from_iter(&tested.groups).len()),
         looks: runner.confirming.draft.build.looks(),
+    };
+    if let Some(((candidate, _), best)) = fastest.zip(found.best.as_ref()).filter(|_| faster.is_measured) {
+        let measured = measure(runner, &tested, candidate, best, steps.is_disturbed);
+        if let Some(measured) = optional(measured, &mut found.left_out)? {
+            found.take_times(measured);
+        }
     }
+    Ok(found)
 }
 
 fn label(faster: &Faster, image: u32) -> Option<&ModelAnswer> {
@@ -201,13 +230,17 @@ impl Steps<'_> {
                     .finished
                     .get(nth)
                     .map_or(0, |trial| trial.student.keep),
-                time: self.times.get(nth).copied().unwrap_or_default(),
+                cost: self.costs.get(nth).cloned().unwrap_or_default(),
             }
         });
+        let on_pixels = usize::from(faster.is_measured);
         Sample {
             students: each.by_ref().take(self.files.len()).collect(),
             lasts: each.by_ref().take(self.lasts.len()).collect(),
+            students_on_pixels: each.by_ref().take(on_pixels * self.files.len()).collect(),
+            lasts_on_pixels: each.by_ref().take(on_pixels * self.lasts.len()).collect(),
             converted: each.collect(),
+            usage: self.usage,
             images: order.iter().map(|&at| answers[at].image).collect(),
             rule: ClassRule::new(setup, runner.confirming.request, &had, &groups),
             groups,
@@ -252,13 +285,10 @@ impl Steps<'_> {
         let named = cascade.students.iter().map(|&at| {
             (
                 self.trials.finished[at].facts(setup, self.format, None).name,
-                self.times[at],
+                &self.costs[at],
             )
         });
-        let named = named.chain([(
-            self.lasts[cascade.last].to_string(),
-            tested.lasts[cascade.last].time,
-        )]);
+        let named = named.chain([(self.lasts[cascade.last].to_string(), tested.last_cost(cascade))]);
         let worst = match setup.model.answer() {
             Answer::Class => tested.worst_class(cascade, false),
             Answer::Labels | Answer::Objects | Answer::Regions => tested
@@ -281,13 +311,14 @@ impl Steps<'_> {
                     .collect(),
                 threshold: cascade.threshold,
                 deferred: cascade.deferred.iter().cloned().collect(),
+                scaled_jpeg: !tested.students_on_pixels.is_empty() && !cascade.students.is_empty(),
                 last: self.lasts[cascade.last].clone(),
             },
             steps: named
                 .enumerate()
-                .map(|(nth, (name, time))| StepFacts {
+                .map(|(nth, (name, cost))| StepFacts {
                     name,
-                    net_us: time.net_us,
+                    net_us: cost.net.image_us(),
                     answers: tested.answered(cascade, nth),
                 })
                 .collect(),
@@ -307,9 +338,12 @@ impl Steps<'_> {
                     classes.iter().map(|&class| setup.counted_class(class)).collect()
                 })
                 .collect(),
-            changes_max: audited(Path::Source)
-                .max(audited(faster_path))
-                .max(request.lose)
+            changes_max: tested
+                .source_paths()
+                .into_iter()
+                .chain([faster_path])
+                .map(audited)
+                .fold(request.lose, f64::max)
                 .min(CHANGES_MAX),
         }
     }

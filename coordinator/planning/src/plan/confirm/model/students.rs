@@ -11,6 +11,7 @@ use std::ops::Range;
 use imgcalc_shared::dataset::Subset;
 use imgcalc_shared::format::{Format, Quantisation};
 use imgcalc_shared::model::Answer;
+use imgcalc_shared::profile::Timing;
 use imgcalc_shared::task::{
     EpochRange, ExecuteTask, FasterStep, Input, Lesson, Lessons, Outcome, Start, StepsTask, Task, TaskId,
     TrainTask, Trained,
@@ -52,6 +53,8 @@ pub(super) struct Trials<'a> {
     pub(super) stopped: Vec<Trial<'a>>,
     pub(super) left_out: Vec<String>,
     pub(super) images: u32,
+    /// Whether other work has disturbed a profile.
+    pub(super) is_disturbed: bool,
 }
 
 struct Search<'r, 'c, 'd, 'a> {
@@ -89,6 +92,11 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
         return Ok(Trials::default());
     };
     let format = flat(setup, keep, FACTOR)?;
+    let step = if faster.is_measured {
+        FasterStep::TeachScaled(format)
+    } else {
+        FasterStep::Teach(format)
+    };
     let first_chosen = setup
         .first_tested
         .saturating_sub(runner.confirming.draft.build.images.train);
@@ -99,12 +107,12 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
     let profiles = all(faster
         .students
         .iter()
-        .map(|one| optional(profile(runner, one), &mut trials.left_out)));
+        .map(|one| optional(profile(runner, faster, one), &mut trials.left_out)));
     let taught = both(
-        teach(runner, format, 0..trials.images),
+        teach(runner, &step, 0..trials.images),
         teach(
             runner,
-            format,
+            &step,
             first_chosen..setup.first_tested.min(first_chosen.saturating_add(SCORED_MAX)),
         ),
     );
@@ -115,7 +123,11 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
         .zip(profiles)
         .filter_map(|(one, times)| Some((one, times?)))
         .collect();
-    ranked.sort_by(|(_, [a, _]), (_, [b, _])| a.total_cmp(b));
+    trials.is_disturbed = ranked
+        .iter()
+        .flat_map(|(_, times)| times)
+        .any(Timing::is_doubtful);
+    ranked.sort_by(|(_, [a, _]), (_, [b, _])| a.median_us.total_cmp(&b.median_us));
     let epochs = |step_us: f64| {
         ((1e6 * faster.seconds / (EPOCH_OVERHEAD * step_us * f64::from(trials.images))) as u32)
             .min(faster.epochs)
@@ -123,7 +135,7 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
     };
     let ranked: Vec<(&Student, u32)> = ranked
         .into_iter()
-        .map(|(one, [_, step_us])| (one, epochs(step_us)))
+        .map(|(one, [_, step])| (one, epochs(step.median_us)))
         .collect();
     let threshold = (setup.model.answer() == Answer::Labels).then_some(setup.model.threshold);
     let mut search = Search {
@@ -145,10 +157,10 @@ pub(super) fn search<'a>(runner: &mut Runner<'_, '_, 'a>, faster: &Faster) -> Re
     Ok(search.trials)
 }
 
-fn teach(runner: &mut Runner, format: Format, images: Range<u32>) -> Result<Vec<Lesson>, Pending> {
+fn teach(runner: &mut Runner, step: &FasterStep, images: Range<u32>) -> Result<Vec<Lesson>, Pending> {
     all(images.clone().step_by(LESSON_IMAGES as usize).map(|first| {
         let Outcome::Lesson(lesson) = runner.for_speed(
-            FasterStep::Teach(format),
+            step.clone(),
             first..images.end.min(first.saturating_add(LESSON_IMAGES)),
         )?
         else {
@@ -158,8 +170,8 @@ fn teach(runner: &mut Runner, format: Format, images: Range<u32>) -> Result<Vec<
     }))
 }
 
-/// The µs for an image in inference, and in training.
-fn profile(runner: &mut Runner, student: &Student) -> Result<[f64; 2], Pending> {
+/// The times for an image in inference, and in training.
+fn profile(runner: &mut Runner, faster: &Faster, student: &Student) -> Result<[Timing; 2], Pending> {
     let build = runner.confirming.draft.build;
     let shape = build.shape(flat(runner.setup, student.keep, FACTOR)?);
     let classes = runner.setup.width;
@@ -169,6 +181,7 @@ fn profile(runner: &mut Runner, student: &Student) -> Result<[f64; 2], Pending> 
         classes,
         batch: BATCH,
         hardware: build.hardware.clone(),
+        cpu_time: faster.is_measured,
     });
     let steps = Task::ProfileTraining(StepsTask {
         net: student.net.clone(),
@@ -178,13 +191,14 @@ fn profile(runner: &mut Runner, student: &Student) -> Result<[f64; 2], Pending> 
         batches: vec![batch(runner.setup, student)],
         threads: build.threads,
         hardware: build.hardware.clone(),
+        cpu_time: faster.is_measured,
     });
     let ((_, Outcome::ProfileExecute(execute)), (_, Outcome::ProfileTraining { rows })) =
         both(runner.want(execute), runner.want(steps))?
     else {
         return Err(Pending::Waits);
     };
-    Ok([execute.batch.median_us, rows[0].step.median_us])
+    Ok([execute.batch, rows[0].step])
 }
 
 impl<'a> Search<'_, '_, '_, 'a> {

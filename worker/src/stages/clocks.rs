@@ -1,22 +1,34 @@
-//! The kernel's counters of processor usage.
+//! The kernel's clocks, and its counters of processor usage.
 
+use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
+
+/// The CPU time of this thread. It stands still while other work has the processor.
+pub fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime)
+        .try_into()
+        .unwrap_or_default()
+}
+
+pub(super) fn wall_time() -> Duration {
+    clock_gettime(ClockId::Monotonic).try_into().unwrap_or_default()
+}
 
 /// Counters since the machine or this process started. They stay at 0 if the kernel does not provide them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Counters {
+pub struct Counters {
     /// Time that this process's threads spent running.
-    ran: Duration,
+    pub ran: Duration,
     /// Time they were ready to run, but other work was using the processors or the container was throttled.
-    waited: Duration,
+    pub waited: Duration,
     /// Ticks during which this machine's processors were busy.
-    worked: u64,
+    pub worked: u64,
     /// Ticks during which they had work to do, but the hypervisor was using them for something else.
-    stolen: u64,
+    pub stolen: u64,
 }
 
 impl Counters {
-    pub(super) fn now() -> Counters {
+    pub fn now() -> Counters {
         let mut now = Counters::default();
         let threads = std::fs::read_dir("/proc/self/task")
             .into_iter()
@@ -35,7 +47,7 @@ impl Counters {
     }
 
     /// Share of the processor time that other work took from this process since `before`, which was read `ago` earlier.
-    pub(super) fn taken_since(&self, before: &Counters, ago: Duration) -> f64 {
+    pub fn taken_since(&self, before: &Counters, ago: Duration) -> f64 {
         let ran = self.ran.saturating_sub(before.ran);
         let waited = self.waited.saturating_sub(before.waited);
         // Time spent waiting for a device or for data does not count as lost.
@@ -71,21 +83,6 @@ fn ticks_of_machine(stat: &str) -> Option<(u64, u64)> {
 }
 
 #[cfg(test)]
-impl Counters {
-    /// Counters of a process that waits nine tenths of the time.
-    pub(super) fn always_busy() -> Counters {
-        use std::sync::atomic::{AtomicU64, Ordering};
-        static CALLS: AtomicU64 = AtomicU64::new(0);
-        let calls = CALLS.fetch_add(1, Ordering::Relaxed);
-        Counters {
-            ran: Duration::from_secs(100 * calls),
-            waited: Duration::from_secs(900 * calls),
-            ..Counters::default()
-        }
-    }
-}
-
-#[cfg(test)]
 mod tests {
     use super::*;
 
@@ -115,6 +112,17 @@ mod tests {
         }
         assert_eq!(before.taken_since(&counters(2000, 99, 900, 30), ago), 0.0);
         assert_eq!(before.taken_since(&before, Duration::ZERO), 0.0);
+    }
+
+    #[test]
+    fn the_cpu_time_of_a_thread_leaves_out_that_of_others() {
+        let long = Duration::from_millis(200);
+        let before = cpu_time();
+        std::thread::spawn(move || (0..u32::MAX).find(|_| cpu_time() >= long))
+            .join()
+            .unwrap()
+            .unwrap();
+        assert!(cpu_time() - before < long);
     }
 
     #[test]

@@ -1,0 +1,57 @@
+//! Times the chosen cascade in the predictor.
+
+use imgcalc_shared::task::{FasterStep, Outcome};
+
+use super::super::{Pending, both};
+use super::runs::Runner;
+use crate::confirm::faster::sample::{Candidate, Path, Sample};
+use crate::confirm::faster::{Measurements, Proved, Timed};
+
+/// Unless the last step pads its batches, more images at once take the same time each. They would only prolong the task.
+const UNPADDED_MAX: usize = 256;
+
+/// `is_disturbed` is about the times that have chosen it.
+pub(super) fn measure(
+    runner: &mut Runner,
+    tested: &Sample,
+    candidate: &Candidate,
+    best: &Proved,
+    is_disturbed: bool,
+) -> Result<Measurements, Pending> {
+    let net = &tested.last_cost(candidate).net;
+    let batch = tested.usage.at_once;
+    let at_once = if net.is_padded {
+        batch
+    } else {
+        batch.min(UNPADDED_MAX)
+    };
+    let mut timed = |path: Path, at_once: usize| {
+        let images = tested.typical_images(candidate, path, at_once, best.on_source.bytes);
+        let step = FasterStep::Measure {
+            cascade: best.cascade.clone().into(),
+            at_once: at_once as u32,
+            converted: path == Path::Converted,
+            hardware: runner.confirming.request.hardware.clone(),
+        };
+        let Outcome::Measured(times) = runner.for_speed(step, images.clone())? else {
+            return Err(Pending::Waits);
+        };
+        Ok(Timed::of(*times, images))
+    };
+    let on_source = timed(Path::Source, at_once);
+    let single = timed(Path::Source, 1);
+    let converted = best.converted.as_ref().map(|_| timed(Path::Converted, at_once));
+    let ((on_source, single), converted) = both(both(on_source, single), converted.transpose())?;
+    let is_own_disturbed = [&on_source, &single]
+        .into_iter()
+        .chain(&converted)
+        .any(|own| own.times.conditions.is_disturbed());
+    Ok(Measurements {
+        batch: batch as u32,
+        fixed_batch: (net.is_padded && net.rows.len() == 1).then(|| net.largest() as u32),
+        is_disturbed: is_disturbed || is_own_disturbed,
+        on_source,
+        single,
+        converted,
+    })
+}
