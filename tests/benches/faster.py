@@ -19,7 +19,7 @@ from typing import Any
 
 import imgcalc
 import numpy as np
-from faster_plain import Drafts, Plain
+from faster_plain import Drafts, Plain, Predicted
 from PIL import Image, ImageFilter
 from publish import publish
 
@@ -90,11 +90,10 @@ class Row:
         self.answers += self.classify(self.files[start : start + CHUNK])
         self.used += self.counters() - before
 
-    def result(self, models: list["Row"]) -> dict[str, Any]:
-        """Answers are compared with those of the first of `models`, and time with the fastest."""
+    def result(self, model: "Row") -> dict[str, Any]:
         labels = [file.parent.name for file in self.files]
         own = np.array(self.answers)
-        reference = np.array(models[0].answers)
+        reference = np.array(model.answers)
         gains = (own == labels).astype(int) - (reference == labels)
         # Bonett and Price's interval for paired proportions adds one pair of each discordant kind.
         adjusted = np.append(gains, [1, -1])
@@ -102,7 +101,7 @@ class Row:
         return {
             "name": self.name,
             **dict(zip(["cpu_us", "host_us", "bytes_read", "bytes_sent"], self.used / len(own), strict=True)),
-            "ratio": min(model.used[0] for model in models) / self.used[0],
+            "ratio": model.used[0] / self.used[0],
             "changed": 100 * np.mean(own != reference),
             "accuracy": 100 * np.mean(own == labels),
             "points": 100 * gains.mean(),
@@ -123,23 +122,25 @@ def compare(given: argparse.Namespace, files: list[Path]) -> list[dict[str, Any]
         if unknown := {file.parent.name for file in files} - set(package["classes"]):
             raise SystemExit(f"the model has no classes {sorted(unknown)}")
         model = Plain(given.model, package, files[-WARM_UP:])
-        rows = [Row("the model, host", served(given.model), files), Row("the model, Pillow", model, files)]
+        rows = [Row("the model, Pillow", model, files)]
         if given.int8:
             rows.append(Row("the model in int8, Pillow", Plain(given.int8, package, files[-WARM_UP:]), files))
+        for name, at_once in [("predictor", CHUNK), ("predictor, single images", 1)]:
+            rows.append(Row(f"with students, {name}", Predicted(given.package, at_once), files))
         rows.append(Row("with students, host", cascade, files))
-        predictor = imgcalc.Predictor(given.package)
-        rows.append(Row("with students, predictor", lambda images: [one.name for one in predictor.predict(images)], files))
         if given.converted:
             converted = [given.converted / file.relative_to(given.images).with_suffix(".ic") for file in files]
+            rows.append(Row("with students on converted files, predictor", Predicted(given.package, CHUNK), converted))
             rows.append(Row("with students on converted files, host", served(given.package), converted))
         if given.drop_in:
             rows.append(Row("the drop-in file, Pillow", Plain(given.drop_in, package, files[-WARM_UP:]), files))
         if "students" in package:
-            rows.append(Row("the students on JPEG at a smaller scale, Pillow", Drafts(given.package, package, model), files))
+            last = Plain(given.package, package, files[-WARM_UP:])
+            rows.append(Row("the same students with Pillow's `draft`", Drafts(given.package, package, last), files))
         for start in range(0, len(files), CHUNK):
             for row in rows:
                 row.run(start)
-        results = [row.result(rows[:2]) for row in rows]
+        results = [row.result(rows[0]) for row in rows]
     columns = {
         "CPU, µs": "{cpu_us:,.0f}",
         "× as fast": "{ratio:.1f}",
@@ -183,7 +184,7 @@ def main() -> None:
     parser.add_argument("images", type=Path, help="class folders of JPEG files for the test")
     parser.add_argument("package", type=Path, help="the package with students")
     mode = parser.add_mutually_exclusive_group(required=True)
-    mode.add_argument("--model", type=Path, help="a package of the model alone, for source files")
+    mode.add_argument("--model", type=Path, help="the model's ONNX file; `find` keeps it under `models` in its base")
     mode.add_argument("--audit", type=int, metavar="TRIALS", help="try the audit instead")
     parser.add_argument("--int8", type=Path, help="the model in int8; `imgcalc status --json` has its key in the base")
     parser.add_argument("--converted", type=Path, help="the same folders with .ic files")

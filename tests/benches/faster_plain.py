@@ -1,4 +1,4 @@
-"""The rows of `faster.py` that need only Pillow and ONNX Runtime. They suit classifiers from timm: RGB floats, in any batch."""
+"""The rows of `faster.py` that need no host. Those with Pillow and ONNX Runtime suit classifiers from timm: RGB floats, in any batch."""
 
 import math
 import random
@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+import imgcalc
 import numpy as np
 import onnx
 import onnxruntime
@@ -32,6 +33,9 @@ class Net:
         values = np.stack([np.asarray(picture) for picture in pictures]).transpose(0, 3, 1, 2).astype(np.float32, order="C")
         values -= self.mean
         values *= self.scale
+        if isinstance(fixed := self.input.shape[0], int):
+            filled = np.resize(values, (-(-len(values) // fixed), fixed, *values.shape[1:]))
+            return np.concatenate([self.session.run(None, {self.input.name: batch})[0] for batch in filled])[: len(values)]
         return self.session.run(None, {self.input.name: values})[0]
 
 
@@ -43,10 +47,21 @@ def in_rgb(image: Image.Image) -> Image.Image:
     return image if image.mode == "RGB" else image.convert("RGB")
 
 
-class Plain:
-    """A model or a drop-in file, at the batch size that is fastest on `sample`."""
+class Predicted:
+    """A package in the predictor, which gets so many images at once."""
 
-    def __init__(self, file: Path, package: dict[str, Any], sample: list[Path]) -> None:
+    def __init__(self, file: Path, at_once: int) -> None:
+        self.predictor = imgcalc.Predictor(file)
+        self.at_once = at_once
+
+    def __call__(self, files: list[Path]) -> list[str]:
+        return [answer.name for batch in batches(files, self.at_once) for answer in self.predictor.predict(batch)]
+
+
+class Plain:
+    """A model or a drop-in file, at that of these batch sizes which is fastest on `sample`."""
+
+    def __init__(self, file: Path, package: dict[str, Any], sample: list[Path], sizes: tuple[int, ...] = BATCHES) -> None:
         model = package["model"]
         self.net = Net(file.read_bytes(), model)
         self.classes = package["classes"]
@@ -61,7 +76,7 @@ class Plain:
             self(sample)
             return time.process_time() - start
 
-        self.batch = min(BATCHES * 2, key=seconds)
+        self.batch = min(sizes * 2, key=seconds)
 
     def frame(self, image: Image.Image) -> tuple[np.ndarray, np.ndarray]:
         """The size to which an image is scaled, and the box that is then cut out."""
