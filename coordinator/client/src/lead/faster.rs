@@ -103,24 +103,32 @@ pub fn at_once(images: u32) -> String {
     }
 }
 
-/// The figure for single images, and where the time goes.
-fn about_times(measured: &Measurements) -> String {
+/// The figure for single images, and where the time goes. `is_kept` says that the user should keep their model.
+fn about_times(measured: &Measurements, is_kept: bool) -> String {
     let own = &measured.on_source;
-    let mut text = format!("It is limited by {} ({}).", limit(own.limit), parts(own));
+    let [start, subject] = if is_kept {
+        ["They are", "they are"]
+    } else {
+        ["It is", "it is"]
+    };
+    let mut text = format!("{start} limited by {} ({}).", limit(own.limit), parts(own));
     let single = &measured.single;
     if measured.batch > 1 {
         text += &format!(
-            " For single images, it is {:.1}× as fast, limited by {}.",
+            " For single images, {subject} {:.1}× as fast, limited by {}.",
             single.speedup,
             limit(single.limit)
         );
+        if is_kept && single.speedup * WORTHWHILE >= 1.0 {
+            text += " If you get your images one at a time, run `imgcalc find` again with `--batch 1`.";
+        }
     }
     if let Some(images) = measured
         .fixed_batch
         .filter(|_| measured.on_source.times.students_us > 0.0)
     {
         text += &format!(
-            " Your model's file takes exactly {images} images, so one unsure image costs as much as {images}; export it with a free batch size, or give more images at once."
+            " Your model's file takes exactly {images} images, so one unsure image costs as much as {images}, and so does a single one without students; export it with a free batch size, or give more images at once."
         );
     }
     text
@@ -172,7 +180,7 @@ fn gain(found: &Speedup, best: &Proved) -> String {
             measured(found, own)
         ),
     ];
-    lines.splice(1..1, found.measured.iter().map(about_times));
+    lines.splice(1..1, found.measured.iter().map(|own| about_times(own, false)));
     lines.extend(best.classes.iter().map(classes::measured));
     lines.extend(classes::deferred(&best.deferred));
     lines.extend(obstacle(found));
@@ -240,10 +248,10 @@ fn measured(found: &Speedup, own: &PathFacts) -> String {
 fn nothing_pays(found: &Speedup) -> String {
     if let Some(measured) = &found.measured {
         return format!(
-            "Keep your model as it is: the fastest steps that hold were measured at {:.2}× its speed, {}. {} The model takes {} an image.",
+            "Keep your model as it is: the fastest steps that hold were measured at {:.2}× its speed, {}. {} With decoding, the model takes {} an image.",
             measured.on_source.speedup,
             at_once(measured.batch),
-            about_times(measured),
+            about_times(measured, true),
             units::time(found.model_us)
         );
     }

@@ -34,7 +34,7 @@ pub(super) struct FasterArgs {
     /// The training time of each student, such as 90s [default: 4m].
     #[arg(long, value_name = "TIME", requires = "faster", value_parser = humantime::parse_duration)]
     student_time: Option<Duration>,
-    /// The number of images that you have at once; the steps are chosen and timed for it [default: 32].
+    /// The number of images that you have at once, up to 4096; the steps are chosen and timed for it [default: 32].
     #[arg(long, value_name = "N", requires = "faster", value_parser = clap::value_parser!(u32).range(1..=Faster::BATCH_MAX.into()))]
     batch: Option<u32>,
 }
