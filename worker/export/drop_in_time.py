@@ -62,7 +62,7 @@ class Reader:
         for _, group in itertools.groupby(pictures, np.shape):
             alike = list(group)
             size = self.fixed_batch or len(alike)
-            runs += [self.run(list(itertools.islice(itertools.cycle(alike[at : at + size]), size))) for at in range(0, len(alike), size)]
+            runs += [self.run(alike[at : at + size]) for at in range(0, len(alike), size)]
         return runs
 
     def run(self, pictures: list[Any]) -> graphs.Run:
@@ -71,6 +71,8 @@ class Reader:
         values *= self.scale
         if padded := self.settings.get("padded"):
             values = np.pad(values, [(0, 0), (0, 0), *((0, side - own) for side, own in zip(sides(padded), values.shape[2:], strict=True))])
+        if len(values) < self.fixed_batch:
+            values = np.resize(values, (self.fixed_batch, *values.shape[1:]))
         count, _, height, width = values.shape
         run: graphs.Run = {self.input.name: values.transpose(0, 2, 3, 1) if self.input.is_interleaved else values}
         if not self.input.has_batch:
