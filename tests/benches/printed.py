@@ -26,9 +26,13 @@ def speedup(own: Classify, model: Classify, files: list[Path], at_once: int, mod
     """The two take turns. The model gets as much time as the other, and so fewer of the images."""
     used = [0.0, 0.0]
     images = [0, 0]
+    queues: list[list[Path]] = [[], []]
 
     def run(side: int, classify: Classify, count: int) -> None:
-        part = [files[at % len(files)] for at in range(images[side], images[side] + count)]
+        # Each pass has another order, because with a fixed batch it matters which unsure images come together.
+        while len(queues[side]) < count:
+            queues[side] += random.sample(files, len(files))
+        part = [queues[side].pop() for _ in range(count)]
         start = time.process_time()
         classify(part)
         used[side] += time.process_time() - start
@@ -79,7 +83,7 @@ def main() -> None:
     parser.add_argument("images", type=Path, help="class folders of JPEG files")
     parser.add_argument("--data-dir", required=True)
     parser.add_argument("--limit", type=int, help="use only so many images, a multiple of 256")
-    parser.add_argument("--seconds", type=float, default=5, help="the least time for each figure")
+    parser.add_argument("--seconds", type=float, default=20, help="the least time for each figure")
     parser.add_argument("--publish", action="store_true", help="keep the rows for docs/benchmarks/faster.md")
     given = parser.parse_args()
     files = sorted(given.images.glob("*/*.*"))
