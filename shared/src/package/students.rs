@@ -10,7 +10,7 @@ use crate::digest::Digest;
 use crate::fit::Fit;
 use crate::format::Format;
 use crate::model::Model;
-use crate::task::TaskId;
+use crate::task::{Cascade, TaskId};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +41,21 @@ pub struct Students {
 struct Attached {
     #[prost(bytes = "vec", repeated, tag = "1000")]
     files: Vec<Vec<u8>>,
+}
+
+impl Cascade {
+    /// What a package says about its students, if it has any. See [`Students`] for the arguments.
+    pub fn described(&self, changes_max: f64, takes_converted: bool) -> Option<Students> {
+        (!self.students.is_empty()).then(|| Students {
+            keeps: self.keeps.clone(),
+            threshold: self.threshold,
+            changes_max,
+            takes_converted,
+            deferred: self.deferred.clone(),
+            protected: Vec::new(),
+            scaled_jpeg: self.scaled_jpeg,
+        })
+    }
 }
 
 impl Students {

@@ -11,7 +11,6 @@ use super::{
 use crate::dataset::ObjectRef;
 use crate::format::Format;
 use crate::model::{Model, Rules};
-use crate::package::Students;
 use crate::release::Release;
 use crate::training::Net;
 
@@ -21,7 +20,7 @@ use crate::training::Net;
 pub enum FasterStep {
     /// Stores the images in this format, together with the model's probabilities.
     Teach(Format),
-    /// The same with the values that students get of JPEG files; see [`Students::scaled_jpeg`].
+    /// The same with the values that students get of JPEG files; see [`crate::package::Students::scaled_jpeg`].
     TeachScaled(Format),
     /// Writes the package of a trained student.
     Export {
@@ -96,7 +95,7 @@ pub enum FasterStep {
 pub enum CascadeStep {
     /// The package of a student.
     Student(ObjectRef),
-    /// The same if it reads JPEG files as [`Students::scaled_jpeg`] says.
+    /// The same if it reads JPEG files as [`crate::package::Students::scaled_jpeg`] says.
     ScaledStudent(ObjectRef),
     /// The model, on the original or on what is left of it in a format.
     Last(LastStep, Option<Format>),
@@ -133,7 +132,7 @@ pub struct Cascade {
     /// See [`crate::package::Students::deferred`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deferred: Vec<ModelAnswer>,
-    /// See [`Students::scaled_jpeg`].
+    /// See [`crate::package::Students::scaled_jpeg`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scaled_jpeg: bool,
     /// What answers the rest.
@@ -381,21 +380,6 @@ impl LastStep {
             },
             ..model.clone()
         }
-    }
-}
-
-impl Cascade {
-    /// What a package says about its students, if it has any. See [`Students`] for the arguments.
-    pub fn described(&self, changes_max: f64, takes_converted: bool) -> Option<Students> {
-        (!self.students.is_empty()).then(|| Students {
-            keeps: self.keeps.clone(),
-            threshold: self.threshold,
-            changes_max,
-            takes_converted,
-            deferred: self.deferred.clone(),
-            protected: Vec::new(),
-            scaled_jpeg: self.scaled_jpeg,
-        })
     }
 }
 
