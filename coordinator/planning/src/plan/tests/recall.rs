@@ -22,6 +22,14 @@ fn build(spec: &str) -> Build {
     build
 }
 
+/// As version 0.3 stored it. The sums of its steps' times stand in the answer.
+fn unmeasured(mut build: Build) -> Build {
+    let setup = build.model.as_mut().unwrap();
+    setup.faster.as_mut().unwrap().is_measured = false;
+    setup.title = None;
+    build
+}
+
 /// Students, int8 and formats give the second of an image's answers in place of the first. Ordinary files change nothing.
 fn findings(build: &Build, answers: impl Fn(u32) -> [Vec<u16>; 2]) -> Findings {
     let made_up = |task: &Task| {
@@ -91,8 +99,9 @@ fn students_leave_the_look_alikes_of_a_rare_class_to_the_model() {
         let best = found.best.unwrap();
         assert_eq!(best.deferred, [["a"]]);
         assert_eq!((best.steps[1].answers, best.on_source.changed), (0.105, 0.0));
-        assert!((8.0..8.1).contains(&best.on_source.speedup));
         assert_eq!(found.obstacle.unwrap().lost, 15.0);
+        let summed = findings(&unmeasured(build(STUDENT)), rare()).faster.unwrap();
+        assert!((8.0..8.1).contains(&summed.best.unwrap().on_source.speedup));
 
         let former = speedup(&format!("{STUDENT}\nconfirm.protect = 'none'"), rare());
         assert_eq!(
@@ -194,8 +203,7 @@ fn a_named_class_needs_its_images_and_others_with_few_are_unprotected() {
 #[test]
 fn a_stored_build_keeps_its_id_and_gains_the_rule_when_it_is_asked_for_again() {
     let fresh = build(STUDENT);
-    let mut stored = fresh.clone();
-    stored.model.as_mut().unwrap().title = None;
+    let mut stored = unmeasured(fresh.clone());
     stored
         .confirm
         .as_mut()
