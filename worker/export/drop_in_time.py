@@ -15,11 +15,17 @@ import onnxruntime
 from model_input import MASK, SIZES, ModelInput, sides
 from PIL import Image, ImageOps
 
+# The two files alternate so often in a pass over the images.
 TURNS = 8
+# There are up to so many passes, until the drop-in file has run this long.
+PASSES_MAX = 4
+LEAST_SECONDS = 4.0
 # Fewer images than asked for run together if they would have more values.
 VALUES_MAX = 1 << 26
 # A larger batch does not change what the model takes for an image, but may take minutes.
 MODEL_BATCH_MAX = 32
+# A slow model's batch is cut further, so that the machine's speed changes little between the turns.
+MODEL_CALL_SECONDS = 1.0
 # `Frame::GREY` of shared/src/fit/resize.rs.
 GREY = 114
 FILTERS = {"nearest": "NEAREST", "bicubic": "BICUBIC", "torch-bicubic": "BICUBIC", "lanczos": "LANCZOS"}
@@ -122,11 +128,22 @@ def in_turns(own: Side, model: Side, least: int) -> dict[str, Any]:
     """`least` is the number of calls that a turn needs."""
     calls = max(-(-len(own.files) // own.at_once), least)
     turns = min(calls // least, TURNS)
-    for turn in range(turns):
+    for passed, turn in itertools.product(range(PASSES_MAX), range(turns)):
+        if passed and not turn and own.seconds >= LEAST_SECONDS:
+            break
         own.call((turn + 1) * calls // turns - turn * calls // turns)
         while not model.images or (model.seconds < own.seconds and model.images < own.images):
             model.call(least)
     return {"at_once": own.at_once, "drop_in": own.facts(), "model": model.facts()}
+
+
+def model_batch(session: onnxruntime.InferenceSession, reader: Reader, files: list[File]) -> int:
+    """The number of images from which on a call on a CPU takes the same time for each."""
+    if reader.fixed_batch:
+        return reader.fixed_batch
+    probe = Side(session, reader, files, 1, None)
+    probe.call(1)
+    return max(1, min(MODEL_BATCH_MAX, int(MODEL_CALL_SECONDS / max(probe.seconds, 1e-6))))
 
 
 def timed(folder: Path, order: dict[str, Any]) -> dict[str, Any]:
@@ -144,7 +161,7 @@ def timed(folder: Path, order: dict[str, Any]) -> dict[str, Any]:
     with ThreadPoolExecutor(cores) if cores else contextlib.nullcontext() as pool:
         for run in order["runs"]:
             at_once = max(1, min(run["at_once"], VALUES_MAX // (len(reader.mode) * height * width)))
-            batch = reader.fixed_batch or MODEL_BATCH_MAX
+            batch = model_batch(sessions[1], reader, run["files"])
             is_cut = not cores and not (reader.fixed_batch and at_once % batch)
             own = Side(sessions[0], reader, run["files"], at_once, pool)
             model = Side(sessions[1], reader, run["files"], min(at_once, batch) if is_cut else at_once, pool)

@@ -125,6 +125,8 @@ pub struct Measurements {
     pub single: Timed,
     /// `None` unless converting holds.
     pub converted: Option<Timed>,
+    /// The tested images on which to time a drop-in file, with `batch` at once and one at a time.
+    pub drop_in_images: [Range<u32>; 2],
     /// The number of images that the model's file demands in each run, if that is several.
     pub fixed_batch: Option<u32>,
     /// Whether other work has disturbed any time on a GPU, also one that chose the steps or the students' epochs.

@@ -45,19 +45,15 @@ impl Usage {
 impl Sample {
     /// The mean for an image. An audited one passes through all steps.
     pub(crate) fn time_us(&self, cascade: &Candidate, path: Path) -> f64 {
-        self.time_with(cascade, path, self.usage)
+        let reached = self.reached(cascade);
+        self.priced(cascade, path, self.usage, |step, net| {
+            let share = reached[step] + AUDIT_SHARE * (1.0 - reached[step]);
+            (share, net.mean_us(self.usage.at_once, share))
+        })
     }
 
     pub(crate) fn speedup(&self, cascade: &Candidate, path: Path) -> f64 {
         self.time_us(&Candidate::default(), Path::Source) / self.time_us(cascade, path).max(f64::EPSILON)
-    }
-
-    fn time_with(&self, cascade: &Candidate, path: Path, usage: Usage) -> f64 {
-        let reached = self.reached(cascade);
-        self.priced(cascade, path, usage, |step, net| {
-            let share = reached[step] + AUDIT_SHARE * (1.0 - reached[step]);
-            (share, net.mean_us(usage.at_once, share))
-        })
     }
 
     /// `load` gives the share of the images that reach a step, and what its net takes, spread over all images.
@@ -90,6 +86,7 @@ impl Sample {
 
     /// The images on which to time a cascade, for files of about these bytes. A few runs of the model may be most of its time, and
     /// their number in a short run of images is a matter of chance. So this is the run whose price is nearest to the mean.
+    /// [`Path::Pixels`] is for a drop-in file, which has no audit.
     pub(crate) fn typical_images(
         &self,
         cascade: &Candidate,
@@ -101,7 +98,17 @@ impl Sample {
             at_once,
             ..self.usage
         };
-        let mean_us = self.time_with(cascade, path, usage);
+        let mut answering: Vec<(u32, usize)> = (0..self.images.len())
+            .map(|image| (self.images[image], self.answering(cascade, path, image)))
+            .collect();
+        answering.sort_unstable();
+        let has_audit = path != Path::Pixels;
+        let audited = if has_audit { AUDIT_SHARE } else { 0.0 };
+        let mean_us = self.priced(cascade, path, usage, |step, net| {
+            let unsure = answering.iter().filter(|(_, own)| *own >= step).count();
+            let share = audited + (1.0 - audited) * unsure as f64 / answering.len() as f64;
+            (share, net.mean_us(at_once, share))
+        });
         let last = self.last_cost(cascade);
         let budget_us = TIMED_US.max(TIMED_RUNS * (last.later_us + last.net.us(1)));
         let most = self
@@ -116,14 +123,11 @@ impl Sample {
         } else {
             most - most % at_once
         });
-        let mut answering: Vec<(u32, usize)> = (0..self.images.len())
-            .map(|image| (self.images[image], self.answering(cascade, path, image)))
-            .collect();
-        answering.sort_unstable();
         let error = |&start: &usize| {
             let window = &answering[start..start + length];
             let own_us = self.priced(cascade, path, usage, |step, net| {
-                let reaches = |at: &usize| window[at % length].1 >= step || is_audited_in_timing(*at);
+                let reaches =
+                    |at: &usize| window[at % length].1 >= step || has_audit && is_audited_in_timing(*at);
                 let counts = (0..length)
                     .step_by(at_once)
                     .map(|first| (first..first + at_once).filter(reaches).count());

@@ -257,6 +257,48 @@ fn students_must_hold_both_with_scaled_and_with_full_decoding() {
 }
 
 #[test]
+fn a_drop_in_file_with_a_fixed_batch_is_timed_on_the_usual_share_of_calls_with_an_unsure_image() {
+    // The audit would put an image into calls that have no unsure one, and so make a run of images with too few of those look typical.
+    let device = Device {
+        sizes: &[32],
+        image: 2000.0,
+        ..CPU
+    };
+    let is_unsure = |image: u32| {
+        image
+            .wrapping_mul(2_654_435_761)
+            .rotate_left(13)
+            .wrapping_mul(40_503)
+            % 100
+            == 0
+    };
+    let (plan, _) = run_with(
+        &device.build(32),
+        |_| 0,
+        |task| {
+            let mut found = device.outcome(task)?;
+            if let (Task::Model(own), Outcome::Compared(compared)) = (task, &mut found) {
+                for row in &mut compared.rows {
+                    let each = own.images.clone().zip(&mut row.confidences);
+                    each.for_each(|(image, own)| *own = if is_unsure(image) { 0.1 } else { 0.9 });
+                    row.changed.retain(|(image, _)| is_unsure(*image));
+                }
+            }
+            Some(found)
+        },
+    );
+    let found = plan.findings.faster.unwrap();
+    let usual = 1.0 - (1.0 - found.best.unwrap().steps[1].answers).powi(32);
+    let [images, _] = found.measured.unwrap().drop_in_images;
+    let calls: Vec<u32> = images.collect();
+    let unsure = calls
+        .chunks(32)
+        .filter(|call| call.iter().copied().any(is_unsure));
+    let expected = usual * calls.len() as f64 / 32.0;
+    assert!(expected > 3.0 && (unsure.count() as f64 - expected).abs() <= 0.5);
+}
+
+#[test]
 fn the_timed_images_have_the_usual_share_of_unsure_ones() {
     // The first tested images are all unsure, and the next are all sure.
     let device = Device { image: 1e6, ..CPU };

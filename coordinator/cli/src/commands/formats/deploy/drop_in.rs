@@ -117,10 +117,10 @@ pub(super) fn deploy(
 fn timed(setup: &ModelSetup, found: &Speedup) -> Vec<(u32, Range<u32>)> {
     let first = setup.first_tested..setup.first_tested + found.images.min(TIMED_IMAGES);
     let mut all = match &found.measured {
-        Some(own) => vec![
-            (own.batch, own.on_source.images.clone()),
-            (1, own.single.images.clone()),
-        ],
+        Some(own) => [own.batch, 1]
+            .into_iter()
+            .zip(own.drop_in_images.clone())
+            .collect(),
         None => vec![(Faster::USUAL_BATCH, first.clone()), (1, first)],
     };
     all.dedup();

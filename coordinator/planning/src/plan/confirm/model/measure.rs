@@ -50,6 +50,8 @@ pub(super) fn measure(
         batch: batch as u32,
         fixed_batch: (net.is_padded && net.rows.len() == 1).then(|| net.largest() as u32),
         is_disturbed: is_disturbed || is_own_disturbed,
+        drop_in_images: [batch, 1]
+            .map(|at_once| tested.typical_images(candidate, Path::Pixels, at_once, best.on_source.bytes)),
         on_source,
         single,
         converted,
