@@ -8,6 +8,7 @@ mod inverted;
 mod layer;
 mod mobile_like;
 mod mobilenet_v3;
+mod mobilenet_v4;
 mod on_blocks;
 mod plain;
 mod resnet;
@@ -147,6 +148,7 @@ pub fn layers(net: &Net, channels: u16, classes: u16) -> Result<Vec<Layer>, NetE
         Net::Resnet18 {} => Ok(resnet::resnet18(channels, classes)),
         Net::Resnet50 {} => Ok(resnet::resnet50(channels, classes)),
         Net::MobilenetV3Small {} => Ok(mobilenet_v3::small(channels, classes)),
+        Net::MobilenetV4ConvSmall {} => Ok(mobilenet_v4::conv_small(channels, classes)),
         Net::EfficientnetB3 {} => Ok(efficientnet::b3(channels, classes)),
         Net::ShufflenetV2X1_0 {} => Ok(shufflenet_v2::x1_0(channels, classes)),
         Net::FasterRcnn(net) | Net::MaskRcnn(net) => Ok(detector::features(net, channels as u16)?.0),

@@ -58,6 +58,8 @@ pub enum Net {
     Resnet50 {},
     /// MobileNetV3-Small (Howard et al., "Searching for MobileNetV3").
     MobilenetV3Small {},
+    /// MobileNetV4-Conv-Small (Qin et al., "MobileNetV4: Universal Models for the Mobile Ecosystem"), as in timm.
+    MobilenetV4ConvSmall {},
     /// EfficientNet-B3 (Tan and Le, "EfficientNet: Rethinking Model Scaling for Convolutional Neural Networks").
     EfficientnetB3 {},
     /// ShuffleNet V2 with width 1.0 (Ma et al., "ShuffleNet V2: Practical Guidelines for Efficient CNN
@@ -75,7 +77,7 @@ pub enum Net {
 }
 
 impl Net {
-    /// The nets without settings: the name defines them completely.
+    /// The nets that torchvision has. Their names define them completely.
     pub const PUBLISHED: [Net; 5] = [
         Net::Resnet18 {},
         Net::Resnet50 {},
@@ -89,6 +91,17 @@ impl Net {
         Release::A55b8344
             .when(self.has_anchors())
             .max(Release::V0_3.when(matches!(self, Net::Plain { .. })))
+            .max(Release::V0_4.when(matches!(self, Net::MobilenetV4ConvSmall {})))
+    }
+
+    /// What users call it if it is a student.
+    pub fn as_student(&self) -> String {
+        match self {
+            Net::Plain { width } => format!("small net of width {width}"),
+            Net::MobilenetV4ConvSmall {} => "MobileNetV4".into(),
+            Net::Resnet50 {} => "ResNet-50".into(),
+            _ => "pretrained net".into(),
+        }
     }
 
     /// Name of the net in a spec.
@@ -101,6 +114,7 @@ impl Net {
             Net::Resnet18 {} => "resnet18",
             Net::Resnet50 {} => "resnet50",
             Net::MobilenetV3Small {} => "mobilenet_v3_small",
+            Net::MobilenetV4ConvSmall {} => "mobilenet_v4_conv_small",
             Net::EfficientnetB3 {} => "efficientnet_b3",
             Net::ShufflenetV2X1_0 {} => "shufflenet_v2_x1_0",
             Net::FasterRcnn(_) => "faster_rcnn",
